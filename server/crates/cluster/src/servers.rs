@@ -70,9 +70,9 @@ const CANDIDATES_INTERVAL: Duration = Duration::from_secs(30);
 /// How often the watchers of a znode are queried again. A server lists all its watches to answer, and no action depends on these.
 const WATCHERS_INTERVAL: Duration = Duration::from_secs(30);
 const MAX_CANDIDATES: usize = 64;
-/// When the first answers are published although some servers have not answered yet.
+/// If some servers have not answered after this time, the answers of the others are published without waiting.
 const PARTIAL_RESULTS_AFTER: Duration = Duration::from_secs(1);
-/// When a report is discarded: by then, its addresses may belong to other clients.
+/// The age at which a session report is discarded. By then, its addresses may belong to other clients.
 const MAX_AGE: Duration = Duration::from_secs(60);
 const OWN_SESSION_TIMEOUT: Duration = Duration::from_millis(500);
 
@@ -84,18 +84,18 @@ pub struct QueryCounts {
 }
 
 impl QueryCounts {
-    /// Includes the queries that are still running.
+    /// Returns the number of queries that were sent, including those that are still running.
     pub fn total(&self) -> u64 {
         self.total.load(Ordering::Relaxed)
     }
 
-    /// Includes timeouts and refusals.
+    /// Returns the number of failed queries, including timeouts and refusals.
     pub fn failed(&self) -> u64 {
         self.failed.load(Ordering::Relaxed)
     }
 }
 
-/// Queries the servers of one cluster. The mirror's follower publishes the reports.
+/// Queries the servers of one cluster for session details. The mirror receives the reports, and publishes them in its revisions.
 #[derive(Debug)]
 pub(crate) struct SessionPoller {
     chroot: ZnodePath,
@@ -103,7 +103,7 @@ pub(crate) struct SessionPoller {
     demand: Demand,
     reports: watch::Sender<Arc<SessionReport>>,
     ensemble: PolledEnsemble,
-    /// `None` if ZooKeeper did not answer it before the last query for sessions.
+    /// The mirror's session, or `None` if ZooKeeper did not answer on that session right before the last query for sessions.
     own: Option<OwnSession>,
     /// The last answer of each server.
     answers: Vec<ServerAnswer>,
@@ -114,16 +114,16 @@ pub(crate) struct SessionPoller {
     watches_at: Option<Instant>,
     /// The result of the query at `watches_at`.
     watches: BTreeMap<ZnodePath, LockWatches>,
-    /// Why the watches of a server are unknown, by its name.
+    /// For each server whose watches are unknown, the reason, keyed by the server's name.
     watch_errors: BTreeMap<String, QueryError>,
     znode_watches_at: Option<Instant>,
     znode_watches: ZnodeWatches,
     owners_at: Option<ClockReading>,
     owners_interval: Duration,
-    /// With the time of their query.
+    /// The sessions that own the unreadable znodes, and the time at which they were queried.
     owners: (Timestamp, BTreeMap<ZnodePath, SessionId>),
     candidates_at: Option<Instant>,
-    /// Selects the next candidates if there are more than fit into a query.
+    /// A counter that rotates through the directories that may be locks, if there are too many for one query.
     candidate_rounds: usize,
 }
 
@@ -138,7 +138,7 @@ struct DueQueries {
 }
 
 impl SessionPoller {
-    /// Also returns the receiver of its reports.
+    /// Creates a poller, and the receiver for its reports.
     pub(crate) fn new(
         options: &Arc<Options>,
         mirror: Mirror,
@@ -198,8 +198,7 @@ impl SessionPoller {
         }
     }
 
-    /// Watches are queried together with the sessions, so that both are of the same age. Only a lock whose page was opened since then
-    /// is queried earlier.
+    /// Returns the queries that are due now. Watches are queried together with the sessions, so that both have the same age. The exception is a lock whose page was opened since the last query: its watches are queried sooner.
     fn due_queries(&self, requested: &RequestedInfo) -> DueQueries {
         let is_due =
             |at: Option<Instant>, interval: Duration| at.is_none_or(|at| at.elapsed() >= interval);
@@ -212,7 +211,7 @@ impl SessionPoller {
             };
         }
 
-        // The recorder's interval asks for no watches.
+        // Session queries that only the recorder needs do not trigger a query for watches.
         let with_sessions = sessions && requested.sessions;
 
         let mut candidates = Vec::new();
@@ -237,7 +236,7 @@ impl SessionPoller {
             locks.extend(shared.chain(unconfirmed).cloned());
         }
 
-        // Single znodes join any other query for watches. On their own, they wait for the sessions.
+        // The watchers of single znodes are added to any other query for watches. If there is no such query, they are queried with the sessions.
         let is_unknown = |znode| !self.znode_watches.by_path.contains_key(znode);
         let are_znodes_due = is_due(self.znode_watches_at, WATCHERS_INTERVAL)
             || requested.znodes.iter().any(is_unknown);
@@ -256,7 +255,7 @@ impl SessionPoller {
         }
     }
 
-    /// How long after the last query the watches of a lock are due: sooner if they are unknown, or too old for an action.
+    /// Returns how long after the last query the watches of a lock are due again. The interval is shorter if they are unknown, or too old for an action.
     fn watches_interval(&self, requested: &RequestedInfo, path: &ZnodePath) -> Duration {
         let is_recent = self
             .watches
@@ -269,7 +268,7 @@ impl SessionPoller {
         }
     }
 
-    /// When to query or to discard next, unless there is a new request before.
+    /// Returns when the next query is due or the report must be discarded, assuming that no new request arrives.
     fn next_poll(&self, requested: &RequestedInfo) -> Option<Instant> {
         let sessions_at = self.sessions_at.map(|at| at.instant);
         let sessions =
@@ -333,7 +332,7 @@ impl SessionPoller {
         self.publish();
     }
 
-    /// If some servers are slow, the answers of the others are published in the meantime.
+    /// Queries all servers for their sessions. If some servers are slow, the answers of the others are published in the meantime.
     async fn query_sessions(&mut self) {
         self.refresh_members().await;
         let now = self.mirror.clock().read();
@@ -343,7 +342,7 @@ impl SessionPoller {
         let mut answers = self.ensemble.pending_answers();
 
         let own = self.own.clone();
-        // Moved out of the ensemble, so that answers can be published while other servers are still being queried.
+        // The servers are moved out of `self`, so that answers can be published while other servers are still being queried.
         let mut servers = std::mem::take(&mut self.ensemble.servers);
         let has_members = self.ensemble.membership().has_members();
         let mut queries = ensemble::sessions(&mut servers, has_members, &unreadable, own.as_ref());
@@ -368,8 +367,7 @@ impl SessionPoller {
         self.store_answers(&answers);
     }
 
-    /// Reads the members with the mirror's session. Even a refused request extends the session, whose expiry then calibrates the
-    /// servers' clocks.
+    /// Reads the members of the ensemble with the mirror's session. Even a refused request renews that session, whose expiry time is then used to calibrate the servers' clocks.
     async fn refresh_members(&mut self) {
         self.own = None;
         let Some(session) = self.mirror.session() else {
@@ -491,7 +489,7 @@ impl SessionPoller {
         self.watch_errors = found.errors;
     }
 
-    /// Asks one server, because each has all ephemeral znodes.
+    /// Queries the owners of unreadable znodes. One server is enough, because every server has all ephemeral znodes.
     async fn query_owners(&mut self) {
         let unreadable = self.start_owners_query();
         let Some(source) = self.owners_source() else {
@@ -534,7 +532,7 @@ impl SessionPoller {
             .min_by_key(|answer| !is_own(answer))
     }
 
-    /// A `dump` that lacks the console's own session is from a server that tracks only some sessions, or is behind.
+    /// Returns whether some server's `dump` lists all sessions. If a `dump` lacks the console's own session, that server tracks only some sessions, or lags behind.
     fn lists_all_sessions(&self) -> bool {
         let mut dumps = self
             .answers
@@ -571,7 +569,7 @@ impl SessionPoller {
         }));
     }
 
-    /// The source of an answer, with everything that the console cannot learn from this server.
+    /// Describes the server of an answer for the report, with a list of everything that the console cannot learn from that server.
     fn source(&self, answer: &ServerAnswer) -> SessionSource {
         let mut source = answer.source.clone();
         let watch_error = if source.problems.is_empty() {
@@ -580,7 +578,7 @@ impl SessionPoller {
             None
         };
 
-        // A standalone server has no local sessions. If it lacks the console's session, that is on a separate server.
+        // A standalone server has no local sessions. If it does not list the console's session, that session is on a different server.
         let is_standalone = *self.ensemble.membership() == Membership::Known(Vec::new());
         let lacks_clock = !is_standalone
             && self

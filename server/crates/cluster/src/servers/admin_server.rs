@@ -28,14 +28,14 @@ use super::responses::{
 use super::statistics::Fields;
 use crate::zookeeper::{DialError, Dialer, Server, Stream, tls_error};
 
-/// Shorter than the 30 s after which Jetty closes an idle connection.
+/// How long an idle HTTP connection is kept. This is shorter than the 30 s after which Jetty closes it.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The AdminServer of one server.
 #[derive(Debug, Clone)]
 pub(super) struct AdminServer {
     client: Client<Connector, String>,
-    /// Such as `http://10.0.0.1:8080/commands`.
+    /// The base URL of the commands, such as `http://10.0.0.1:8080/commands`.
     pub(super) url: String,
 }
 
@@ -124,7 +124,7 @@ impl AdminServer {
         self.query("server_stats", MAX_ANSWER_MIB, status).await
     }
 
-    /// The values of `srvr`.
+    /// Returns the same values as the four-letter word `srvr`.
     pub(super) async fn basic_statistics(&self) -> Result<Fields, QueryError> {
         self.query("server_stats", 1, StatsAnswer::into_fields)
             .await
@@ -154,7 +154,7 @@ impl AdminServer {
         .await
     }
 
-    /// The number of watches that the next two would list.
+    /// Returns the number of watches that [`Self::watches`] and [`Self::all_watches`] would make the server list.
     pub(super) async fn watch_total(&self) -> Result<u64, QueryError> {
         let total = |answer: WatchSummary| answer.num_total_watches;
         self.query("watch_summary", 1, total).await
@@ -243,7 +243,7 @@ fn parse<T: DeserializeOwned>(command: &str, body: &[u8]) -> Result<T, QueryErro
         return Err(QueryError::InvalidAnswer);
     }
     if envelope.error.is_some() {
-        // "This ZooKeeper instance is not currently serving requests", "server is not initialized".
+        // The known errors are "This ZooKeeper instance is not currently serving requests" and "server is not initialized".
         return Err(QueryError::NotServing);
     }
 
@@ -259,7 +259,7 @@ struct Envelope {
 
 #[derive(Debug, Deserialize)]
 struct Configuration {
-    /// -1 if there is only a port for TLS.
+    /// The plain client port, or -1 if the server has only a port for TLS.
     client_port: i32,
     server_id: Option<i64>,
     max_client_cnxns: Option<i64>,
@@ -277,7 +277,7 @@ struct ServerStats {
     last_processed_zxid: i64,
     server_state: String,
     num_alive_client_connections: Option<u64>,
-    /// They have the same keys as in `monitor`.
+    /// The remaining statistics, which have the same keys as in the command `monitor`.
     #[serde(flatten)]
     others: BTreeMap<String, Value>,
 }
@@ -288,7 +288,7 @@ struct Connections {
     secure_connections: Option<Vec<ConnectionInfo>>,
 }
 
-/// As `ServerCnxn.getConnectionInfo(false)` returns it.
+/// One client connection, as `ServerCnxn.getConnectionInfo(false)` returns it.
 #[derive(Debug, Deserialize)]
 struct ConnectionInfo {
     remote_socket_address: Option<String>,
@@ -298,7 +298,7 @@ struct ConnectionInfo {
     packets_received: Option<u64>,
 }
 
-/// Sessions by the server's monotonic clock. Followers report none.
+/// The sessions, grouped by their expiry time on the server's monotonic clock. Followers report no sessions.
 #[derive(Debug, Deserialize)]
 struct SessionsByExpiry {
     expiry_time_to_session_ids: BTreeMap<i64, Vec<i64>>,

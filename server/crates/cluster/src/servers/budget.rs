@@ -9,56 +9,55 @@ use parking_lot::Mutex;
 use zooscope_protocol::cluster::ensemble::{PauseCause, PausedQuery, StatusQuery};
 use zooscope_protocol::tree::session::QueryError;
 
-/// Each query may take a tenth of a server's time.
+/// Each query is charged this multiple of its duration as waiting time, so that it takes at most a tenth of a server's time.
 const WAIT_FACTOR: u32 = 10;
-/// A query is paused only when it owes more waiting than this, so that one slow answer, as after a garbage collection, hides nothing.
+/// A query is paused only when its accumulated waiting time exceeds this. That way, one slow answer, for example after a garbage collection, does not cause a pause.
 const MAX_DEBT: Duration = Duration::from_secs(20);
-/// After a timeout or an oversized answer. It doubles with each further one.
+/// The pause after a timeout or an oversized answer. It doubles with each further failure.
 const FIRST_PAUSE: Duration = Duration::from_secs(5);
-/// The same for a listing of watches, which stops the server's writes.
+/// The pause after a listing of watches has timed out or was too long. It is longer than [`FIRST_PAUSE`], because such a listing blocks the server's writes.
 const FIRST_WATCHES_PAUSE: Duration = Duration::from_secs(30);
 const MAX_PAUSE: Duration = Duration::from_secs(300);
-/// `mntr` counts the watches under a lock that writes need. With 100,000, another client's longest write took 17 to 48 ms instead of 9
-/// (observed with 3.9.6). Above this number, `mntr` rests between short runs.
+/// Above this number of watches, `mntr` is sent only in short bursts, with a rest in between. It counts the watches under a lock that writes also need: with 100,000 watches, another client's longest write took 17 to 48 ms instead of 9 (observed with 3.9.6).
 const MANY_WATCHES: u64 = 50_000;
 const REST_PER_WATCH: Duration = Duration::from_micros(600);
-/// The detectors compare successive answers, and need a result twice.
+/// The number of `mntr` answers between two rests. The detectors compare consecutive answers and need the same result twice, which takes three answers.
 const ANSWERS_PER_RUN: u32 = 3;
-/// ZooKeeper logs each refused word, and its whitelist changes only with a restart.
+/// How long a refused four-letter word is not sent again. ZooKeeper logs each refusal, and its whitelist changes only with a restart.
 const REFUSAL_PAUSE: Duration = Duration::from_secs(600);
-/// A single timeout of `srvr` is no loss of the server. It may have waited behind the very query that is now paused.
+/// The number of timeouts of `srvr` after which a server counts as lost. One is not enough, because `srvr` may just have waited behind the slow query that is now paused.
 const TIMEOUTS_UNTIL_LOST: u32 = 2;
 
 /// The budgets of a cluster's servers.
 #[derive(Debug, Default)]
 pub(crate) struct QueryBudget {
     servers: Mutex<BTreeMap<String, Weak<Mutex<ServerBudget>>>>,
-    /// Locked while a server lists its watches. It has the time of the last listing that timed out.
+    /// The time of the last listing of watches that timed out. The mutex is held while any server lists its watches.
     pub(super) listing: tokio::sync::Mutex<Option<Instant>>,
 }
 
-/// The costs at one address. A word and its command of the AdminServer count as the same query.
+/// The query budget of one server address. A four-letter word and the matching AdminServer command count as the same query.
 #[derive(Debug, Default)]
 pub(super) struct ServerBudget {
     accounts: BTreeMap<StatusQuery, Account>,
     refused_at: BTreeMap<StatusQuery, Instant>,
-    /// The fastest answer to `srvr`. This part of each query's time is the network's.
+    /// The fastest response time of `srvr`. This much of each query's duration is attributed to the network.
     round_trip: Option<Duration>,
-    /// Grows while `srvr` fails.
+    /// A score that increases with each failure of `srvr`, and is reset by an answer.
     silence: u32,
-    /// Whether its AdminServer has ever answered.
+    /// Whether the server's AdminServer has ever answered.
     pub(super) has_admin: bool,
     /// How many servers share the address. `None` until the sampler has found out whether it is a load balancer.
     pub(super) servers: Option<u32>,
-    /// Whether each member answers `srvr` at an address of its own. Otherwise only the leader's `mntr` can tell that one is lost.
+    /// Whether every member answers `srvr` at its own address. If not, only the leader's `mntr` can show that a member is lost.
     pub(super) sees_all_members: bool,
     pub(super) is_leader: bool,
-    /// The answers to `mntr` since its last rest.
+    /// The number of answers to `mntr` since its last rest.
     run: u32,
     rest: Option<Rest>,
 }
 
-/// A time without `mntr`, because the server has many watches.
+/// A period in which `mntr` is not sent, because the server has many watches.
 #[derive(Debug, Clone, Copy)]
 struct Rest {
     until: Instant,
@@ -67,16 +66,16 @@ struct Rest {
 
 #[derive(Debug)]
 struct Account {
-    /// When the waits for all earlier queries are over.
+    /// The time at which the waiting time that was charged for all earlier queries will have passed.
     paid_at: Instant,
-    /// The pause after the last timeout or oversized answer. Each good answer halves it.
+    /// The pause that the last timeout or oversized answer caused. Each good answer halves it.
     penalty: Duration,
     paused_until: Instant,
     cause: PauseCause,
 }
 
 impl QueryBudget {
-    /// A budget lasts as long as a poller has its address.
+    /// Returns the budget for an address. A budget exists for as long as some poller uses that address.
     pub(super) fn of(&self, address: String) -> Arc<Mutex<ServerBudget>> {
         let mut servers = self.servers.lock();
         servers.retain(|_, budget| budget.strong_count() > 0);
@@ -89,7 +88,7 @@ impl QueryBudget {
 }
 
 impl ServerBudget {
-    /// Fails while the query is paused. If the whole server is silent, the error says that instead.
+    /// Fails with `Paused` while the query is paused, or with `Unreachable` if the whole server has stopped answering in that time.
     pub(super) fn check(&self, query: StatusQuery, now: Instant) -> Result<(), QueryError> {
         match self.accounts.get(&query) {
             Some(account) if now < account.paused_until && self.is_lost() => {
@@ -103,7 +102,7 @@ impl ServerBudget {
         }
     }
 
-    /// Takes the number of watches from an answer to `mntr`.
+    /// Records the number of watches that `mntr` reported, and starts a rest if there are too many.
     pub(super) fn record_watches(&mut self, watches: u64, now: Instant) {
         self.run = (self.run + 1) % ANSWERS_PER_RUN;
 
@@ -114,14 +113,14 @@ impl ServerBudget {
         });
     }
 
-    /// The last number of watches, while `mntr` rests because of them.
+    /// Returns the last reported number of watches, if `mntr` is currently suspended because of them.
     pub(super) fn resting_watches(&self, now: Instant) -> Option<u64> {
         let rest = self.rest?;
         let is_needed = self.is_leader && !self.sees_all_members;
         (now < rest.until && !is_needed).then_some(rest.watches)
     }
 
-    /// Charges a query that has just ended.
+    /// Charges the duration of a finished query to the budget, and pauses the query if necessary.
     pub(super) fn charge(
         &mut self,
         query: StatusQuery,
@@ -174,7 +173,7 @@ impl ServerBudget {
         })
     }
 
-    /// Takes the outcome of `srvr` or `server_stats`. All pauses end when a lost server returns.
+    /// Records the outcome of `srvr` or `server_stats`. When a lost server returns, all its pauses end.
     pub(super) fn record_probe(&mut self, took: Duration, error: Option<QueryError>) {
         match error {
             Some(QueryError::Unreachable | QueryError::NotServing) => {
@@ -191,7 +190,7 @@ impl ServerBudget {
         }
     }
 
-    /// For a server that may have restarted, with less load or another whitelist.
+    /// Clears all pauses and refusals, because the server may have restarted with less load or a different whitelist.
     pub(super) fn restart(&mut self) {
         self.accounts.clear();
         self.rest = None;
@@ -237,7 +236,7 @@ mod tests {
     const SECOND: Duration = Duration::from_secs(1);
     const TIMEOUT: Option<QueryError> = Some(QueryError::Timeout);
 
-    /// The seconds at which a query is sent that is due every two seconds, for an hour.
+    /// Simulates a query that is due every two seconds for an hour, and returns the seconds at which it is actually sent.
     fn sent_at(mut budget: ServerBudget, took_ms: u64, error: Option<QueryError>) -> Vec<u32> {
         let start = Instant::now();
         let took = Duration::from_millis(took_ms);

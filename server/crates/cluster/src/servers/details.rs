@@ -1,4 +1,4 @@
-//! The rarer queries of the sampler: a server's settings, the sizes of its files, and its clients by host. Each runs only when it is due.
+//! The less frequent queries of the sampler: a server's settings, the sizes of its files, and its clients by host. Each query runs only when it is due.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,17 +12,17 @@ use super::responses::{ServerSettings, Socket};
 use super::server::PolledServer;
 use super::statistics::Statistics;
 
-/// Settings change with a restart, which resets all details, or through JMX.
+/// Settings are rarely queried, because they only change through JMX, or with a restart, which resets all details anyway.
 const SETTINGS_INTERVAL: Duration = Duration::from_secs(600);
 const RETRY_INTERVAL: Duration = Duration::from_secs(9);
-/// While a page shows the hosts, or the server refuses connections.
+/// The interval for listing connections while a page shows the client hosts, or while the server refuses connections.
 const HOSTS_INTERVAL: Duration = Duration::from_secs(5);
-/// While the server has enough connections for one host to be at its limit.
+/// The interval for listing connections while the server has so many that one host could be at its connection limit.
 const LIMIT_INTERVAL: Duration = Duration::from_secs(19);
-/// Both intervals grow in proportion beyond this number of connections.
+/// Above this number of connections, [`HOSTS_INTERVAL`] and [`LIMIT_INTERVAL`] grow in proportion.
 const CHEAP_CONNECTIONS: u64 = 2_000;
 
-/// The needs of one round.
+/// The details that the current round needs.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct DetailsRequest {
     pub(crate) now: ClockReading,
@@ -38,7 +38,7 @@ pub(crate) struct Polled<T>(pub(crate) Option<(ClockReading, Result<T, QueryErro
 pub(crate) struct Details {
     pub(crate) settings: Polled<ServerSettings>,
     pub(crate) disk_bytes: Polled<u64>,
-    /// Empty while nothing needs them.
+    /// The clients by host. They are only queried while they are needed.
     pub(crate) hosts: Polled<Arc<BTreeMap<String, HostLoad>>>,
 }
 
@@ -54,10 +54,10 @@ pub(crate) struct HostLoad {
 #[derive(Debug, Default)]
 pub(super) struct DetailsPoller {
     pub(super) details: Details,
-    /// The list from which `details.hosts` was made, by address.
+    /// The connections from which `details.hosts` was computed, keyed by client address.
     sockets: BTreeMap<String, Socket>,
     refused_connections: Option<u64>,
-    /// Remembered, because the server measures that folder twice, and it may grow in between.
+    /// Whether snapshots and logs share one folder. This is remembered once seen, because the server measures that folder twice, and the two sizes can differ if it grows in between.
     has_one_folder: bool,
 }
 
@@ -80,13 +80,13 @@ impl<T> Polled<T> {
         self.error().is_some_and(QueryError::is_too_costly)
     }
 
-    /// `None` also after an error.
+    /// Returns the time of the last query, or `None` if there was none or it failed.
     pub(crate) fn answered_at(&self) -> Option<ClockReading> {
         let (at, answer) = self.0.as_ref()?;
         answer.is_ok().then_some(*at)
     }
 
-    /// A refused word is not sent again so soon, but the AdminServer may have come up.
+    /// Returns whether the query is due, or should be retried after a temporary failure. A refusal is retried too: the four-letter word is not sent again so soon, but the AdminServer may have become available.
     fn is_due_or_failed(&self, interval: Duration, now: ClockReading) -> bool {
         let may_pass = matches!(
             self.error(),
@@ -119,7 +119,7 @@ impl Details {
         counts.max_by_key(|(_, connections)| *connections)
     }
 
-    /// With that limit.
+    /// Returns the host that has reached the server's limit of connections per host, together with that limit.
     pub(crate) fn host_at_limit(&self) -> Option<(&str, u64)> {
         let limit = self.host_limit()?;
         let (host, connections) = self.busiest_host()?;
@@ -199,7 +199,7 @@ impl DetailsPoller {
         Ok(sizes.datadir_size.saturating_add(logs))
     }
 
-    /// `None` if the list of connections is not needed.
+    /// Returns how often the connections should be listed, or `None` if the list is not needed.
     fn hosts_interval(&self, statistics: &Statistics, request: DetailsRequest) -> Option<Duration> {
         let connections = statistics.connections.unwrap_or_default();
         let is_refusing = self

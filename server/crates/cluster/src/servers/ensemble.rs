@@ -20,7 +20,7 @@ use super::server::{OwnSession, PolledServer, ServerAnswer, ServerWatches};
 use crate::options::Options;
 use crate::zookeeper::Server;
 
-/// A query that a firewall drops delays all others.
+/// The pause before a server is asked again whether it is standalone. If a firewall drops that query, it delays all other queries.
 const MODE_RETRY_PAUSE: Duration = Duration::from_secs(20);
 
 #[derive(Debug)]
@@ -29,14 +29,14 @@ pub(super) struct PolledEnsemble {
     budget: Arc<QueryBudget>,
     counts: Arc<QueryCounts>,
     membership: Membership,
-    /// `None` unless the members are known.
+    /// The quorum rule, or `None` if the members are unknown.
     pub(super) rule: Option<QuorumRule>,
     mode: Option<Mode>,
     pub(super) servers: Vec<PolledServer>,
     unaddressed: Vec<Member>,
 }
 
-/// The answer of the server of one session.
+/// Whether the server of one session has said that it is standalone, and when it was asked.
 #[derive(Debug, Clone, Copy)]
 struct Mode {
     session: SessionId,
@@ -49,7 +49,7 @@ pub(super) enum Membership {
     NotRead,
     /// `/zookeeper/config` is missing (before 3.5), unreadable or invalid.
     Unknown,
-    /// Empty for a standalone server.
+    /// The members are known. The list is empty for a standalone server.
     Known(Vec<Member>),
 }
 
@@ -58,7 +58,7 @@ pub(super) struct EnsembleWatches {
     pub(super) watchers: Watchers,
     /// See [`zooscope_model::LockWatches::reported`].
     pub(super) reported: BTreeMap<SessionId, Zxid>,
-    /// Why the watches of a server are unknown, by its name.
+    /// For each server whose watches are unknown, the reason, keyed by the server's name.
     pub(super) errors: BTreeMap<String, QueryError>,
 }
 
@@ -86,7 +86,7 @@ impl PolledEnsemble {
         &self.membership
     }
 
-    /// `config` is the data of `/zookeeper/config`, or `None` if the console cannot read it.
+    /// Updates the members, and the servers to query. `config` is the data of `/zookeeper/config`, or `None` if the console cannot read it.
     pub(super) async fn update_members(&mut self, config: Option<&[u8]>, own: &OwnSession) {
         let membership = match config.and_then(parse_members) {
             Some(mut members) if !members.is_empty() => {
@@ -95,7 +95,7 @@ impl PolledEnsemble {
             }
             listed => match (self.is_standalone(own).await, listed) {
                 (Some(true), _) | (None, Some(_)) => Membership::Known(Vec::new()),
-                // A leader that once ran alone serves an empty list (observed with 3.8.6 and 3.9.6).
+                // The known members are kept, because a leader that once ran standalone serves an empty list (observed with 3.8.6 and 3.9.6).
                 (Some(false), Some(_)) if self.membership.has_members() => return,
                 _ => Membership::Unknown,
             },
@@ -122,7 +122,7 @@ impl PolledEnsemble {
         self.membership = membership;
     }
 
-    /// `None` if the server of the session does not say.
+    /// Asks the server of the console's session whether it is standalone. Returns `None` if it does not answer.
     async fn is_standalone(&mut self, own: &OwnSession) -> Option<bool> {
         if let Some(mode) = self.mode.filter(|mode| mode.session == own.id)
             && (mode.is_standalone.is_some() || mode.asked_at.elapsed() < MODE_RETRY_PAUSE)
@@ -133,7 +133,7 @@ impl PolledEnsemble {
         let status = self.server(own.server.as_ref())?.status().await;
         let is_standalone = status.as_ref().ok().map(|status| status.is_standalone);
 
-        // Without a way to ask, nothing was sent, and the AdminServer may be available in the next round.
+        // If no kind of query is available, nothing was sent, so the result is not cached. The AdminServer may be available in the next round.
         self.mode = (status != Err(QueryError::TurnedOff)).then(|| Mode {
             session: own.id,
             asked_at: Instant::now(),
@@ -159,7 +159,7 @@ impl PolledEnsemble {
             .find(|server| Some(&server.target.server) == address)
     }
 
-    /// An entry for each address and each member without one, before any server has answered.
+    /// Returns placeholder answers for the time before any server has answered: one for each address, and one for each member without an address.
     pub(super) fn pending_answers(&self) -> Vec<ServerAnswer> {
         let addressed = self
             .servers
@@ -170,7 +170,7 @@ impl PolledEnsemble {
             .collect()
     }
 
-    /// Repeats the `dump` of the server of an answer.
+    /// Sends `dump` again to the server from which `answer` came.
     pub(super) async fn dump(
         &self,
         answer: &ServerAnswer,
@@ -195,7 +195,7 @@ impl PolledEnsemble {
             .unwrap_or_default()
     }
 
-    /// Asks the servers that listed their connections in these answers. The others would only delay the result.
+    /// Queries the watches of the servers that listed their connections in these answers. Asking the other servers would only delay the result.
     pub(super) async fn watches(
         &self,
         answers: &[ServerAnswer],
@@ -217,7 +217,7 @@ impl PolledEnsemble {
     }
 }
 
-/// Yields each answer with the index of its server.
+/// Queries all servers for their sessions concurrently, and yields each answer with the index of its server.
 pub(super) fn sessions<'a>(
     servers: &'a mut [PolledServer],
     has_members: bool,
@@ -240,7 +240,7 @@ pub(super) fn sessions<'a>(
 impl EnsembleWatches {
     fn merge(results: Vec<(&ServerAnswer, Result<ServerWatches, QueryError>)>) -> Self {
         let mut merged = Self::default();
-        // A server keeps the connection of a client that has moved until it notices. The client's watches are on the other server.
+        // When a client moves to another server, the old server keeps listing its connection for a while, but the client's watches are on the new server.
         let mut moved = BTreeSet::new();
 
         for (answer, result) in results {
@@ -285,7 +285,7 @@ impl Membership {
         !self.members().is_empty()
     }
 
-    /// Whether these distinct answers list the connections of every server.
+    /// Returns whether these answers, which must be from distinct servers, list the connections of every server.
     pub(super) fn is_covered_by(&self, answers: &[ServerAnswer]) -> bool {
         let Self::Known(members) = self else {
             return false;
@@ -297,7 +297,7 @@ impl Membership {
     }
 }
 
-/// Keeps one answer for each server: the one with connections, and of several the one from the member's own address.
+/// Keeps one answer for each server. An answer that lists connections is preferred, and among those, the one from the member's own address.
 pub(super) fn distinct(answers: &[ServerAnswer]) -> Vec<ServerAnswer> {
     let mut by_preference: Vec<(usize, &ServerAnswer)> = answers.iter().enumerate().collect();
     by_preference.sort_by_key(|(_, answer)| {

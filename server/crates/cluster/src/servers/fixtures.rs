@@ -98,7 +98,7 @@ pub(super) fn unreadable_order(name: &str) -> (OwnerFilter, ZnodePath) {
     )
 }
 
-/// An answer with these sessions and client addresses, and these sessions and expiries.
+/// Builds a server's answer from pairs of session id and client address, and pairs of session id and expiry time.
 pub(super) fn answer(
     server: &str,
     connections: &[(i64, &str)],
@@ -143,7 +143,7 @@ pub(super) fn read(name: &str) -> String {
     std::fs::read_to_string(folder().join(name)).unwrap_or_else(|error| panic!("{name}: {error}"))
 }
 
-/// All names and answers.
+/// Returns the name and the content of every recorded answer.
 pub(super) fn read_all() -> Vec<(String, String)> {
     let mut all = Vec::new();
     for server in std::fs::read_dir(folder()).unwrap().flatten() {

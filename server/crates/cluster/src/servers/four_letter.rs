@@ -51,7 +51,7 @@ pub(super) async fn status(server: &Endpoint) -> Result<ServerStatus, QueryError
     })
 }
 
-/// The statistics that every server allows.
+/// Queries the statistics of `srvr`, the one word that every server allows.
 pub(super) async fn basic_statistics(server: &Endpoint) -> Result<Fields, QueryError> {
     Ok(Fields::from_srvr(&srvr(server).await?))
 }
@@ -77,7 +77,7 @@ pub(super) async fn settings(server: &Endpoint) -> Result<ServerSettings, QueryE
     })
 }
 
-/// ZooKeeper 3.4 does not know `dirs`, and closes the connection.
+/// Queries the sizes of the snapshot and log folders. ZooKeeper 3.4 does not know the word `dirs`, and closes the connection.
 pub(super) async fn folder_sizes(server: &Endpoint) -> Result<FolderSizes, QueryError> {
     let [data, logs] = numbers(server, "dirs", ["datadir_size: ", "logdir_size: "]).await?;
     let (datadir_size, logdir_size) = data.zip(logs).ok_or(QueryError::InvalidAnswer)?;
@@ -87,7 +87,7 @@ pub(super) async fn folder_sizes(server: &Endpoint) -> Result<FolderSizes, Query
     })
 }
 
-/// The numbers in the lines that start with these labels.
+/// Sends a word, and returns the number from each line of the answer that starts with one of the labels.
 async fn numbers<const N: usize>(
     server: &Endpoint,
     word: &str,
@@ -130,7 +130,7 @@ pub(super) async fn watches(
     parser.finish().ok_or(QueryError::InvalidAnswer)
 }
 
-/// `wchp` has the same pairs as `wchc`, so the whitelist needs only one of them.
+/// Lists all watches with `wchp`. `wchc` has the same pairs of path and session, so the whitelist only needs `wchp`.
 pub(super) async fn all_watches(server: &Endpoint) -> Result<WatchedPaths, QueryError> {
     /// Bounds the memory if a server lists more than it has announced.
     const MAX_WATCHES: u64 = WatchLimit::Forced.watches();
@@ -146,7 +146,7 @@ pub(super) async fn all_watches(server: &Endpoint) -> Result<WatchedPaths, Query
                 sessions.push(session);
             }
         } else if !line.starts_with('/') {
-            // Only the start is checked, so that one odd path cannot spoil the count.
+            // An unexpected line only invalidates the answer at its start, so that one odd path cannot spoil the whole count.
             is_valid &= line.is_empty() || !paths.is_empty();
         } else if count < MAX_WATCHES {
             paths.pop_if(|(_, sessions)| sessions.is_empty());
@@ -174,7 +174,7 @@ pub(super) async fn watch_total(server: &Endpoint) -> Result<u64, QueryError> {
     total.ok_or(QueryError::InvalidAnswer)
 }
 
-/// Passes on each line of the answer, so that a long answer takes little memory.
+/// Sends a four-letter word, and passes each line of the answer to `on_line` as it arrives, so that a long answer takes little memory.
 async fn query(
     server: &Endpoint,
     word: &str,
@@ -233,7 +233,7 @@ fn push_connection(connections: &mut Option<Vec<ClientConnection>>, line: &str) 
 /// Splits ` /ADDRESS[OPS](queued=…,sid=0x…,lop=…,to=…,…)` into the address and a lookup of the fields.
 fn split_connection<'a>(line: &'a str) -> Option<(String, impl Fn(&str) -> Option<&'a str>)> {
     let (head, fields) = line.trim().strip_suffix(')')?.rsplit_once("](")?;
-    // An IPv6 address has brackets too.
+    // The split is at the last bracket, because an IPv6 address has brackets too.
     let (client, _) = head.rsplit_once('[')?;
     let client = normalize_address(client)?;
 
@@ -278,9 +278,9 @@ struct DumpParser {
     filter: OwnerFilter,
     section: Section,
     dump: SessionDump,
-    /// The expiry of the sessions that follow.
+    /// The expiry time that applies to the sessions on the following lines.
     expiry: Option<i64>,
-    /// The owner of the znodes that follow.
+    /// The session that owns the znodes on the following lines.
     owner: Option<SessionId>,
     is_valid: bool,
 }
@@ -439,7 +439,7 @@ mod tests {
     use crate::servers::fixtures;
     use crate::zookeeper::{Dialer, Server};
 
-    /// Whether the parser of each word accepts a text.
+    /// For each four-letter word, whether its parser accepts a given text.
     struct Acceptance {
         connections: bool,
         dump: bool,

@@ -1,7 +1,6 @@
-//! Finds the addresses that lead to the same server, with `srvr` alone.
+//! Determines which addresses lead to the same server, using only `srvr`.
 //!
-//! A server counts each four-letter word in `Received`. If two addresses of one server are asked in turns, each answer therefore lies
-//! between its neighbours. If the count of one address goes back, it leads to several servers.
+//! A server counts each four-letter word in its `Received` counter. If two addresses of one server are queried alternately, the counter therefore rises steadily across both. If the counter at one address falls, that address leads to several servers.
 
 use std::sync::Arc;
 
@@ -19,7 +18,7 @@ const MAX_RETRIES: usize = 3;
 pub(super) enum Destination {
     #[default]
     OwnServer,
-    /// The server of this other address.
+    /// The address leads to the same server as this other address.
     SameAs(String),
     SeveralServers,
 }
@@ -29,15 +28,14 @@ pub(super) enum Destination {
 struct Trace {
     name: String,
     id: Option<u64>,
-    /// The AdminServer's commands are not counted.
+    /// Whether the address is queried with four-letter words. AdminServer commands do not increase the `Received` counter.
     uses_words: bool,
     answers: Vec<Statistics>,
-    /// Whether it said in between that it does not serve. One server does not change its mind so quickly.
+    /// Whether the address also answered "not serving" between its other answers. A single server does not change its state that quickly.
     has_refused: bool,
 }
 
-/// Takes each address with its `myid`, if that is known. Of the addresses of one server, the first stands for it. `None` if an answer
-/// is missing.
+/// Determines where each address leads. Each address comes with its `myid`, if that is known. If several addresses lead to one server, the first represents it. Returns `None` if an answer is missing.
 pub(super) async fn compare(
     mut addresses: Vec<(&mut PolledServer, Option<u64>)>,
 ) -> Option<Vec<(String, Destination)>> {
@@ -69,8 +67,7 @@ pub(super) async fn compare(
     )
 }
 
-/// Fails unless successive queries to an address reach the same server. The sampler's verdict is enough only for a member's own address:
-/// a load balancer can pass one comparison by chance, and can treat the port of the AdminServer differently.
+/// Fails unless consecutive queries to an address reach the same server. The sampler's earlier result is only trusted for a member's own address, because a load balancer can pass one comparison by chance, and can route the AdminServer's port differently.
 pub(super) async fn check_single_server(server: &PolledServer) -> Result<(), QueryError> {
     match server.budget.lock().servers {
         Some(2..) => return Err(QueryError::LoadBalanced),
@@ -78,7 +75,7 @@ pub(super) async fn check_single_server(server: &PolledServer) -> Result<(), Que
         _ => {}
     }
 
-    // These answers must not look like the return of a server whose words are blocked.
+    // The comparison uses a separate budget. Otherwise, if a server's four-letter words are blocked, these answers would look as if a lost server had returned.
     let mut copy = server.clone();
     copy.uses_four_letter_words &= server.available_admin().is_none();
     copy.budget = Arc::default();
@@ -96,7 +93,7 @@ pub(super) fn is_continuous(earlier: &Statistics, later: &Statistics) -> bool {
 }
 
 impl Trace {
-    /// Behind a load balancer, the next server may answer where one has not.
+    /// Queries an address, and retries after a refusal, because behind a load balancer the next server may answer.
     async fn ask(&mut self, server: &mut PolledServer, pass: usize) -> Option<Statistics> {
         for _ in 0..=MAX_RETRIES {
             match server.basic_statistics(pass).await {
@@ -126,7 +123,7 @@ impl Trace {
             return false;
         }
 
-        // Two idle servers can count in step, but then they give the same number twice.
+        // The counters of two idle servers can rise in step, but then both report the same number, which one server never does.
         let rises = |first: &Statistics, second: &Statistics| first.received < second.received;
         if self.uses_words && self.answers.is_sorted_by(rises) {
             return answers.is_sorted_by(|first, second| rises(first, second));

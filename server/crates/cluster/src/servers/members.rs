@@ -8,16 +8,16 @@ use zooscope_protocol::zookeeper::address::split_port;
 
 use crate::zookeeper::{ConnectString, Server};
 
-/// A longer list is not used, so that no ensemble can make the console open any number of connections.
+/// A longer list of members is ignored, so that an ensemble cannot make the console open an unlimited number of connections.
 const MAX_MEMBERS: usize = 64;
 
 /// A participant or an observer.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Member {
     pub(super) id: u64,
-    /// `None` if its line has only wildcard addresses.
+    /// The member's host, or `None` if its line in the configuration has only wildcard addresses.
     pub(super) host: Option<String>,
-    /// `None` if the port is set by `clientPort` instead of its line.
+    /// The member's client port, or `None` if the port is set by `clientPort` instead of in the member's line.
     client_port: Option<u16>,
 }
 
@@ -31,25 +31,25 @@ pub(super) struct Target {
 /// Where an address comes from. The numbers are the ids of members.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Origin {
-    /// The connect string, and the address is that of one member.
+    /// The address is in the connect string, and belongs to this member.
     Configured(u64),
-    /// The connect string alone. The address may be a tunnel, a load balancer, or a server that is not a member.
+    /// The address is in the connect string, but matches no member. It may be a tunnel, a load balancer, or a server that is not a member.
     Unmatched,
-    /// `/zookeeper/config`.
+    /// The address comes from `/zookeeper/config`.
     Learned(u64),
-    /// `/zookeeper/config`, with the port of the connect string.
+    /// The host comes from `/zookeeper/config`, and the port is taken from the connect string.
     GuessedPort(u64),
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Targets {
-    /// Those of the connect string first, in its order.
+    /// The addresses to query. The addresses from the connect string come first, in their original order.
     pub(super) addressed: Vec<Target>,
     /// The members without a usable client address.
     pub(super) unaddressed: Vec<Member>,
 }
 
-/// The IP addresses of host names. A name that cannot be resolved has none.
+/// The IP addresses of each host name. The set is empty for a name that cannot be resolved.
 type Addresses = BTreeMap<String, BTreeSet<IpAddr>>;
 
 impl Origin {
@@ -75,7 +75,7 @@ pub(super) fn parse_members(config: &[u8]) -> Option<Vec<Member>> {
     (members.len() <= MAX_MEMBERS).then_some(members)
 }
 
-/// A server's own line often has only `0.0.0.0`, while the other servers list its host.
+/// Fills in missing hosts from an earlier list of members. A server often lists itself only as `0.0.0.0`, while the other servers list its real host.
 pub(super) fn keep_hosts(members: &mut [Member], earlier: &[Member]) {
     for member in members.iter_mut().filter(|member| member.host.is_none()) {
         let known = earlier.iter().find(|known| known.id == member.id);
@@ -136,7 +136,7 @@ impl Targets {
         }
     }
 
-    /// Resolves all names, because the connect string may have another name for a member.
+    /// Finds the addresses to query. All host names are resolved, because the connect string may use a different name for a member.
     pub(super) async fn find(connect: &ConnectString, members: &[Member]) -> Self {
         if members.is_empty() {
             return Self::configured(connect);
@@ -155,7 +155,7 @@ impl Targets {
         Self::combine(connect, members, &addresses)
     }
 
-    /// Leaves the members that the connect string lacks without an address.
+    /// Drops the addresses that are not in the connect string, which leaves their members without an address.
     pub(super) fn drop_learned(&mut self, members: &[Member]) {
         self.addressed.retain(|target| {
             let (Origin::Learned(id) | Origin::GuessedPort(id)) = target.origin else {
@@ -179,7 +179,7 @@ impl Targets {
             .map(|server| member_host(server, members, addresses))
             .collect();
 
-        // The listed ports speak TLS only with `client.portUnification`. The connect string then has one of them.
+        // The ports in the configuration accept TLS only with `client.portUnification`. That setting is assumed if the connect string uses one of those ports.
         let is_configured = |port| connect.servers().any(|server| server.port == port);
         let mut listed_ports = members.iter().filter_map(|member| member.client_port);
         let are_ports_usable = !first.tls || listed_ports.any(is_configured);
@@ -211,7 +211,7 @@ impl Targets {
                 .filter(|other| port_of(other) == port_of(member))
                 .count();
 
-            // The servers of the connect string that can be this member, by their ports.
+            // Find the servers in the connect string whose host and port could be this member's.
             let servers = connect.servers().zip(&configured_hosts).enumerate();
             let matches: BTreeMap<u16, usize> = servers
                 .filter(|(_, (_, configured_host))| **configured_host == Some(host))

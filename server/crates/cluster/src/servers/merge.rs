@@ -10,8 +10,7 @@ use super::responses::SessionDump;
 use super::server::{OwnSession, ServerAnswer};
 use super::server_clock::ServerClock;
 
-/// How late a request may extend its session's expiry: by one tick, 3 s by default (`ZooKeeperServer.DEFAULT_TICK_TIME`), and half a
-/// tick until a follower reports it to the leader.
+/// The maximum error in the expiry that a server reports. The expiry is rounded to a tick, 3 s by default (`ZooKeeperServer.DEFAULT_TICK_TIME`), and a follower takes up to half a tick more to report a request to the leader.
 pub(crate) const MAX_TICK_MS: i64 = 4_500;
 /// How long a follower takes to report a ping to the leader, with the usual tick of 2 s.
 const PING_DELAY: Duration = Duration::from_secs(1);
@@ -21,13 +20,13 @@ const PING_DELAY: Duration = Duration::from_secs(1);
 pub(super) struct SessionMerger {
     clocks: BTreeMap<String, ServerClock>,
     timeouts: BTreeMap<SessionId, u32>,
-    /// By server: the expiry of each session by that server's clock, and when it was first reported.
+    /// For each server, the expiry of each session by that server's clock, and the time at which that expiry was first reported.
     expiries: BTreeMap<String, BTreeMap<SessionId, (i64, Instant)>>,
     silent: BTreeSet<SessionId>,
 }
 
 impl SessionMerger {
-    /// `is_complete` says whether the answers list the connections of every server. The console's own session calibrates the clocks.
+    /// Merges the answers into one entry for each session. `is_complete` says whether the answers list the connections of every server. The console's own session is used to calibrate the servers' clocks.
     pub(super) fn merge(
         &mut self,
         answers: &[ServerAnswer],
@@ -225,7 +224,7 @@ mod tests {
         assert!(gone.expires.unwrap().0 < expires);
     }
 
-    /// Whether session 3 is connected. It has a timeout of 30 s and expires in `left_ms`. The leader has no connection of it.
+    /// Returns whether session 3 counts as connected. That session has a timeout of 30 s, expires in `left_ms`, and is not connected to the leader.
     fn is_connected(is_complete: bool, left_ms: i64) -> Option<bool> {
         let mut merger = SessionMerger::default();
         let now = after_seconds(0);
@@ -245,7 +244,7 @@ mod tests {
 
     #[test]
     fn silent_session_counts_as_disconnected() {
-        // The client may have moved between the answers. Then it pings every ten seconds.
+        // The client may have moved to another server between the answers. In that case, it still pings every ten seconds.
         assert_eq!(
             [30_000, 20_000, 15_600].map(|left| is_connected(true, left)),
             [None; 3]

@@ -8,7 +8,7 @@ use zooscope_protocol::zookeeper::address::{host_of, split_port};
 use zooscope_protocol::{SessionId, ZnodePath, Zxid};
 
 pub(super) const MAX_ANSWER_MIB: usize = 16;
-/// Larger, because most watches are dropped while the answer is read.
+/// The size limit for a listing of watches. It is larger than for other answers, because most watches are discarded while the answer is read.
 pub(super) const MAX_WATCHES_ANSWER_MIB: usize = 64;
 const MAX_UNMIRRORED: usize = 1_000;
 const MAX_TEXT_BYTES: usize = 300;
@@ -24,7 +24,7 @@ pub(super) struct ClientConnection {
 }
 
 impl ClientConnection {
-    /// A client that reconnects keeps its session and gets another port.
+    /// Returns a key that identifies this connection. It includes the address, because a client that reconnects keeps its session but gets another port.
     pub(super) fn key(&self) -> (SessionId, &str) {
         (self.session, &self.client)
     }
@@ -40,10 +40,10 @@ pub(super) struct ServerStatus {
 /// Any connection that counts towards `maxClientCnxns`, with or without a session.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Socket {
-    /// As in [`ClientConnection`].
+    /// The client's address, in the same format as in [`ClientConnection`].
     pub(crate) client: String,
     pub(crate) session: Option<SessionId>,
-    /// The number of its requests.
+    /// The number of requests that the server has received on this connection.
     pub(super) received: u64,
 }
 
@@ -52,7 +52,7 @@ impl Socket {
         host_of(&self.client).trim_matches(['[', ']'])
     }
 
-    /// Whether it carries a four-letter word, such as the one that has listed it.
+    /// Returns whether this connection carries a four-letter word, such as the very query that listed it.
     pub(super) fn is_query(&self) -> bool {
         self.session.is_none() && self.received > 0
     }
@@ -60,20 +60,20 @@ impl Socket {
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct ServerSettings {
-    /// Its `myid`.
+    /// The server's `myid`.
     pub(super) id: Option<u64>,
     /// `maxClientCnxns`. `None` if there is no limit.
     pub(crate) host_limit: Option<u64>,
 }
 
-/// In bytes. If `dataLogDir` is not set, both are the size of the same folder.
+/// The sizes of a server's snapshot and log folders, in bytes. If `dataLogDir` is not set, both values describe the same folder.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Deserialize)]
 pub(super) struct FolderSizes {
     pub(super) datadir_size: u64,
     pub(super) logdir_size: u64,
 }
 
-/// The sessions with a data, exists or persistent watch on each path from the root of the ensemble.
+/// Each watched path, with the sessions that have a data, exists or persistent watch on it. The paths include the chroot.
 pub(super) type WatchedPaths = Vec<(String, Vec<SessionId>)>;
 
 /// The sessions of the whole ensemble.
@@ -81,13 +81,13 @@ pub(super) type WatchedPaths = Vec<(String, Vec<SessionId>)>;
 pub(super) struct SessionDump {
     /// When each session expires, in milliseconds by a clock with an unknown zero. Followers don't report it.
     pub(super) expiries: BTreeMap<SessionId, i64>,
-    /// Only followers report it.
+    /// The timeout of each session in milliseconds. Only followers report timeouts.
     pub(super) timeouts: BTreeMap<SessionId, u32>,
     /// The connections of this server, if the answer lists them.
     pub(super) connections: Option<Vec<ClientConnection>>,
     /// The owners of the ephemeral znodes that match the [`OwnerFilter`].
     pub(super) owners: BTreeMap<ZnodePath, SessionId>,
-    /// The same for some that the filter's tree lacks. Most are newer than that tree.
+    /// The owners of a limited number of ephemeral znodes that are missing from the filter's tree. Most of these znodes are just newer than that tree.
     pub(super) unmirrored: BTreeMap<ZnodePath, SessionId>,
 }
 
@@ -104,7 +104,7 @@ pub(super) type Watchers = BTreeMap<ZnodePath, BTreeSet<SessionId>>;
 /// Selects the watches at and below these locks, and on these single znodes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct WatchFilter {
-    /// Servers report paths from the root of the ensemble, the console uses paths below its chroot.
+    /// The console's chroot. Servers report full paths, while the console uses paths relative to this chroot.
     pub(super) chroot: ZnodePath,
     pub(super) locks: Vec<ZnodePath>,
     pub(super) znodes: Vec<ZnodePath>,
@@ -148,7 +148,7 @@ impl SessionDump {
     }
 }
 
-/// `None` if the path is outside the chroot.
+/// Converts a path on the server to a path relative to the chroot. Returns `None` if the path is outside the chroot.
 pub(crate) fn below_chroot<'a>(chroot: &ZnodePath, server_path: &'a str) -> Option<&'a str> {
     if chroot.is_root() {
         return Some(server_path);
@@ -159,8 +159,7 @@ pub(crate) fn below_chroot<'a>(chroot: &ZnodePath, server_path: &'a str) -> Opti
     }
 }
 
-/// Whether the path is the lock, below it, or in the directory beside it where the waiters of kazoo's semaphore queue (kazoo 2.11,
-/// `Semaphore.__init__`).
+/// Returns whether a path is the lock itself, is below it, or is in the sibling directory in which the waiters of a kazoo semaphore queue up (kazoo 2.11, `Semaphore.__init__`).
 pub(super) fn belongs_to_lock(lock: &ZnodePath, path: &str) -> bool {
     let below = |rest: &str| rest.is_empty() || rest.starts_with('/');
     let rest = if lock.is_root() {

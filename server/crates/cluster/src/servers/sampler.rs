@@ -24,15 +24,15 @@ use crate::options::Options;
 use crate::zookeeper::SessionHandle;
 
 const COMPARISON_RETRY_PAUSE: Duration = Duration::from_secs(3);
-/// After this many answers that fit together, a load balancer is examined again.
+/// After this many consecutive answers that could all come from one server, an address that was taken for a load balancer is examined again.
 const STEADY_ROUNDS: u32 = 10;
 
 #[derive(Debug)]
 pub(crate) struct Sampler {
     ensemble: PolledEnsemble,
-    /// Not those of the metrics, which count the queries that users cause.
+    /// The sampler's own query counters. They are separate from the exported metrics, which count the queries that users cause.
     counts: Arc<QueryCounts>,
-    /// One for each of the ensemble's `servers`, in the same order.
+    /// The state of each address, in the same order as `ensemble.servers`.
     addresses: Vec<Address>,
     comparison_failed_at: Option<Instant>,
     /// The console's session and the addresses that answered in the last round.
@@ -41,19 +41,19 @@ pub(crate) struct Sampler {
     seen: BTreeSet<u64>,
 }
 
-/// The results so far for one address.
+/// Everything that the sampler has learned about one address.
 #[derive(Debug)]
 struct Address {
     name: String,
     origin: Origin,
     contact: Contact,
-    /// From `conf` or from the console's session. Kept while the server is out.
+    /// The server id, as learned from `conf` or from the console's session. It is kept while the server is down.
     reported_id: Option<u64>,
-    /// The member that `/zookeeper/config` once had at this address.
+    /// The id of the member that `/zookeeper/config` formerly listed at this address.
     former_id: Option<u64>,
     identity: Identity,
     poller: DetailsPoller,
-    /// While it is the only way to some members, and leads to several.
+    /// The survey of the servers behind this address. It exists while the address is a load balancer, and is the only way to reach some members.
     survey: Option<Survey>,
 }
 
@@ -62,14 +62,14 @@ struct Address {
 enum Contact {
     NeverReached(Failure),
     Answering(Box<Statistics>),
-    /// A member has answered there, if only to say that it does not serve.
+    /// The last query failed, but a member has answered at this address before, even if only to say that it is not serving.
     Lost(Failure),
 }
 
 /// Where an address leads. `same_as` is another address of the same server.
 #[derive(Debug)]
 enum Identity {
-    /// It was not compared with the others since the last break in its answers.
+    /// The address has not been compared with the others since its answers were last interrupted.
     Assumed {
         same_as: Option<String>,
     },
@@ -79,22 +79,22 @@ enum Identity {
     Balancer {
         steady_rounds: u32,
     },
-    /// Its answers have fitted together for so long that it is compared again.
+    /// The address was taken for a load balancer, but its answers have looked like those of one server for so long that it is compared again.
     SteadyBalancer,
 }
 
-/// The answer of one server, whatever addresses it has.
+/// The answer of one server, regardless of how many addresses lead to it.
 #[derive(Debug, Clone)]
 pub(crate) struct Sample {
     pub(crate) name: String,
-    /// Its other addresses in the connect string.
+    /// The server's other addresses in the connect string.
     pub(crate) aliases: Vec<String>,
     pub(crate) id: Option<u64>,
-    /// Whether it is in the connect string.
+    /// Whether the server is in the connect string.
     pub(crate) is_configured: bool,
-    /// Whether it has answered at this address, in this round or an earlier one.
+    /// Whether the server has answered at this address, in this round or an earlier one.
     pub(crate) has_answered: bool,
-    /// Whether it was seen at another address, and the console can reach the addresses of other members. Its silence then counts.
+    /// Whether the server is expected to answer here, so that silence counts as evidence against it. That is the case if it was seen at another address, and the console can reach the addresses of other members.
     pub(crate) is_expected: bool,
     /// Whether the address leads to several servers. The answer then has no counters.
     pub(crate) is_balanced: bool,
@@ -106,7 +106,7 @@ pub(crate) struct Sample {
 pub(crate) enum Failure {
     NotServing,
     Silent,
-    /// It closes the connection, as at a connection limit. So does a proxy without its server.
+    /// The connection was closed without an answer. A server does that at its connection limit, and so does a proxy whose server is down.
     Closed,
     Blind(BlindSpot),
 }
@@ -130,7 +130,7 @@ impl Sample {
         matches!(&self.answer, Ok(statistics) if statistics.role.is_serving())
     }
 
-    /// The error says why further queries cannot reach this server.
+    /// Returns the statistics of this one server, or the reason why further queries cannot reach it.
     pub(crate) fn own_statistics(&self) -> Result<&Statistics, QueryError> {
         if self.is_balanced {
             return Err(QueryError::LoadBalanced);
@@ -184,13 +184,13 @@ impl Sampler {
         }
     }
 
-    /// `config` is the data of `/zookeeper/config`, or `None` if `session` cannot read it.
+    /// Updates the list of members. `config` is the data of `/zookeeper/config`, or `None` if `session` cannot read it.
     pub(crate) async fn update_members(&mut self, config: Option<&[u8]>, session: &SessionHandle) {
         let own = OwnSession::of(session);
         self.ensemble.update_members(config, &own).await;
     }
 
-    /// `None` if the members are unknown.
+    /// Returns the quorum rule, or `None` if the members are unknown.
     pub(crate) fn rule(&self) -> Option<QuorumRule> {
         self.ensemble.rule.clone()
     }
@@ -205,7 +205,7 @@ impl Sampler {
         addresses.any(|address| address.identity.is_balancer())
     }
 
-    /// Of several load balancers, the one that shows the most servers counts.
+    /// Returns what is known about the servers behind a load balancer. If there are several load balancers, the one that shows the most servers is used.
     pub(crate) fn sightings(&self) -> Sightings {
         let surveys = self.addresses.iter().flat_map(|address| &address.survey);
         let sightings = surveys.map(Survey::sightings);
@@ -225,13 +225,13 @@ impl Sampler {
                 .filter(|address| address.contact.is_answering())
         };
 
-        // A load balancer can have the host of a member, but then it is the only address that answers.
+        // Addresses that match members count as distinct if more than one answers. A load balancer can share a member's host, but then it is the only address that answers.
         answering().all(|address| address.identity.is_compared())
             || answering().count() > 1
                 && answering().all(|address| matches!(address.origin, Origin::Configured(_)))
     }
 
-    /// One sample for each server. `session` is the mirror's, while it works.
+    /// Queries all servers, and returns one sample for each. `session` is the mirror's session, if that is working.
     pub(crate) async fn sample(
         &mut self,
         request: DetailsRequest,
@@ -260,7 +260,7 @@ impl Sampler {
         samples
     }
 
-    /// The way to list the watches of a sample's server.
+    /// Returns a source from which the watches of a sample's server can be listed.
     pub(crate) fn watch_source(&self, sample: &Sample) -> Result<WatchSource, QueryError> {
         let total = sample.own_statistics()?.watches;
 
@@ -270,7 +270,7 @@ impl Sampler {
         Ok(WatchSource::new(server, total))
     }
 
-    /// By address. It includes the queries for session details.
+    /// Returns the paused queries of each address, including the queries for session details.
     pub(crate) fn paused_queries(&self) -> BTreeMap<String, Vec<PausedQuery>> {
         let all = self.ensemble.servers.iter().map(|server| {
             let paused = server.budget.lock().paused(Instant::now());
@@ -279,7 +279,7 @@ impl Sampler {
         all.filter(|(_, paused)| !paused.is_empty()).collect()
     }
 
-    /// Tells the budgets, and so the other pollers, which addresses are load balancers.
+    /// Records in the budgets which addresses are load balancers, so that the other pollers know it too.
     fn share_identities(&self) {
         let members = u32::try_from(self.members().len()).unwrap_or_default();
         let are_distinct = self.are_servers_distinct();
@@ -354,7 +354,7 @@ impl Sampler {
         join_all(others).await;
     }
 
-    /// When a server comes or goes, a name or a proxy may move on to another one, whose counters can fit by chance.
+    /// Forgets where unmatched addresses lead whenever a server comes or goes. A DNS name or a proxy may then switch to another server, whose counters can look continuous by chance.
     fn notice_changes(&mut self, session: Option<SessionId>) {
         let answering = self
             .addresses
@@ -418,7 +418,7 @@ impl Sampler {
             return;
         };
 
-        // Of an address that is listed twice, the first counts.
+        // If an address is listed twice, its first entry wins.
         let destinations: BTreeMap<_, _> = destinations.into_iter().rev().collect();
         for address in &mut self.addresses {
             if let Some(found) = destinations.get(&address.name) {
@@ -431,7 +431,7 @@ impl Sampler {
         self.addresses.iter().find(|address| address.name == name)
     }
 
-    /// A server appears under an address that answers, or has answered. Its own address as a member is preferred.
+    /// Returns one sample for each server. The sample is named after an address that answers or has answered, preferably the member's own address.
     fn distinct_samples(&self) -> Vec<Sample> {
         let mut groups: Vec<Vec<&Address>> = Vec::new();
         for address in &self.addresses {
@@ -497,15 +497,14 @@ impl Sampler {
         }
     }
 
-    /// Gives each member a sample. An address without an id stands for one of the members that the console has never reached, although
-    /// it cannot tell for which.
+    /// Ensures that each member has a sample. An address without a server id is assumed to lead to one of the members that the console has never reached, although it is unknown which one.
     fn fit_to_members(&self, samples: &mut Vec<Sample>, session: Option<SessionId>) {
         let members = self.members();
         if members.is_empty() {
             return;
         }
 
-        // A load balancer is no server. It is listed only if nothing serves, because its answer is then the last evidence.
+        // A load balancer is not a server. It is listed only if no server is serving, because its answer is then the only evidence left.
         let is_surveyed = self
             .addresses
             .iter()
@@ -547,7 +546,7 @@ impl Sampler {
             sample.answer = Err(Failure::Blind(BlindSpot::LoadBalanced));
         }
 
-        // A server keeps its place and its colour, whichever address leads to it.
+        // Samples are sorted by id, so that a server keeps its position and colour in the UI, whichever address leads to it.
         samples.sort_by_key(|sample| (sample.id.is_none(), sample.id));
     }
 }
@@ -557,7 +556,7 @@ impl Contact {
         match (self, answer) {
             (_, Ok(statistics)) => Self::Answering(Box::new(statistics)),
             (_, Err(Failure::NotServing)) => Self::Lost(Failure::NotServing),
-            // An unrelated standalone server does not serve while it starts, and only shows afterwards that it is no member.
+            // A server that turns out not to be a member counts as never reached. An unrelated standalone server says "not serving" while it starts, and is only recognized afterwards.
             (_, Err(failure @ Failure::Blind(BlindSpot::NoAddress)))
             | (Self::NeverReached(_), Err(failure)) => Self::NeverReached(failure),
             (Self::Answering(_) | Self::Lost(_), Err(failure)) => Self::Lost(failure),
@@ -583,7 +582,7 @@ impl Contact {
 impl Identity {
     fn record_comparison(&mut self, found: &Destination) {
         *self = match (&*self, found) {
-            // A few answers in a row may come from one server by chance.
+            // One comparison cannot rule out a load balancer, because a few answers in a row may come from one server by chance.
             (Self::Balancer { .. }, _) => return,
             (_, Destination::SeveralServers) => Self::Balancer { steady_rounds: 0 },
             (_, Destination::SameAs(name)) => Self::Compared {
@@ -593,7 +592,7 @@ impl Identity {
         };
     }
 
-    /// An answer continues the one before it.
+    /// Records that the latest answer could have come from the same server as the previous one.
     fn record_steady_round(&mut self) {
         if let Self::Balancer { steady_rounds } = self {
             *steady_rounds += 1;
@@ -663,7 +662,7 @@ impl Address {
         self.identity.same_as().unwrap_or(&self.name)
     }
 
-    /// Two that answer with the same id may be of different ensembles, so then only the comparison counts.
+    /// Returns whether two addresses lead to the same server. If both answer and have been compared, the same id is not enough, because they may belong to different ensembles.
     fn is_same_server(&self, other: &Self) -> bool {
         let is_distinct =
             |address: &Self| address.contact.is_answering() && address.identity.is_compared();

@@ -30,9 +30,9 @@ use crate::options::Options;
 use crate::zookeeper::{Dialer, Endpoint, Server, SessionHandle};
 
 const QUERY_TIMEOUT: Duration = Duration::from_secs(2);
-/// Short enough that a silent server is asked every two seconds.
+/// The timeout for `srvr` and `server_stats`. It is short enough that even a silent server is queried every two seconds.
 const STATISTICS_TIMEOUT: Duration = Duration::from_millis(1_500);
-/// How long an unavailable AdminServer is not tried again if four-letter words can be used.
+/// The pause before an unavailable AdminServer is tried again, if four-letter words can be used in the meantime.
 const ADMIN_RETRY_PAUSE: Duration = Duration::from_secs(60);
 
 #[derive(Debug, Clone)]
@@ -46,7 +46,7 @@ pub(super) struct PolledServer {
     /// The console's session, if it is connected to this address and was missing from an answer. The address is then that of a load
     /// balancer, and two answers may come from different servers.
     missed_session: Arc<Mutex<Option<SessionId>>>,
-    /// For each query.
+    /// The timeout for each query.
     pub(super) timeout: Duration,
     counts: Arc<QueryCounts>,
 }
@@ -63,7 +63,7 @@ struct Admin {
 enum AdminStatus {
     Unknown,
     Available,
-    /// Since when, and why.
+    /// The AdminServer has been unavailable since this time, for this reason.
     Unavailable(Instant, AdminProblem),
 }
 
@@ -72,7 +72,7 @@ enum AdminStatus {
 pub(super) struct OwnSession {
     pub(super) id: SessionId,
     pub(super) timeout_ms: i64,
-    /// The server of the connect string that it uses.
+    /// The server from the connect string to which the session is connected.
     pub(super) server: Option<Server>,
 }
 
@@ -84,7 +84,7 @@ pub(super) struct ServerAnswer {
     pub(super) member_id: Option<u64>,
     /// Whether the address leads to several servers.
     pub(super) is_balanced: bool,
-    /// `None` if they are unknown.
+    /// The server's client connections, or `None` if they are unknown.
     pub(super) connections: Option<Vec<ClientConnection>>,
     pub(super) dump: Option<SessionDump>,
     /// When the query was sent.
@@ -154,7 +154,7 @@ impl ServerAnswer {
         )
     }
 
-    /// Replaces an answer that came from another member.
+    /// Returns the placeholder for an answer that turned out to come from the member `other` instead of this one.
     pub(super) fn misdirected(&self, other: &str) -> Self {
         let problem = SourceProblem::DuplicateServer {
             other: Verbatim::new(other),
@@ -179,7 +179,7 @@ impl ServerAnswer {
         }
     }
 
-    /// Watches mean nothing without the connections of the same server.
+    /// Fails unless the server's connections are known, because its watches cannot be interpreted without them.
     pub(super) fn check_can_list_watches(&self) -> Result<(), QueryError> {
         let problem = self.source.problems.first().and_then(Statement::fact);
 
@@ -228,7 +228,7 @@ impl ServerWatches {
 }
 
 impl PolledServer {
-    /// Takes no password from `options`, because the address may come from ZooKeeper.
+    /// Creates the client for one server. It uses no password from `options`, because the address may have been supplied by ZooKeeper itself.
     pub(super) fn new(
         target: &Target,
         options: &Options,
@@ -337,7 +337,7 @@ impl PolledServer {
         }
     }
 
-    /// Whether this list of connections, or an earlier one, came from another server than that of the console's session.
+    /// Returns whether the address leads to several servers. That is proven if the console's session uses this address, but is missing from this list of connections or an earlier one.
     fn is_balanced(&self, connections: &[ClientConnection], own: Option<&OwnSession>) -> bool {
         let is_candidate = |own: &&OwnSession| {
             self.target.origin == Origin::Unmatched
@@ -418,7 +418,7 @@ impl PolledServer {
         }
     }
 
-    /// Uses the interface that answered the last query for sessions.
+    /// Sends a query through the AdminServer or as a four-letter word, whichever answered the last query for sessions.
     async fn query_either<'a, T, A, W>(
         &'a self,
         query: StatusQuery,
@@ -445,8 +445,7 @@ impl PolledServer {
             .map(|admin| &admin.server)
     }
 
-    /// Afterwards the AdminServer is available only if its answers count. One that is merely slow stays so, because the same words
-    /// would cost the server as much.
+    /// Queries the AdminServer for connections and sessions, and marks it as unavailable if that fails. An AdminServer that is merely slow stays available, because the four-letter words would cost the server just as much.
     async fn query_admin(
         &mut self,
         filter: &OwnerFilter,
@@ -475,8 +474,7 @@ impl PolledServer {
         (connections, dump)
     }
 
-    /// Fails if the AdminServer is turned off, unavailable or another server's. One that has never answered may be disabled, so its
-    /// silence says nothing about the server, and is not charged to the budget.
+    /// Returns the AdminServer, or fails if it is turned off, is unavailable, or belongs to another server. An AdminServer that has never answered may simply be disabled, so its silence says nothing about the server, and is not charged to the budget.
     pub(super) async fn find_admin(&mut self) -> Result<AdminServer, QueryError> {
         let is_due = |admin: &&Admin| !(self.uses_four_letter_words && admin.is_paused());
         let admin = self
@@ -568,7 +566,7 @@ impl PolledServer {
         })
     }
 
-    /// The statistics of a single query, for an address where the next one may reach another server.
+    /// Returns the statistics that a single query provides. This is for an address at which a second query may reach a different server.
     pub(super) async fn single_answer(&mut self) -> Result<Statistics, QueryError> {
         if self.allows(StatusQuery::Metrics) {
             match self.metrics().await {
@@ -585,7 +583,7 @@ impl PolledServer {
         })
     }
 
-    /// Whether a word or its command is worth sending, without first probing the AdminServer.
+    /// Returns whether a query can currently be sent, as a four-letter word or an AdminServer command. This does not probe the AdminServer.
     pub(super) fn allows(&self, query: StatusQuery) -> bool {
         self.has_interface(query) && self.check_budget(query).is_ok()
     }
@@ -607,7 +605,7 @@ impl PolledServer {
     pub(super) async fn basic_statistics(&mut self, turn: usize) -> Result<Statistics, QueryError> {
         let by_name = self.probe().await?.parse(Instant::now())?;
         let server = &self.target.server;
-        // A certificate is valid for the name, and rarely for its addresses.
+        // With TLS, only the name is queried, because a certificate is rarely valid for the name's IP addresses.
         if by_name.role != ServerRole::Standalone || server.tls || !self.uses_four_letter_words {
             return Ok(by_name);
         }
@@ -628,7 +626,7 @@ impl PolledServer {
         Ok(by_ip.unwrap_or(by_name))
     }
 
-    /// Prefers `srvr`, because it tests the port that clients use.
+    /// Queries the basic statistics to see whether the server is up. `srvr` is preferred, because it tests the port that clients use.
     async fn probe(&mut self) -> Result<Fields, QueryError> {
         let start = Instant::now();
         let answer = if self.uses_four_letter_words {
@@ -746,7 +744,7 @@ impl PolledServer {
         answer
     }
 
-    /// Only `srvr` and `server_stats` may use this directly, and so bypass the budget.
+    /// Sends a query with a timeout, without checking the budget. Only `srvr` and `server_stats` may call this directly.
     async fn send<T>(
         &self,
         limit: Duration,
@@ -765,7 +763,7 @@ impl PolledServer {
         answer
     }
 
-    /// Why neither interface has answered. `failures` are those of the one that was tried last.
+    /// Explains why neither the AdminServer nor the four-letter words gave an answer. `failures` are from whichever was tried last.
     fn describe_problem(&self, failures: Vec<FailedQuery>) -> SourceProblem {
         let is_too_costly = failures.iter().any(|failure| failure.error.is_too_costly());
         if is_too_costly && !self.budget.lock().is_lost() {

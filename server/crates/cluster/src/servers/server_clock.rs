@@ -7,7 +7,7 @@
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
-/// The samples of about a minute.
+/// The number of samples that are kept, which covers about a minute.
 const MAX_SAMPLES: usize = 12;
 const MAX_SAMPLE_AGE: Duration = Duration::from_secs(60);
 /// A larger change of the offset means that the server runs on another machine now.
@@ -80,7 +80,7 @@ impl ServerClock {
 mod tests {
     use super::*;
 
-    /// `ExpiryQueue.roundToNextInterval`.
+    /// Rounds an expiry like ZooKeeper's `ExpiryQueue.roundToNextInterval`.
     fn bucket(server_ms: i64, timeout_ms: i64, tick_ms: i64) -> i64 {
         ((server_ms + timeout_ms) / tick_ms + 1) * tick_ms
     }

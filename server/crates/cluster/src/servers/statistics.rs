@@ -10,7 +10,7 @@ use zooscope_protocol::tree::session::QueryError;
 use super::responses::printable_word;
 use crate::zookeeper::{SrvrAnswer, short_version};
 
-/// The labels of `srvr`, with the keys of `monitor`.
+/// Maps each label of `srvr` to the matching key of `monitor`.
 const SRVR_LABELS: [(&str, &str); 7] = [
     ("Zookeeper version", "version"),
     ("ClickHouse Keeper version", "version"),
@@ -21,11 +21,11 @@ const SRVR_LABELS: [(&str, &str); 7] = [
     ("Node count", "znode_count"),
 ];
 
-/// Values by the keys of `monitor`, which are those of `mntr` without `zk_`.
+/// A server's raw statistics, stored under the keys of `monitor`. Those keys are the same as in `mntr`, without the prefix `zk_`.
 #[derive(Debug, Default)]
 pub(super) struct Fields {
     pub(super) values: BTreeMap<String, String>,
-    /// Only `srvr` has it.
+    /// The server's last zxid. `srvr` reports it, but `mntr` does not.
     pub(super) zxid: Option<Zxid>,
 }
 
@@ -41,38 +41,38 @@ pub(crate) struct Statistics {
     pub(crate) write_latencies: Option<LatencyTotals>,
     pub(crate) fsyncs: Option<LatencyTotals>,
     pub(crate) max_latency_ms: Option<u64>,
-    /// This and the next two count from the start of the process, also across elections.
+    /// The number of refused connections. Like `throttled_requests` and `expired_sessions`, it counts from the start of the process, and is not reset by elections.
     pub(crate) refused_connections: Option<u64>,
     pub(crate) throttled_requests: Option<u64>,
-    /// The leader expires all sessions but local ones. Closed sessions are not counted (`SessionTrackerImpl.run`).
+    /// The number of sessions that this server has expired. The leader expires all sessions except local ones. Closed sessions are not counted (`SessionTrackerImpl.run`).
     pub(crate) expired_sessions: Option<u64>,
-    /// Those of the whole ensemble.
+    /// The number of global sessions in the whole ensemble.
     pub(crate) global_sessions: Option<u64>,
     pub(crate) local_sessions: Option<u64>,
     pub(crate) outstanding: Option<u64>,
     /// The number of requests since the last election or the start, including four-letter words.
     pub(crate) received: Option<u64>,
-    /// Without that of the query.
+    /// The number of connections, not counting the connection of the status query itself.
     pub(crate) connections: Option<u64>,
     pub(crate) watches: Option<u64>,
     pub(crate) znodes: Option<u64>,
-    /// One for each write to a tree that differs from the leader's, including those replayed at the start (observed with 3.9.6).
+    /// The number of digest mismatches. Each write to a tree that differs from the leader's adds one, including the writes that are replayed at startup (observed with 3.9.6).
     pub(crate) digest_mismatches: Option<u64>,
     pub(crate) open_files: Option<u64>,
     pub(crate) max_files: Option<u64>,
-    /// An election resets it, unlike most counters.
+    /// The server's uptime. Unlike most counters, it is reset by an election.
     pub(crate) uptime_ms: Option<u64>,
-    /// Since the start of the process, including the one at the start.
+    /// The number of elections since the process started, including the initial one.
     pub(crate) elections: Option<u64>,
-    /// Only on the leader, which is included. It counts a follower that hangs or is cut off for `syncLimit` more ticks.
+    /// The number of voters that are in sync, including the leader, which alone reports it. A follower that hangs or is cut off is still counted for `syncLimit` ticks.
     pub(crate) synced_voters: Option<usize>,
     /// Whether values are missing because `mntr` is not in the whitelist.
     pub(crate) needs_whitelist: bool,
-    /// Whether they are missing because `mntr` is too costly.
+    /// Whether values are missing because `mntr` is paused for being too costly.
     pub(crate) is_paused: bool,
 }
 
-/// Durations since the server started.
+/// The sum and the number of all measured durations since the server started.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct LatencyTotals {
     pub(crate) sum_ms: u64,
@@ -80,7 +80,7 @@ pub(crate) struct LatencyTotals {
 }
 
 impl LatencyTotals {
-    /// `None` if nothing has finished in between, or the counters were reset, as by a restart.
+    /// Returns the mean duration between two readings, in microseconds. Returns `None` if nothing has finished in between, or if the counters were reset, for example by a restart.
     pub(crate) fn mean_us(earlier: Option<Self>, later: Option<Self>) -> Option<u64> {
         let sum_ms = later?.sum_ms.checked_sub(earlier?.sum_ms)?;
         let count = later?.count.checked_sub(earlier?.count)?;
@@ -89,7 +89,7 @@ impl LatencyTotals {
 }
 
 impl Statistics {
-    /// Keeps only what is true of the ensemble, whichever server has answered.
+    /// Keeps only the role and the version. The counters are dropped, because it is unknown which server they belong to.
     pub(super) fn without_counters(self) -> Self {
         Self {
             version: self.version,
@@ -127,11 +127,11 @@ impl Fields {
         }
     }
 
-    /// For a value of `srvr` or `mntr`.
+    /// Stores one value from `srvr` or `mntr`.
     fn insert(&mut self, key: &str, value: &str) {
         self.values.insert(key.to_owned(), value.trim().to_owned());
 
-        // ZooKeeper counts the connection of the four-letter word itself. Keeper's version begins with `v`; its count is left alone.
+        // ZooKeeper includes the connection of the four-letter word in its count, so one is subtracted. The count of ClickHouse Keeper, whose version begins with `v`, is left as it is.
         let is_keeper =
             (self.values.get("version")).is_some_and(|version| version.starts_with('v'));
         if key == "num_alive_connections"
@@ -143,7 +143,7 @@ impl Fields {
         }
     }
 
-    /// With the Prometheus provider, counters are floats too.
+    /// Parses a value as a float, because with the Prometheus metrics provider, even counters are floats.
     fn number(&self, key: &str) -> Option<f64> {
         let number: f64 = self.values.get(key)?.parse().ok()?;
         (number.is_finite() && number >= 0.0).then_some(number)
@@ -153,13 +153,13 @@ impl Fields {
         self.number(key).map(|number| number as u64)
     }
 
-    /// A busy ZooKeeper 3.8.0 reports -1 now and then.
+    /// Returns the number of outstanding requests, clamped to 0, because a busy ZooKeeper 3.8.0 occasionally reports -1.
     fn outstanding(&self) -> Option<u64> {
         let number: f64 = self.values.get("outstanding_requests")?.parse().ok()?;
         number.is_finite().then_some(number.max(0.0) as u64)
     }
 
-    /// `synced_followers` includes removed servers that still run (`Leader.getNonVotingFollowers`).
+    /// Returns the number of synced voters, including the leader. Non-voting followers are subtracted, because `synced_followers` includes removed servers that still run (`Leader.getNonVotingFollowers`).
     fn synced_voters(&self) -> Option<usize> {
         let removed = self
             .count("synced_non_voting_followers")
@@ -182,8 +182,7 @@ impl Fields {
             && roles.is_none_or(|(later, earlier)| later == earlier)
     }
 
-    /// The default provider writes `sum_NAME` and `cnt_NAME`, and that for Prometheus `NAME_sum` and `NAME_count`. All other keys that
-    /// we read are the same (observed with the provider of 3.9.5).
+    /// Adds up the sums and counts of the given summary metrics. The default metrics provider names them `sum_NAME` and `cnt_NAME`, and the Prometheus provider `NAME_sum` and `NAME_count`. All other keys that the console reads are the same in both (observed with 3.9.5).
     fn totals(&self, summaries: &[&str]) -> Option<LatencyTotals> {
         let total = |prefix: &str, suffix: &str| {
             let mut counts = summaries.iter().map(|name| {
@@ -248,7 +247,7 @@ impl Fields {
 
 #[cfg(test)]
 impl Statistics {
-    /// From the lines of `srvr` and `mntr`.
+    /// Parses statistics from a text with lines of `srvr` and `mntr`.
     pub(crate) fn from_lines(text: &str, at: Instant) -> Option<Self> {
         let mut fields = Fields::from_srvr(&SrvrAnswer::parse(text));
         for line in text.lines() {
@@ -308,7 +307,7 @@ mod tests {
         );
     }
 
-    /// The keys of a leader with `PrometheusMetricsProvider`. Java writes a large double with an exponent.
+    /// The text has the keys of a leader that uses `PrometheusMetricsProvider`. Java writes a large double with an exponent.
     #[test]
     fn prometheus_provider_gives_every_value() {
         let text = "\

@@ -1,5 +1,4 @@
-//! Counts the servers behind a load balancer, where each answer may come from another one. No answer is combined with another, and
-//! each counts only for a few seconds.
+//! Counts the servers behind a load balancer, where each answer may come from a different server. Answers are never combined, and each is only valid for a few seconds.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -14,13 +13,13 @@ use super::identity::is_continuous;
 use super::server::PolledServer;
 use super::statistics::Statistics;
 
-/// Three rounds, in which even a random choice reaches each server. A lost server is forgotten within ten seconds.
+/// How long an answer is valid. This covers three rounds, in which even a random load balancer reaches every server. A lost server is forgotten within ten seconds.
 const MAX_AGE: Duration = Duration::from_secs(5);
 const QUERIES_PER_MEMBER: usize = 4;
 const MAX_QUERIES: usize = 32;
-/// For the statistics, and again for the ids.
+/// The time that one round may spend on querying statistics. It may spend the same time again on querying server ids.
 const TIME_PER_ROUND: Duration = Duration::from_secs(1);
-/// In between, a query may take four times as long as the last one, so that a hanging server leaves time for the others.
+/// The lower bound for a query's timeout. Within the bounds, the timeout is four times the duration of the last query, so that a hanging server leaves time for the others.
 const MIN_TIMEOUT: Duration = Duration::from_millis(400);
 const MAX_TIMEOUT: Duration = Duration::from_millis(1_500);
 const PROBE_INTERVAL: Duration = Duration::from_secs(60);
@@ -28,14 +27,14 @@ const PROBE_INTERVAL: Duration = Duration::from_secs(60);
 /// The recent answers of one address.
 #[derive(Debug, Default)]
 pub(super) struct Survey {
-    /// The console's. An election ends it, and also changes the roles and resets the counters.
+    /// The console's session during these answers. A new session restarts the survey, because an election ends the session, and also changes the roles and resets the counters.
     session: Option<SessionId>,
-    /// Those of servers that serve, the oldest first.
+    /// The recent answers from servers that are serving, the oldest first.
     answers: Vec<Statistics>,
     /// When each server last answered `conf`, which it does only while it serves.
     ids: BTreeMap<u64, Instant>,
     timed_out_at: Option<Instant>,
-    /// The time of the timeouts in the current series of queries.
+    /// The total time lost to timeouts in the current series of queries.
     wasted: Duration,
     /// When a server last said that it does not serve.
     refused_at: Option<Instant>,
@@ -50,11 +49,11 @@ pub(crate) struct Sightings {
     pub(crate) voters: usize,
     /// At least this many observers serve.
     pub(crate) observers: usize,
-    /// Servers that serve, the most recently seen first.
+    /// The ids of the servers that are serving, the most recently seen first.
     pub(crate) ids: Vec<u64>,
     /// The leader's last answer.
     pub(crate) leader: Option<Statistics>,
-    /// Whether a server may hang.
+    /// Whether a recent query has timed out, so that a server may be hanging.
     pub(crate) has_timeout: bool,
     /// Whether `mntr` is refused.
     pub(crate) needs_whitelist: bool,
@@ -69,7 +68,7 @@ impl Sightings {
 }
 
 impl Survey {
-    /// Returns the answer that stands for the address: that of a server that serves, if there is one.
+    /// Queries the address several times, and returns one answer that represents it, preferably from a server that is serving.
     pub(super) async fn poll(
         &mut self,
         server: &mut PolledServer,
@@ -84,7 +83,7 @@ impl Survey {
             };
         }
 
-        // Only the usual query finds out whether the AdminServer has become available.
+        // The regular statistics query is sent occasionally, because only it detects that the AdminServer has become available.
         if self.probed_at.get_or_insert_with(Instant::now).elapsed() >= PROBE_INTERVAL {
             self.probed_at = None;
             drop(server.statistics().await);
@@ -204,7 +203,7 @@ impl Survey {
         }
     }
 
-    /// `false` if one server can have given all recent answers.
+    /// Returns whether the recent answers must have come from more than one server.
     pub(super) fn has_several_servers(&self) -> bool {
         self.refused_at.is_some()
             || self.timed_out_at.is_some()
@@ -212,7 +211,7 @@ impl Survey {
     }
 
     pub(super) fn sightings(&self) -> Sightings {
-        // The console's session works only with a leader, even if that takes no clients.
+        // A working session proves that there is a leader, even if that leader accepts no clients and so was never seen.
         let followers = self.distinct(ServerRole::Follower);
         let has_leader = self.leader().is_some() || followers > 0 && self.session.is_some();
 
@@ -230,8 +229,7 @@ impl Survey {
         }
     }
 
-    /// The least number of servers that can have given the answers with this role. A server's count of requests never falls, so this
-    /// is the length of the longest series of answers in which it does.
+    /// Returns the minimum number of servers that could have given the answers with this role. One server's request count never falls, so this is the length of the longest subsequence of answers with falling counts.
     fn distinct(&self, role: ServerRole) -> usize {
         let mut series: Vec<(u64, usize)> = Vec::new();
 
@@ -240,7 +238,7 @@ impl Survey {
                 continue;
             };
 
-            // `srvr` counts itself, so one server never gives the same number twice. The AdminServer does.
+            // `srvr` counts its own request, so one server never reports the same number twice. Through the AdminServer, it can.
             let is_srvr = answer.needs_whitelist;
             let others = series
                 .iter()
@@ -254,8 +252,7 @@ impl Survey {
     }
 }
 
-/// The budget does not see the queries that [`Survey::ask`] cuts short. If other servers have answered, only their time counts, so that
-/// one hanging server does not hide the others at once.
+/// Charges the queries that [`Survey::ask`] has cut short, which the budget would otherwise miss. If other servers have answered, only the lost time is charged and no timeout, so that one hanging server does not immediately pause the queries to all of them.
 fn charge_timeouts(server: &PolledServer, query: StatusQuery, wasted: Duration, has_answer: bool) {
     if !wasted.is_zero() {
         let error = (!has_answer).then_some(QueryError::Timeout);

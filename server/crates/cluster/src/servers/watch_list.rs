@@ -9,7 +9,7 @@ use super::identity::check_single_server;
 use super::responses::{Socket, WatchedPaths};
 use super::server::PolledServer;
 
-/// A busy 3.9.6 took up to 2.6 s to list 199,000 watches.
+/// The timeout for listing watches. A busy ZooKeeper 3.9.6 took up to 2.6 s to list 199,000 watches.
 const LIST_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A copy of a polled server, so that listing its watches does not delay the health checks.
@@ -23,9 +23,9 @@ pub(crate) struct WatchSource {
 #[derive(Debug, Default)]
 pub(crate) struct WatchList {
     pub(crate) paths: WatchedPaths,
-    /// The number in `mntr`, which includes the watches on children (`DataTree.getWatchCount`).
+    /// The number of watches that `mntr` reports, which includes the watches on children (`DataTree.getWatchCount`).
     pub(crate) total: Option<u64>,
-    /// Empty if the server did not list them.
+    /// The server's connections. The list is empty if the server did not report them.
     pub(crate) sockets: Vec<Socket>,
 }
 
@@ -35,9 +35,9 @@ impl WatchSource {
         Self { server, total }
     }
 
-    /// `limit` applies to the AdminServer.
+    /// Lists the server's watches and connections. `limit` only applies if the AdminServer is used.
     pub(crate) async fn list(mut self, limit: WatchLimit) -> Result<WatchList, QueryError> {
-        // The sampler prefers words, so it may not have tried the AdminServer.
+        // The sampler prefers four-letter words, so it may not have tried the AdminServer yet.
         drop(self.server.find_admin().await);
         check_single_server(&self.server).await?;
         self.server.timeout = LIST_TIMEOUT;

@@ -1,5 +1,4 @@
-//! Lists the watches of one server. It applies no write meanwhile, and our timeout does not stop it. So it is asked only if it has just
-//! reported few enough watches, and while no other server is listing its own.
+//! Lists the watches of one server. The server applies no writes while it builds the list, and the console's timeout does not stop it. So a server is only asked if it has just reported a small enough number of watches, and no other server is listing its watches.
 
 use std::time::{Duration, Instant};
 
@@ -12,14 +11,14 @@ use crate::servers::admin_server::AdminServer;
 use crate::servers::four_letter;
 use crate::servers::responses::{WatchFilter, WatchedPaths};
 
-/// An older total is requested again before the listing.
+/// If the total number of watches is older than this, it is queried again before the watches are listed.
 const MAX_TOTAL_AGE: Duration = Duration::from_secs(1);
-/// After a timeout that server may still be listing, so the others wait.
+/// How long other servers wait after one server's listing has timed out, because that server may still be busy with it.
 const PAUSE_AFTER_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long a listing waits for those of other servers.
+/// How long a listing waits for other servers to finish their listings.
 const TURN_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Shows that a server was within a limit at this time.
+/// Proof that a server's number of watches was within a limit at a given time.
 #[derive(Debug)]
 struct CheckedTotal {
     at: Instant,
@@ -27,7 +26,7 @@ struct CheckedTotal {
 }
 
 impl PolledServer {
-    /// `limit` applies to the AdminServer. The caller must have ruled out a load balancer.
+    /// Lists all watches of the server. `limit` only applies if the AdminServer is used. The caller must have checked that the address is not a load balancer.
     pub(in crate::servers) async fn all_watches(
         &self,
         limit: WatchLimit,
@@ -41,8 +40,7 @@ impl PolledServer {
         self.list_in_turn(checked, listing).await
     }
 
-    /// Lists the connections before and after the watches, because a client takes its watches along when it moves. The caller must
-    /// have ruled out a load balancer.
+    /// Lists the watches that match the filter. The connections are listed before and after, because a client takes its watches along when it moves to another server. The caller must have checked that the address is not a load balancer.
     pub(in crate::servers) async fn watches(
         &self,
         filter: &WatchFilter,
@@ -71,7 +69,7 @@ impl PolledServer {
         Ok(ServerWatches::new(status.zxid, &before, watchers, &after))
     }
 
-    /// Fails also if the total is unknown.
+    /// Fails if the server has too many watches to list them, or if their number is unknown.
     async fn check_total(&self, admin_limit: WatchLimit) -> Result<CheckedTotal, QueryError> {
         self.check_budget(StatusQuery::Watches)?;
 
@@ -85,7 +83,7 @@ impl PolledServer {
             return Err(QueryError::TooManyWatches { count, limit });
         }
 
-        // This comes after the total, which decides whether the AdminServer would help.
+        // The whitelist is checked after the total, because the total decides whether enabling the AdminServer would help.
         if !self.has_interface(StatusQuery::Watches) {
             return Err(QueryError::NotAllowed);
         }
@@ -95,7 +93,7 @@ impl PolledServer {
         })
     }
 
-    /// The number in `mntr` is the second choice, because it includes watches that are not listed.
+    /// Returns the number of watches that a listing would have. The count in `mntr` is only a fallback, because it includes watches that are not listed.
     async fn watch_total(&self) -> Result<u64, QueryError> {
         let total = self.query_either(
             StatusQuery::WatchTotal,
