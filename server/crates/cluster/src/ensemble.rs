@@ -57,15 +57,15 @@ pub use quotas::hard_quotas;
 
 const INTERVAL: Duration = Duration::from_secs(2);
 const CONFIG_TIMEOUT: Duration = Duration::from_millis(500);
-/// The pause after reading the quotas, for each request that it took.
+/// The pause between two reads of the quotas grows by this much for each request that the last read needed.
 const PAUSE_PER_QUOTA_REQUEST: Duration = Duration::from_millis(50);
 const MAX_UNSAVED: usize = 1_000;
 const DISK_INTERVAL: Duration = Duration::from_secs(60);
-/// How long the hosts are queried after a request for them.
+/// How long the servers keep being queried for their client hosts after a caller has requested them.
 const HOSTS_LIFETIME: Duration = Duration::from_secs(15);
 const HOSTS_TIMEOUT: Duration = Duration::from_secs(6);
 
-/// The health of one ensemble's servers, renewed every two seconds. Clones share it. Nothing that it returns is redacted.
+/// Tracks the health of one ensemble's servers, and updates it every two seconds. Clones share the same state. Nothing that it returns is redacted.
 #[derive(Debug, Clone, Default)]
 pub struct EnsembleWatcher(Arc<Mutex<State>>);
 
@@ -79,38 +79,37 @@ struct State {
     unlisted: Option<Result<Vec<Finding>, CheckGap>>,
     hosts_requested_at: Option<Instant>,
     watches: WatchCounter,
-    /// `None` while they are not requested.
+    /// The latest report of client hosts, or `None` while no caller requests them.
     hosts: watch::Sender<Option<Arc<HostReport>>>,
 }
 
 /// The state that continues after a restart of the console.
 #[derive(Debug)]
 pub(crate) struct EarlierRun {
-    /// The last one that was saved.
+    /// The last state of the ensemble that the earlier run saved.
     pub(crate) ensemble: Ensemble,
     pub(crate) outage: Outage,
-    /// The findings of its open incidents.
+    /// The findings of the incidents that the earlier run left open.
     pub(crate) open: Vec<Finding>,
 }
 
 impl EnsembleWatcher {
-    /// Has no servers before the first answers.
+    /// Returns the latest state of the ensemble. Its list of servers is empty until the first answers arrive.
     pub fn current(&self) -> Arc<Ensemble> {
         self.0.lock().current.clone()
     }
 
-    /// Grows with each new value of [`Self::current`].
+    /// Returns a number that increases whenever [`Self::current`] has a new value.
     pub fn version(&self) -> u64 {
         self.0.lock().sample_count
     }
 
-    /// An outage appears within six seconds if too few servers run, and after 30 s without a session at the latest. It lasts until
-    /// there is a session again.
+    /// Returns the current findings. An outage is reported within six seconds if too few servers run, and at the latest after 30 s without a session. It lasts until the console has a session again.
     pub fn findings(&self) -> Vec<Finding> {
         self.current().findings.clone()
     }
 
-    /// Makes the health unknown until the next round, because there may be none.
+    /// Resets the health to unknown but keeps the findings. Another round of queries may never come, so the old health must not stay on display.
     pub(crate) fn forget_health(&self) {
         let mut state = self.0.lock();
         let findings = state.current.findings.clone();
@@ -121,7 +120,7 @@ impl EnsembleWatcher {
         state.sample_count += 1;
     }
 
-    /// The marks that began or grew since the last call, the oldest first.
+    /// Returns the marks (events such as elections and outages) that began or were extended since the last call, the oldest first.
     pub(crate) fn take_marks(&self) -> Vec<EnsembleMark> {
         std::mem::take(&mut self.0.lock().unsaved_marks)
     }
@@ -131,9 +130,9 @@ impl EnsembleWatcher {
         std::mem::take(&mut self.0.lock().unsaved_states)
     }
 
-    /// The clients by host, with the last count of watches. Unless they are being queried already, it waits up to six seconds for the
-    /// next round, and as long for a new count. However many callers ask, a server lists its connections at most every five seconds,
-    /// and its watches every thirty. Without `watch_limit`, no count is started.
+    /// Returns the clients grouped by host, with the latest watch counts.
+    ///
+    /// Unless the hosts are already being queried, this waits up to six seconds for the next round, and up to six more for a new count of watches. No count is started if `watch_limit` is `None`. Regardless of the number of callers, a server lists its connections at most every five seconds, and its watches at most every thirty.
     pub async fn client_hosts(&self, watch_limit: Option<WatchLimit>) -> HostReport {
         let (mut rounds, watches) = {
             let mut state = self.0.lock();
@@ -251,8 +250,7 @@ impl EnsembleWatcher {
         }
     }
 
-    /// The recorder requests `dump` once a minute. After a reconnect it is requested at once, because a restart causes this fault.
-    /// An operator who opens the page does not wait for the first minute either.
+    /// Looks for ephemeral znodes that their directory does not list, using the `dump` that the recorder requests once a minute. A server restart causes this fault, so a `dump` is requested right after a reconnect. One is also requested if an operator opens the page before the first result.
     async fn watch_listings(&self, mirror: &Mirror, demand: &Demand) {
         let mut unlisted = UnlistedZnodes::new();
         mirror
@@ -296,7 +294,7 @@ impl EnsembleWatcher {
         }
     }
 
-    /// Keeps the last findings while ZooKeeper does not answer.
+    /// Polls the quotas. While ZooKeeper does not answer, the last findings are kept.
     async fn watch_quotas(&self, chroot: &ZnodePath, mirror: &Mirror) {
         let mut pause = INTERVAL;
         loop {
@@ -312,7 +310,7 @@ impl EnsembleWatcher {
     }
 }
 
-/// Not while the mirror is stale, because waiting for its server would delay the queries that explain why.
+/// Reads the list of members from the ensemble's configuration. This is skipped while the mirror is stale, because waiting for the mirror's server would delay the status queries that explain the problem.
 async fn refresh_members(sampler: &mut Sampler, mirror: &Mirror) {
     if mirror.current().info.status == ClusterStatus::Stale {
         return;
@@ -329,7 +327,7 @@ async fn refresh_members(sampler: &mut Sampler, mirror: &Mirror) {
     sampler.update_members(config.as_deref(), &session).await;
 }
 
-/// `None` unless the mirror's server answers and has a leader.
+/// Returns the mirror's session, if its server answers and has a leader.
 fn working_session(mirror: &Mirror) -> Option<SessionHandle> {
     match mirror.current().info.status {
         ClusterStatus::Live | ClusterStatus::Scanning => mirror.session(),

@@ -1,5 +1,4 @@
-//! Counts the members that serve, and judges the quorum. A member that was not seen is neither available nor lost, unless the other
-//! evidence leaves only one possibility.
+//! Counts the members that serve clients, and assesses the quorum. A member that the console cannot see counts as neither available nor lost, unless the other evidence leaves only one possibility.
 
 use std::collections::BTreeSet;
 
@@ -15,23 +14,23 @@ use crate::servers::Failure;
 #[derive(Debug)]
 pub(super) struct Census {
     pub(super) count: ServerCount,
-    /// Set if it is certain that a loss has left no reserve.
+    /// Set if servers were lost, and it is certain that the quorum would not survive another loss.
     pub(super) risk: Option<QuorumAtRisk>,
     /// Whether there is no quorum, even if all unseen servers run.
     pub(super) lacks_quorum: bool,
 }
 
-/// The leader's number of voters, including itself.
+/// The number of voters that the leader reports as in sync, including the leader itself.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum LeaderCount {
     Unknown,
-    /// A server hangs, and the leader may not have dropped it yet.
+    /// The count is only an upper bound, because a server hangs and the leader may not have dropped it yet.
     AtMost(usize),
     Exactly(usize),
 }
 
 impl Census {
-    /// For servers without a common list of members.
+    /// Counts the servers by their addresses. This is used when there is no list of members that applies to all of them.
     pub(super) fn of_addresses(servers: &[EnsembleServer], is_standalone: bool) -> Self {
         let is_one_server = |server: &&EnsembleServer| {
             server.blind_spot != Some(BlindSpot::LoadBalanced)
@@ -51,8 +50,9 @@ impl Census {
         }
     }
 
-    /// Also gives a role to the unseen servers whose state follows from the evidence. `servers` are the rows of the round's samples.
-    /// `has_recent_loss` says whether one has stopped answering so recently that the leader may still count it.
+    /// Counts the servers from the list of members, and assigns a role to each unseen server whose state follows from the evidence.
+    ///
+    /// `servers` has one row for each of the round's samples. `has_recent_loss` says whether a server has stopped answering so recently that the leader may still count it.
     pub(super) fn of_members(
         servers: &mut [EnsembleServer],
         round: &Round,
@@ -69,7 +69,7 @@ impl Census {
         let mut scenarios = from_answers(servers, round, rule, by_leader);
         add_indirect_evidence(&mut scenarios, round, rule, by_leader);
 
-        // That a quorum exists gives no number by itself, but it can settle the last doubt.
+        // The existence of a quorum is used as evidence for the count only if it leaves exactly one possible number of running servers.
         let mut with_quorum = scenarios.clone();
         if has_quorum(servers, round, rule) {
             with_quorum.require(|up| rule.is_quorum(|id| up.contains(&id)));
@@ -101,7 +101,7 @@ impl Census {
     }
 }
 
-/// With an oracle, one of two voters can lead alone (`QuorumOracleMaj`), and `/zookeeper/config` does not show that.
+/// Returns whether the answers prove that a quorum exists. With two voters, only a follower proves it: an oracle lets one of them lead alone (`QuorumOracleMaj`), and `/zookeeper/config` does not show whether there is an oracle.
 fn has_quorum(servers: &[EnsembleServer], round: &Round, rule: &QuorumRule) -> bool {
     if rule.voters().len() == 2 {
         return servers
@@ -111,14 +111,14 @@ fn has_quorum(servers: &[EnsembleServer], round: &Round, rule: &QuorumRule) -> b
     servers.iter().any(|server| server.role.is_serving()) || round.sightings.servers() > 0
 }
 
-/// The scenarios that fit the answers at the servers' own addresses.
+/// Returns the possible sets of running servers, given how each server answered at its own address.
 fn from_answers(
     servers: &[EnsembleServer],
     round: &Round,
     rule: &QuorumRule,
     by_leader: LeaderCount,
 ) -> Scenarios {
-    // If the leader still counts a server that has long been silent, only the console has lost it.
+    // A silent server is not assumed to be down if the leader's count is exact. The leader may still count it, and then only the console has lost contact.
     let is_lost = |role: ServerRole| {
         role.is_out()
             && !(role == ServerRole::NoAnswer && matches!(by_leader, LeaderCount::Exactly(_)))
@@ -142,7 +142,7 @@ fn from_answers(
     }
     let mut scenarios = Scenarios::new(up, &unseen);
 
-    // Addresses without an id, such as tunnels, stand for the members without a row. If there are more of them, some are no members.
+    // Addresses without a server id, such as tunnels, are assumed to lead to the members that have no row. If there are more such addresses than such members, some addresses lead to non-members.
     let rows = servers.iter().zip(&round.samples);
     let roles: Vec<ServerRole> = rows
         .filter(|(server, sample)| server.id.is_none() && !sample.is_balanced)
@@ -163,7 +163,7 @@ fn from_answers(
     let lost = at_least(&is_lost);
     scenarios.require(|up| without_row.difference(up).count() >= lost);
 
-    // If the leader can only be one of the servers that do not serve, the others of them are out.
+    // If the leader must be one of the servers that report "not serving", then exactly one of those servers is up.
     let unknown = || servers.iter().filter(|it| it.role == ServerRole::Unknown);
     if unknown().count() > 0 && unknown().all(|it| it.blind_spot == Some(BlindSpot::MayLead)) {
         let serving = servers.iter().filter(|server| server.role.is_serving());
@@ -173,7 +173,7 @@ fn from_answers(
     scenarios
 }
 
-/// The most reliable evidence comes first.
+/// Narrows the scenarios with evidence other than the servers' own answers. The most reliable evidence is applied first.
 fn add_indirect_evidence(
     scenarios: &mut Scenarios,
     round: &Round,

@@ -13,20 +13,20 @@ use super::round::{Round, Streak};
 use crate::servers::{Sample, Statistics};
 
 const MIN_SAMPLES: u32 = 3;
-/// A server does not read its zxid and its count atomically. While the zxid moves, a write between the two can fake a difference.
+/// The number of samples that confirm a difference while writes are going on. A server does not read its zxid and its znode count atomically, so a write between the two reads can cause a false difference.
 const MIN_BUSY_SAMPLES: u32 = 10;
-/// A server that stays out may have been removed, so its difference is dropped after this time.
+/// A difference is dropped if one of its servers has been unavailable for this long, because that server may have been removed.
 const MAX_UNVERIFIED_TIME: Duration = Duration::from_secs(5 * 60);
-/// `mntr` is read after the zxid, so a mismatch can show one round before its write.
+/// The number of rounds with writes and without a digest mismatch that end the finding. One round is not enough: `mntr` is read after the zxid, so a mismatch can appear one round before the write that caused it.
 const MIN_CLEAN_ROUNDS: u32 = 2;
 
 /// Compares the counts of znodes for each pair of members.
 #[derive(Debug, Default)]
 pub(super) struct Divergence {
     differences: BTreeMap<[String; 2], Difference>,
-    /// The last servers that agreed and included most voters, since the first difference.
+    /// The most recent majority of voters that agreed with each other. It is only kept while there are differences.
     majority: BTreeSet<String>,
-    /// The finding of an earlier run. It lasts until this run has its own, or has seen the servers agree.
+    /// The finding from before the console's restart. It lasts until this run confirms a difference itself, or sees the servers agree.
     resumed: Option<ServersDisagree>,
 }
 
@@ -34,12 +34,12 @@ pub(super) struct Divergence {
 struct Difference {
     znodes: i128,
     zxid: Zxid,
-    /// The successive comparisons with this result.
+    /// The consecutive comparisons that found this same difference.
     samples: Streak,
-    /// How many of them were at `zxid`.
+    /// The number of those comparisons that were made at the current `zxid`, with no write in between.
     idle_samples: u32,
     confirmed_since: Option<Timestamp>,
-    /// Since when one of the two servers is missing.
+    /// The time since which one of the two servers has reported no znode count.
     interrupted_at: Option<Instant>,
 }
 
@@ -54,7 +54,7 @@ impl Divergence {
         self.resumed = Some(fact);
     }
 
-    /// `servers` are the rows of the round's samples.
+    /// Compares the znode counts of one round. `servers` has one row for each of the round's samples.
     pub(super) fn observe(&mut self, round: &Round, servers: &[EnsembleServer]) {
         let rows = servers.iter().zip(&round.samples);
         let mut counts: Vec<_> = rows
@@ -139,7 +139,7 @@ impl Divergence {
                 (true, false) => second,
                 (false, true) => first,
                 (false, false) => continue,
-                // The majority no longer agrees.
+                // Two servers of the former majority now differ, so no outlier can be named.
                 (true, true) => return BTreeSet::new(),
             };
             outliers.insert(outlier);
@@ -179,7 +179,7 @@ impl<'a> ZnodeCount<'a> {
         })
     }
 
-    /// `None` if they cannot be compared. Versions differ in their built-in znodes.
+    /// Returns the difference between two znode counts, or `None` if the servers have different zxids or versions. ZooKeeper versions differ in their built-in znodes.
     fn difference(&self, other: &ZnodeCount<'_>) -> Option<i128> {
         let is_comparable = self.zxid == other.zxid && self.server.version == other.server.version;
         is_comparable.then(|| i128::from(self.znodes) - i128::from(other.znodes))
@@ -202,7 +202,7 @@ fn find_majority(counts: &[ZnodeCount<'_>], round: &Round) -> Option<BTreeSet<St
     })
 }
 
-/// Follows one member's count of digest mismatches. Only writes raise it, so a quiet time does not end the finding.
+/// Tracks one member's count of digest mismatches. Only writes can raise that count, so a period without writes does not end the finding.
 #[derive(Debug, Default)]
 pub(super) struct DigestCounter {
     previous: Option<Statistics>,
@@ -243,7 +243,7 @@ impl DigestCounter {
         self.suspected.advance(has_risen || continues, now);
     }
 
-    /// `None` unless there is a finding.
+    /// Returns when the mismatches began, if they have lasted long enough for a finding.
     pub(super) fn since(&self) -> Option<Timestamp> {
         let has_lasted = self.suspected.rounds > MIN_CLEAN_ROUNDS;
         self.suspected.since().filter(|_| has_lasted)

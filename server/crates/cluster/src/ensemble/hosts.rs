@@ -12,9 +12,9 @@ use crate::servers::Sample;
 /// The result of one round of queries.
 #[derive(Debug, Clone, Default)]
 pub struct HostReport {
-    /// Sorted by address, and without names.
+    /// The client hosts, sorted by address. Their names are not filled in yet.
     pub clients: ClientHosts,
-    /// By host.
+    /// The sessions of each client host.
     pub sessions: BTreeMap<String, Vec<SessionId>>,
 }
 

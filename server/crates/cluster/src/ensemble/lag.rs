@@ -5,14 +5,14 @@ use std::time::{Duration, Instant};
 
 use zooscope_protocol::Zxid;
 
-/// An hour of queries. A longer lag is reported as this long.
+/// The number of samples in one hour. A lag that is longer than the samples cover is reported as the age of the oldest sample.
 const MAX_SAMPLES: usize = 1_800;
 
-/// When each zxid was first seen on the leader, in ascending order and of one epoch.
+/// The time at which each zxid was first seen on the leader. The zxids are in ascending order, and all belong to one epoch.
 #[derive(Debug, Default)]
 pub(super) struct LeaderProgress(VecDeque<(Zxid, Instant)>);
 
-/// The number of the leader's term.
+/// Returns the epoch of a zxid, which identifies the term of one leader.
 pub(super) fn epoch(zxid: Zxid) -> i64 {
     zxid.0 >> 32
 }
@@ -36,7 +36,7 @@ impl LeaderProgress {
         self.0.push_back((zxid, at));
     }
 
-    /// The age at `at` of the oldest sample that a server with this zxid has not reached.
+    /// Returns how far a server with this zxid is behind at the time `at`: the age of the oldest leader zxid that the server has not reached.
     pub(super) fn lag(&self, zxid: Zxid, at: Instant) -> Duration {
         let reached = self.0.partition_point(|(sample, _)| *sample <= zxid);
         let oldest_missing = self.0.get(reached);

@@ -9,10 +9,10 @@ use zooscope_protocol::{ClusterStatus, Finding, FindingFact, FindingScope, Sever
 
 use super::round::Round;
 
-/// So much time without live data within the [`WINDOW`] is a problem, whether in one piece or in many.
+/// The total time without live data within one [`WINDOW`] that counts as a problem, whether it is one interruption or many.
 const MAX_STALL: Duration = Duration::from_secs(2 * 60);
 const WINDOW: Duration = Duration::from_secs(5 * 60);
-/// Repeated lapses are over when they add up to less than this in the last [`RECOVERY_WINDOW`].
+/// A finding about repeated interruptions ends when they add up to less than this within the last [`RECOVERY_WINDOW`].
 const RECOVERED_STALL: Duration = Duration::from_secs(10);
 const RECOVERY_WINDOW: Duration = Duration::from_secs(60);
 /// If two rounds are further apart, the console itself was paused.
@@ -20,13 +20,13 @@ const MAX_ROUND: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Default)]
 pub(crate) struct Liveness {
-    /// `None` while the mirror has been live for the whole window.
+    /// The details of the current problem, which may not be reported yet. It is `None` while the mirror is live and nothing is reported.
     fact: Option<NoLiveData>,
-    /// Only live data ends the finding, because a new scan may fail like the last one.
+    /// Whether the finding is being reported. Only live data ends it, because a new scan may fail like the last one.
     is_reported: bool,
     /// The recent rounds without live data that no outage explains, the oldest first.
     stalls: VecDeque<Stall>,
-    /// For how long the present scan has made no progress.
+    /// How long the current scan has made no progress.
     scan_stall: Duration,
     scanned_batches: u64,
     last_round: Option<Instant>,
@@ -37,7 +37,7 @@ pub(crate) struct Liveness {
 struct Stall {
     until: Instant,
     length: Duration,
-    /// When the mirror's status last changed before it.
+    /// The time of the mirror's last status change before this stall.
     since: Timestamp,
 }
 
@@ -49,7 +49,7 @@ impl Liveness {
             _ => None,
         });
 
-        // The new run has seen no lapse yet, so its first live data ends the finding.
+        // The new run has seen no interruption yet, so the finding ends as soon as the mirror is live.
         Self {
             is_reported: fact.is_some(),
             fact,
@@ -57,7 +57,7 @@ impl Liveness {
         }
     }
 
-    /// It is a fault of the console, so it does not change the health of the ensemble.
+    /// Returns a finding if the mirror has been without live data for too long. This is a fault of the console, so it does not affect the health of the ensemble.
     pub(super) fn observe(&mut self, round: &Round, is_outage: bool) -> Option<Finding> {
         let mirror = &round.mirror;
         let now = round.now.instant;
@@ -132,7 +132,7 @@ impl Liveness {
         if mirror.status == ClusterStatus::Live {
             self.last_live = Some(now);
         } else if is_outage || batches != round.scanned_batches {
-            // Another problem reports the outage, and a scan may take as long as it needs.
+            // An outage is reported as a separate problem, and a scan that makes progress may take as long as it needs.
         } else if is_scanning {
             self.scan_stall = scan_stall + length;
         } else {
@@ -203,7 +203,7 @@ mod tests {
         assert_eq!(reported_after(1, 0), None);
     }
 
-    /// The seconds in which there is a finding, in an hour.
+    /// Simulates one hour, and returns the seconds at which there is a finding.
     fn reported_seconds(status_at: impl Fn(u64) -> (ClusterStatus, u64)) -> Vec<u64> {
         let mut liveness = Liveness::default();
         let mut round = round_with(ClusterStatus::Live);

@@ -13,34 +13,33 @@ use crate::mirror::SessionState;
 
 /// After this long without a session there is an outage, whatever the servers report.
 const MAX_TIME_WITHOUT_SESSION: Duration = Duration::from_secs(30);
-/// Running servers that have no leader for longer are not just electing one. An election usually takes less than a second, and five
-/// more if it has to wait for a dead host (`cnxTimeout`).
+/// If running servers have no leader for longer than this, it is no longer a normal election. An election usually takes less than a second, and five seconds more if it has to wait for a dead host (`cnxTimeout`).
 const MAX_ELECTION_TIME: Duration = Duration::from_secs(12);
-/// Until then, an election that takes too long is only a warning.
+/// An election that takes too long is only a warning, until the ensemble has had no leader for this long.
 const MAX_LEADERLESS_MS: u64 = 30_000;
-/// How long new evidence must last to change the explanation. Otherwise each outage would be recorded as the last step of its recovery.
+/// How long new evidence must persist before it changes the explanation of an outage. Without this delay, every outage would be recorded with the explanation from the last moment of its recovery.
 const SETTLING_TIME: Duration = Duration::from_secs(6);
 
 #[derive(Debug, Default)]
 pub(crate) struct Outage {
     /// Whether ZooKeeper has ever answered at this address. Until then, the address may just be wrong.
     is_known: bool,
-    /// Whether a status query has been answered in this run. Until then, they may just be blocked.
+    /// Whether any status query has been answered since the console started. Until then, the queries may just be blocked.
     do_queries_work: bool,
     /// The rounds in which the servers were seen not to serve.
     not_serving: Streak,
-    /// Those of them in which too few were running for an election.
+    /// The consecutive rounds in which the servers did not serve, and too few of them were running to elect a leader.
     too_few_running: Streak,
     fact: Option<EnsembleDown>,
-    /// Whether `fact` may still be just a slow election.
+    /// Whether the outage is only a warning, because it may still be just a slow election.
     is_warning: bool,
-    /// An explanation that differs from that of `fact`, and since when.
+    /// A new explanation that may replace the one in `fact`, and the time at which it first appeared.
     pending: Option<(EnsembleDown, Instant)>,
     /// The code and the scope of the other findings that were last reported.
     reported: Vec<(FindingCode, FindingScope)>,
 }
 
-/// The number of servers in each state. Those that the console cannot query are in none.
+/// The number of servers in each state. Servers that the console cannot query are not counted.
 #[derive(Debug, Clone, Copy)]
 struct Roles {
     serving: u32,
@@ -49,7 +48,7 @@ struct Roles {
 }
 
 impl Outage {
-    /// Continues an earlier run. `is_known` if that has seen the cluster, and `fact` is the outage that it has left open.
+    /// Continues after a restart of the console. `is_known` says whether the earlier run has ever reached the cluster, and `fact` is the outage that it left open.
     pub(crate) fn resume(is_known: bool, fact: Option<EnsembleDown>) -> Self {
         Self {
             is_known: is_known || fact.is_some(),
@@ -58,7 +57,7 @@ impl Outage {
         }
     }
 
-    /// `lacks_quorum` if the servers' answers show that none can serve. Returns the health if it follows from this alone.
+    /// Updates the outage from one round. `lacks_quorum` says whether the servers' answers show that none of them can serve. Returns the health of the ensemble if the outage alone determines it.
     pub(super) fn observe(
         &mut self,
         round: &Round,
@@ -82,7 +81,7 @@ impl Outage {
             .advance(is_not_serving && !can_elect, round.now);
 
         match round.session {
-            // An outage of the earlier run lasts until there is a result.
+            // An outage from before the console's restart continues until the first attempt to connect has succeeded or failed.
             SessionState::Opening => {}
             _ if is_cut_off => self.update_fact(round, roles, lacks_quorum),
             _ => {
@@ -96,7 +95,7 @@ impl Outage {
             return Some(EnsembleHealth::Down);
         }
 
-        // Status queries may be slow or blocked where sessions are not.
+        // The health is unknown rather than down, because status queries may be slow or blocked even though sessions work.
         is_unserved.then_some(EnsembleHealth::Unknown)
     }
 
@@ -139,7 +138,7 @@ impl Outage {
             .filter(|_| is_overdue || self.too_few_running.since().is_some())
     }
 
-    /// `None` unless there is an outage.
+    /// Returns when the outage began, or `None` if there is no outage.
     pub(super) fn since(&self) -> Option<Timestamp> {
         self.fact.as_ref().map(|fact| fact.since)
     }
@@ -155,8 +154,7 @@ impl Outage {
         Some(Finding::new(fact, severity, scope, Vec::new()))
     }
 
-    /// Makes one outage one problem. It replaces the other findings unless servers still serve. While it may be beginning, no new ones
-    /// are added.
+    /// Selects the findings to report, so that one outage appears as one problem. The outage replaces all other findings, unless some servers still serve. While an outage may be beginning, no new findings are added.
     pub(super) fn select(
         &mut self,
         mut findings: Vec<Finding>,
@@ -212,7 +210,7 @@ fn long_without_session_since(round: &Round) -> Option<Timestamp> {
 fn is_cut_off(round: &Round, roles: Roles, is_quorum_lost: bool) -> bool {
     match round.session {
         SessionState::Opening => false,
-        // It proves no quorum: a Kerberos login can fail before any server is asked for a session.
+        // A refused login does not prove that there is a quorum: a Kerberos login can fail before any server is asked for a session.
         SessionState::LoginRefused => is_quorum_lost && roles.serving == 0,
         SessionState::Open => round.unresponsive.is_some() && roles.serving == 0,
         SessionState::ReadOnly => roles.serving == 0,
@@ -220,7 +218,7 @@ fn is_cut_off(round: &Round, roles: Roles, is_quorum_lost: bool) -> bool {
     }
 }
 
-/// Whether enough servers may be running to elect a leader. Without the list of members, each counts as one vote.
+/// Returns whether enough servers may be running to elect a leader. If the list of members is unknown, each server counts as one vote.
 fn may_be_electing(round: &Round, servers: &[EnsembleServer], roles: Roles) -> bool {
     let Some(rule) = round.ensemble_rule() else {
         return roles.outside_quorum > roles.silent;
@@ -262,7 +260,7 @@ fn explain(
     }
 }
 
-/// The part of the console's own way to ZooKeeper that has failed. Applications may not depend on it.
+/// Returns which part of the console's own connection to ZooKeeper has failed, such as DNS or a proxy. Applications may not depend on that part.
 fn console_fault(cause: ConnectCause) -> Option<OutageDoubt> {
     match cause {
         ConnectCause::UnknownHost | ConnectCause::LinkLocal => Some(OutageDoubt::Dns),

@@ -27,22 +27,22 @@ const LIMIT_KEYS: [(&str, QuotaUnit, bool); 4] = [
 #[derive(Debug, Default)]
 pub(super) struct Quotas {
     all: Vec<Quota>,
-    /// How many requests it took to read them.
+    /// The number of requests that were needed to read the quotas.
     pub(super) requests: u32,
 }
 
 #[derive(Debug)]
 struct Quota {
     path: ZnodePath,
-    /// The data of `zookeeper_limits` and of `zookeeper_stats`.
+    /// The data of the znode `zookeeper_limits`. The field `usage` has the data of `zookeeper_stats`.
     limits: String,
     usage: String,
 }
 
-/// The hard quotas that count znodes at or below `scope`. Unreadable ones are skipped.
+/// Returns the hard quotas that apply to znodes at or below `scope`. Unreadable quotas are skipped.
 ///
 /// # Errors
-/// Those of any request.
+/// Fails if a request to ZooKeeper fails.
 pub async fn hard_quotas(
     session: &SessionHandle,
     scope: &ZnodePath,
@@ -133,7 +133,7 @@ fn or_empty<T: Default>(result: Result<T, Error>) -> Result<T, Error> {
     }
 }
 
-/// The path below the chroot. The chroot and its ancestors are `/`, and other subtrees are `None`.
+/// Converts a path on the server to a path relative to the chroot. The chroot and its ancestors become `/`, and other paths outside the chroot yield `None`.
 fn visible_path(subtree: &str, chroot: &ZnodePath) -> Option<ZnodePath> {
     let chroot = chroot.as_str().trim_end_matches('/');
     if format!("{chroot}/").starts_with(&format!("{subtree}/")) {
@@ -160,7 +160,7 @@ fn used(usage: &str, unit: QuotaUnit) -> Option<u64> {
     }
 }
 
-/// About the fullest limit. Hard limits come first, because only they refuse writes.
+/// Returns a finding about the fullest limit of a quota, if any is nearly full. Hard limits take precedence, because only they make writes fail.
 fn finding(path: ZnodePath, limits: &str, usage: &str) -> Option<Finding> {
     let nearly_full = LIMIT_KEYS.into_iter().filter_map(|(key, unit, is_hard)| {
         let used = used(usage, unit)?;

@@ -9,30 +9,30 @@ use zooscope_protocol::{ClusterInfo, Finding, SessionId, Timestamp};
 use crate::mirror::SessionState;
 use crate::servers::{Sample, Sightings, Statistics};
 
-/// One bad round is no finding: an election or a garbage collection takes that long.
+/// The number of consecutive bad rounds that a finding needs. An election or a garbage collection can cause a single bad round.
 const MIN_ROUNDS: u32 = 2;
 
-/// One query of all servers.
+/// The results of querying all servers once.
 #[derive(Debug)]
 pub(super) struct Round {
-    /// When it began.
+    /// The time at which the round began.
     pub(super) now: ClockReading,
     pub(super) samples: Vec<Sample>,
     /// Whether the samples with an answer are known to be from different servers.
     pub(super) are_distinct: bool,
-    /// `None` if the members are unknown.
+    /// The members and their quorum rule, or `None` if the members are unknown.
     pub(super) rule: Option<QuorumRule>,
-    /// Whether the connect string has a load balancer, which usually has no sample.
+    /// Whether the connect string contains a load balancer. Its address usually has no entry in `samples`.
     pub(super) has_balancer: bool,
     pub(super) sightings: Sightings,
     pub(super) own: Option<OwnSession>,
-    /// The address of the mirror's server, while that leaves its `sync` unanswered.
+    /// The address of the mirror's server, if that server is not answering the mirror's `sync` request.
     pub(super) unresponsive: Option<String>,
     pub(super) session: SessionState,
     pub(super) mirror: ClusterInfo,
-    /// Grows while a scan of the mirror makes progress.
+    /// A counter that increases while the mirror's scan makes progress.
     pub(super) scanned_batches: u64,
-    /// The number of queries in all rounds.
+    /// The total number of queries in all rounds so far.
     pub(super) query_count: u64,
     pub(super) quotas: Vec<Finding>,
     pub(super) unlisted: Result<Vec<Finding>, CheckGap>,
@@ -68,7 +68,7 @@ impl Streak {
             .duration_since(self.start.unwrap_or(now).instant)
     }
 
-    /// `None` unless it is long enough for a finding.
+    /// Returns when the streak began, if it is long enough for a finding.
     pub(super) fn since(&self) -> Option<Timestamp> {
         if self.rounds < MIN_ROUNDS {
             return None;
@@ -79,7 +79,7 @@ impl Streak {
 }
 
 impl Round {
-    /// It has no servers.
+    /// Creates a round without servers.
     #[cfg(test)]
     pub(super) fn for_tests(now: ClockReading) -> Self {
         Self {
@@ -103,7 +103,7 @@ impl Round {
         }
     }
 
-    /// Carries the sums of `mntr` across a pause, so that the next answer gives the means for all of it.
+    /// Carries the latency totals over from the previous round while `mntr` is paused, so that the next answer yields the means for the whole pause.
     pub(super) fn with_totals_of(mut self, previous: Option<&Self>) -> Self {
         for sample in &mut self.samples {
             if let Ok(statistics) = &mut sample.answer
@@ -128,7 +128,7 @@ impl Round {
         Some(statistics)
     }
 
-    /// `None` also for a standalone server.
+    /// Returns the quorum rule, or `None` if the members are unknown or the server is standalone.
     pub(super) fn ensemble_rule(&self) -> Option<&QuorumRule> {
         self.rule.as_ref().filter(|rule| !rule.voters().is_empty())
     }
@@ -138,7 +138,7 @@ impl Round {
         member.is_some_and(|(rule, id)| rule.voters().contains(&id))
     }
 
-    /// Whether the console's session is on this server. Its address may lead to several, so the id in the session decides if it can.
+    /// Returns whether the console's session is on this server. One address may lead to several servers, so the server id within the session id is preferred where possible.
     pub(super) fn has_console(&self, sample: &Sample) -> bool {
         let Some(own) = &self.own else {
             return false;
@@ -151,13 +151,13 @@ impl Round {
         sample.has_address(&own.server)
     }
 
-    /// Also through a load balancer, where they may be a few seconds old.
+    /// Returns the leader's statistics. If they came through a load balancer, they may be a few seconds old.
     pub(super) fn leader_statistics(&self) -> Option<&Statistics> {
         let direct = self.leader().map(|(_, statistics)| statistics);
         direct.or(self.sightings.leader.as_ref())
     }
 
-    /// A leader that was paused and replaced still calls itself one for a moment, with a lower zxid.
+    /// Returns the leader with the highest zxid. A leader that was paused and replaced still claims the role for a moment, but has a lower zxid.
     pub(super) fn leader(&self) -> Option<(&str, &Statistics)> {
         self.statistics()
             .filter(|(_, statistics)| statistics.role == ServerRole::Leader)

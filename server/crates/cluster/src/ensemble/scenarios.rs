@@ -2,17 +2,17 @@
 
 use std::collections::BTreeSet;
 
-/// Each one doubles the number of scenarios.
+/// The maximum number of unseen servers for which all scenarios are enumerated. Each unseen server doubles the number of scenarios.
 const MAX_UNSEEN: usize = 10;
 
 /// The ids of the servers that are up.
 pub(super) type Scenario = BTreeSet<u64>;
 
-/// Never empty.
+/// The scenarios that are still possible. There is always at least one.
 #[derive(Debug, Clone)]
 pub(super) struct Scenarios {
     all: Vec<Scenario>,
-    /// With too many unseen servers there are only the worst and the best, and no evidence can choose between these.
+    /// Whether all scenarios were enumerated. With too many unseen servers, only the worst and the best case are kept, and evidence is not applied to them.
     is_complete: bool,
 }
 
@@ -39,14 +39,14 @@ impl Scenarios {
         }
     }
 
-    /// Keeps those that fit a piece of evidence. It is ignored if it contradicts the earlier ones, so the most reliable comes first.
+    /// Keeps only the scenarios that fit a piece of evidence. Evidence that fits no remaining scenario is ignored, so apply the most reliable evidence first.
     pub(super) fn require(&mut self, fits: impl Fn(&Scenario) -> bool) {
         if self.is_complete && self.all.iter().any(&fits) {
             self.all.retain(fits);
         }
     }
 
-    /// `None` unless all scenarios agree.
+    /// Computes a value for each scenario, and returns it if it is the same in all of them.
     pub(super) fn known<T: PartialEq>(&self, value: impl Fn(&Scenario) -> T) -> Option<T> {
         let mut values = self.all.iter().map(value);
         let first = values.next()?;

@@ -1,4 +1,4 @@
-//! Detects slow writes: from the sums of `mntr`, or else from the latency in `srvr` and the mirror's unanswered `sync`.
+//! Detects slow writes from the latency totals of `mntr`. Without `mntr`, it uses the latency in `srvr`, and whether the mirror's `sync` goes unanswered.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,12 +13,12 @@ use super::round::{Round, Streak};
 use crate::mirror::SessionState;
 use crate::servers::{LatencyTotals, Statistics};
 
-/// ZooKeeper's own `fsync.warningthresholdms`.
+/// The duration from which a write counts as slow. It matches ZooKeeper's own `fsync.warningthresholdms`.
 const SLOW_MS: u64 = 1_000;
-/// One pause, as for a garbage collection, can spoil two rounds.
+/// Three slow rounds are required, because a single pause, such as a garbage collection, can affect two rounds.
 const MIN_SLOW_ROUNDS: u32 = 3;
 const MIN_FAST_ROUNDS: u32 = 2;
-/// A server that nothing is written to cannot show that it is fast again.
+/// A slow period expires after this long without new evidence, because a server that gets no writes cannot show that it is fast again.
 const MAX_EVIDENCE_AGE: Duration = Duration::from_secs(20);
 /// Writes also stop in a partition, until the leader steps down after `syncLimit` ticks, usually 10 s.
 const MAX_PARTITION_TIME: Duration = Duration::from_secs(10);
@@ -26,12 +26,12 @@ const FORGET_AFTER: Duration = Duration::from_secs(600);
 
 #[derive(Debug, Default)]
 pub(super) struct SlowWrites {
-    /// Both by server. They are apart, because the quorum does not wait for one slow disk, and a fast disk does not help against two.
+    /// The periods of slow fsyncs by server; `requests` has the periods of slow write requests. They are tracked separately, because the quorum does not wait for one slow disk, and a server with a fast disk still has to wait if two others are slow.
     disks: BTreeMap<String, SlowPeriod>,
     requests: BTreeMap<String, SlowPeriod>,
-    /// The rounds in which the mirror has waited for an ensemble with a leader.
+    /// The consecutive rounds in which the mirror was waiting for a response although the ensemble had a leader.
     waiting: Streak,
-    /// Fixed while the finding lasts, so that its mark grows.
+    /// The start of the finding. It stays fixed while the finding lasts, so that the same mark in the charts is extended.
     since: Option<Timestamp>,
 }
 
@@ -40,7 +40,7 @@ struct SlowPeriod {
     since: Timestamp,
     last_slow: ClockReading,
     slow_rounds: u32,
-    /// Since the last slow one.
+    /// The number of fast rounds since the last slow round.
     fast_rounds: u32,
     worst_ms: u64,
 }
@@ -66,7 +66,7 @@ impl SlowWrites {
                 continue;
             };
 
-            // Without its leader a follower cannot answer either, and other findings say that.
+            // A follower that has lost its leader cannot answer either, but other findings report that case.
             let is_in_quorum = server.role.is_serving()
                 && round.leader().is_some()
                 && server.lag_ms < Some(SLOW_MS)
@@ -76,7 +76,7 @@ impl SlowWrites {
                 .unresponsive
                 .as_ref()
                 .is_some_and(|own| sample.has_address(own));
-            // A new session is a write too, so a disk that hangs keeps the console out.
+            // Creating a session is a write too, so a hanging disk prevents the console from connecting.
             let awaits_session = is_disconnected && earlier.zxid == later.zxid;
             let is_awaited = has_leader && (awaits_sync || awaits_session);
 
@@ -108,7 +108,7 @@ impl SlowWrites {
         self.since = start.map(|start| self.since.unwrap_or(start));
     }
 
-    /// Names only the servers with a slow disk, if there are any: the others wait for them.
+    /// Returns the fact about slow writes. If some servers have a slow disk, it names only those, because the other servers are just waiting for them.
     pub(super) fn fact(&self, now: ClockReading) -> Option<FindingFact> {
         let is_disk = confirmed(&self.disks, now).next().is_some();
         let slow = || confirmed(if is_disk { &self.disks } else { &self.requests }, now);
@@ -154,7 +154,7 @@ fn confirmed(
         .filter(move |(_, period)| period.slow_rounds >= MIN_SLOW_ROUNDS && period.is_recent(now))
 }
 
-/// `millis` is `None` for a round in which nothing was written. Such rounds don't end a period, so that rare writes count too.
+/// Adds one round's duration to a server's slow period. `millis` is `None` if nothing was written in the round. Such a round does not end a period, so that infrequent slow writes are detected too.
 fn record(
     periods: &mut BTreeMap<String, SlowPeriod>,
     server: &str,
@@ -188,13 +188,13 @@ fn record(
     }
 }
 
-/// How long writes took between two answers. Without `mntr` it is only `SLOW_MS` or 0.
+/// Returns how long writes took between two answers of a server. Without `mntr`, the result is only an estimate: either `SLOW_MS` or 0.
 fn write_ms(earlier: &Statistics, later: &Statistics, is_awaited: bool) -> Option<u64> {
     if let Some(micros) = LatencyTotals::mean_us(earlier.write_latencies, later.write_latencies) {
         return Some(micros / 1_000);
     }
 
-    // A `sync` waits for the writes before it. The server's own figures rule out the console's network.
+    // An unanswered `sync` suggests slow writes, because it waits for all earlier writes. The server's own statistics must confirm this, to rule out a problem in the console's network.
     let has_written = earlier.zxid != later.zxid;
     let was_ever_slow = later.max_latency_ms >= Some(SLOW_MS);
     let has_backlog = earlier.outstanding > Some(0) && later.outstanding > Some(0);
@@ -206,15 +206,14 @@ fn write_ms(earlier: &Statistics, later: &Statistics, is_awaited: bool) -> Optio
         && was_ever_slow
         && estimated_latency_ms(earlier, later) >= Some(SLOW_MS);
 
-    // The estimate misses most slowdowns, so it must not overrule the sums from before a pause.
+    // The estimate misses most slowdowns, so while `mntr` is paused, it must not overrule the totals from before the pause.
     if !is_slow && later.is_paused && earlier.write_latencies.is_some() {
         return None;
     }
     has_written.then_some(if is_slow { SLOW_MS } else { 0 })
 }
 
-/// The mean latency of the new requests, from the rise of the mean of all. `None` unless it has risen beyond its rounding, which is
-/// to whole milliseconds before ZooKeeper 3.6.
+/// Estimates the mean latency of the requests between two answers, from the increase of the server's lifetime mean. Returns `None` unless the increase exceeds the rounding of that mean, which is whole milliseconds before ZooKeeper 3.6.
 fn estimated_latency_ms(earlier: &Statistics, later: &Statistics) -> Option<u64> {
     let old_mean = earlier.lifetime_latency_us?;
     let new_mean = later.lifetime_latency_us?;

@@ -29,7 +29,7 @@ struct Servers {
     evaluation: Evaluation,
     now: ClockReading,
     marks: Vec<EnsembleMark>,
-    /// The names of those that have answered.
+    /// The names of the servers that have answered so far.
     answered: BTreeSet<String>,
     /// The data of `/zookeeper/config`.
     config: String,
@@ -67,7 +67,7 @@ impl Servers {
         servers
     }
 
-    /// One round, two seconds after the last.
+    /// Runs one round, two seconds after the previous one.
     fn answer<const N: usize>(&mut self, answers: [&str; N]) -> Ensemble {
         self.answer_with(answers, |_| {})
     }
@@ -431,7 +431,7 @@ fn latency_covers_only_the_last_round() {
     assert_eq!(latency_us(3, 2), None);
 }
 
-/// The codes after each answer of the leader.
+/// Returns the finding codes after each answer of the leader.
 fn codes_by_round(leaders: impl IntoIterator<Item = String>) -> Vec<Vec<FindingCode>> {
     let mut servers = Servers::new();
     let step = |leader: String| {
@@ -479,7 +479,7 @@ fn partition_and_read_only_member_are_no_slow_writes() {
         (0..rounds).any(|_| codes(&servers.answer(answers)).contains(&FindingCode::SlowWrites))
     };
 
-    // A leader without followers steps down within ten seconds. One whose disk hangs does not.
+    // A leader without followers steps down within ten seconds, but a leader whose disk hangs does not.
     let stalled = format!("{LEADER}\nOutstanding: 2");
     assert!(!is_reported(6, [&stalled, FOLLOWER, FOLLOWER]));
     assert!(is_reported(12, [&stalled, FOLLOWER, FOLLOWER]));
@@ -576,7 +576,7 @@ fn pause_metrics(samples: &mut [Sample]) {
     samples[0].answer.as_mut().unwrap().is_paused = true;
 }
 
-/// `mntr` is answered once a minute. Each case has the lines of a sick and of a healthy server, for each of these minutes.
+/// In this test, `mntr` is answered only once a minute. Each case provides the lines that a faulty and a healthy server would return in each minute.
 #[test]
 fn pause_neither_hides_nor_ends_a_finding() {
     type Lines = fn(u32, bool) -> String;

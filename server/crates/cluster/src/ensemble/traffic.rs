@@ -7,7 +7,7 @@ use zooscope_protocol::cluster::ensemble::ConsoleTraffic;
 
 use crate::zookeeper::TrafficCounter;
 
-/// Reads come in bursts, so the rate of one round says little.
+/// The period over which rates are averaged. Reads come in bursts, so the rate of a single round says little.
 const WINDOW: Duration = Duration::from_secs(60);
 const MIN_PERIOD: Duration = Duration::from_secs(1);
 
@@ -15,7 +15,7 @@ const MIN_PERIOD: Duration = Duration::from_secs(1);
 pub(super) struct TrafficMeter {
     counter: TrafficCounter,
     first: Reading,
-    /// The oldest first.
+    /// The recent readings, the oldest first.
     recent: VecDeque<Reading>,
 }
 
@@ -36,7 +36,7 @@ impl TrafficMeter {
         }
     }
 
-    /// `None` in the first second.
+    /// Takes a reading and returns the rates, or `None` during the first second.
     pub(super) fn read(&mut self, now: Instant) -> Option<ConsoleTraffic> {
         let newest = Reading::of(&self.counter, now);
         self.recent.push_back(newest);
@@ -76,7 +76,7 @@ mod tests {
     #[test]
     fn scan_leaves_the_rate_after_a_minute_but_not_the_total() {
         let counter = TrafficCounter::default();
-        // The traffic before a restart of the cluster.
+        // These bytes stand for the traffic from before the cluster was restarted.
         counter.add_received(777);
 
         let start = Instant::now();

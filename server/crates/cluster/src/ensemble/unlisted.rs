@@ -18,9 +18,9 @@ const MAX_CONFIRMED: usize = 100;
 #[derive(Debug)]
 pub(super) struct UnlistedZnodes {
     report: Arc<SessionReport>,
-    /// They are checked from the end. Those that were in two reports in a row stand there, because the others are mostly short-lived.
+    /// The znodes that may be unlisted. They are checked from the end of the list, which has the znodes that appeared in two consecutive reports, because most others are just short-lived.
     suspects: Vec<(ZnodePath, SessionId)>,
-    /// They are checked again in turn, starting with the first.
+    /// The znodes that are confirmed as unlisted. They are checked again in rotation, starting with the first.
     confirmed: Vec<UnlistedZnode>,
     gap: Option<CheckGap>,
 }
@@ -42,7 +42,7 @@ impl UnlistedZnodes {
         }
     }
 
-    /// A new session may be on a server that has restarted.
+    /// Marks the check as pending again after a reconnect, because the new session may be on a server that has restarted.
     pub(super) fn interrupt(&mut self) {
         self.gap = Some(CheckGap::Pending);
     }
@@ -63,13 +63,13 @@ impl UnlistedZnodes {
         Ok(findings)
     }
 
-    /// Sends no request unless there is a suspect.
+    /// Checks the next few suspects and confirmed znodes. If there are none, no request is sent.
     pub(super) async fn step(
         &mut self,
         session: &SessionHandle,
         revision: &Revision,
     ) -> Result<(), Error> {
-        // The fault stays on its server if the console moves to another, which lists the znode.
+        // The fault belongs to one server. If the console moves to another server that lists the znode, the finding stays.
         let server = session
             .server()
             .map(|server| server.to_string())
@@ -129,7 +129,7 @@ impl UnlistedZnodes {
             Some(_) => None,
         };
 
-        // Short-lived znodes are in one report only, and must not crowd out the others.
+        // Znodes that were also in the previous report are checked first. Short-lived znodes appear in only one report, and must not crowd them out.
         let earlier = self.report.unmirrored.as_ref();
         self.suspects = report.unmirrored.clone().into_iter().flatten().collect();
         self.suspects
@@ -138,7 +138,7 @@ impl UnlistedZnodes {
     }
 }
 
-/// Whether the same znode exists before and after a list of its directory that lacks it.
+/// Returns whether a znode is missing from the children of its directory, although the same znode exists both before and after they are listed.
 async fn is_unlisted(session: &SessionHandle, path: &ZnodePath) -> Result<bool, Error> {
     let directory = path.parent().ok_or(Error::NoNode)?;
     let before = incarnation(session, path, &directory).await?;
@@ -151,7 +151,7 @@ async fn is_unlisted(session: &SessionHandle, path: &ZnodePath) -> Result<bool, 
     Ok(!is_listed && incarnation(session, path, &directory).await? == before)
 }
 
-/// A number that changes when the znode is deleted and created again. A private znode has no stat, so its directory has to tell.
+/// Returns a zxid that changes when the znode is deleted and created again. If the console may not read the znode's stat, the `pzxid` of its directory is used instead.
 async fn incarnation(
     session: &SessionHandle,
     path: &ZnodePath,

@@ -15,7 +15,7 @@ use self::ranking::{Ranking, Scope};
 use crate::mirror::Mirror;
 use crate::servers::WatchSource;
 
-/// From the end of one count to the start of the next.
+/// The minimum time between the end of one count and the start of the next.
 const MIN_PAUSE: Duration = Duration::from_secs(30);
 const MAX_AGE: Duration = Duration::from_secs(600);
 const CALLER_TIMEOUT: Duration = Duration::from_secs(6);
@@ -23,16 +23,16 @@ const CALLER_TIMEOUT: Duration = Duration::from_secs(6);
 /// Each server by name, with its source of watches, or the reason why it cannot be queried.
 pub(super) type Sources = Vec<(String, Result<WatchSource, QueryError>)>;
 
-/// Clones share the count.
+/// Counts the watches on all servers. Clones share the same count.
 #[derive(Debug, Clone, Default)]
 pub(super) struct WatchCounter(watch::Sender<State>);
 
 #[derive(Debug, Default)]
 struct State {
     sources: Sources,
-    /// The limit of the running count.
+    /// The limit of the count that is in progress, or `None` if no count is running.
     running: Option<WatchLimit>,
-    /// With the time at which it ended.
+    /// The result of the last count, and the time at which that count ended.
     last: Option<(Instant, Ranking)>,
 }
 
@@ -51,7 +51,7 @@ impl WatchCounter {
     /// Starts a count unless one is running or recent, and waits up to six seconds for its end.
     pub(super) async fn request(&self, limit: WatchLimit) {
         self.0.send_modify(|state| {
-            // The operator's answer to the warning need not wait.
+            // If the operator confirms the warning and forces a count, it starts without the usual pause.
             let is_confirmation =
                 |last: &Ranking| limit == WatchLimit::Forced && last.count.can_be_forced();
             if state.younger_than(MIN_PAUSE).is_none_or(is_confirmation) {
@@ -64,7 +64,7 @@ impl WatchCounter {
         drop(timeout(CALLER_TIMEOUT, end).await);
     }
 
-    /// Adds the last count, unless it is too old.
+    /// Adds the result of the last count to `clients`, unless that result is too old.
     pub(super) fn add_to(&self, clients: &mut ClientHosts) {
         let state = self.0.borrow();
         clients.is_counting_watches = state.running.is_some();

@@ -9,7 +9,7 @@ use super::*;
 
 const HEALTHY: [ServerRole; 3] = [Leader, Follower, Follower];
 
-/// Three voters.
+/// A simulated ensemble of three voters, whose outage is tracked round by round.
 struct Timeline {
     outage: Outage,
     now: ClockReading,
@@ -32,7 +32,7 @@ impl Timeline {
         }
     }
 
-    /// The session fails after a healthy round.
+    /// Creates a timeline in which the session fails after one healthy round.
     fn failing(cause: ConnectCause) -> Self {
         let mut timeline = Self::start(Outage::default());
         timeline.session = SessionState::Open;
@@ -49,7 +49,7 @@ impl Timeline {
         };
     }
 
-    /// One round every two seconds. Returns the last outage.
+    /// Runs one round every two seconds, and returns the outage after the last round.
     fn run(&mut self, seconds: u64, roles: [ServerRole; 3]) -> Option<EnsembleDown> {
         let servers = [0, 1, 2].map(|index| EnsembleServer {
             name: format!("zk{index}"),

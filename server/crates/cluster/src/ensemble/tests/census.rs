@@ -1,4 +1,4 @@
-//! The numbers of servers, with the members that the console cannot see.
+//! Tests the counts of servers, including members that the console cannot see.
 
 use super::*;
 
@@ -8,7 +8,7 @@ const WEIGHTED_LEADER: &str = include_str!("../../../tests/fixtures/weighted-ens
 const WEIGHTED_FOLLOWER: &str =
     include_str!("../../../tests/fixtures/weighted-ensemble/follower.txt");
 
-/// Serving, out and unknown servers, and the tolerated losses.
+/// Returns the numbers of serving, unavailable and unknown servers, and how many more losses the quorum tolerates.
 fn numbers(ensemble: &Ensemble) -> ([u32; 3], Option<u32>) {
     let count = ensemble.count;
     (
@@ -156,7 +156,7 @@ fn servers_behind_a_balancer_count_as_far_as_seen() {
         assert!(whole.servers[2].has_console);
     }
 
-    // The leader counts a server that hangs for some more seconds.
+    // When a server hangs, the leader keeps counting it for a few more seconds.
     for unsure in [
         behind_balancer(2, None, &[], false),
         behind_balancer(2, Some(2), &[], true),
@@ -206,7 +206,7 @@ fn removed_server_is_neither_serving_nor_out() {
         );
     }
 
-    // Without its id, it does not make up for a lost member either.
+    // If the id of the fourth server is unknown, that server still does not make up for the lost member.
     let forget_id: fn(&mut [Sample]) = |samples| samples[3].id = None;
     let ensemble = servers.answer_with([LEADER, FOLLOWER, SILENT, FOLLOWER], forget_id);
     assert_eq!(numbers(&ensemble), ([2, 1, 0], Some(0)));
@@ -242,7 +242,7 @@ fn followers_prove_a_leader_that_takes_no_clients() {
     );
     assert_eq!(numbers(&ensemble), ([2, 1, 0], Some(0)));
 
-    // After an election, either of the two may lead.
+    // After an election, either of the two servers that report "not serving" may be the leader.
     let ensemble = servers.answer([
         NOT_SERVING,
         NOT_SERVING,

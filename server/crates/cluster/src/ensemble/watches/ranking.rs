@@ -13,15 +13,15 @@ use crate::servers::{WatchList, below_chroot};
 const MAX_ROWS: usize = 10;
 const MAX_PATH_BYTES: usize = 1_024;
 const MAX_DEPTH: usize = 32;
-/// This many sibling directories become one `*` if each has at most this fraction of the watches below their parent.
+/// The threshold for folding sibling directories into one `*`. They are folded if at least this many of them each have at most `1 / MIN_SIBLINGS` of the watches below their parent.
 const MIN_SIBLINGS: usize = 20;
 
-/// Decides which part of a path may be named.
+/// Decides how much of a watched path may be shown.
 #[derive(Debug, Default)]
 pub(super) struct Scope {
     pub(super) chroot: ZnodePath,
     pub(super) tree: Tree,
-    /// Before the first scan, the tree does not show which directories are private.
+    /// Whether the mirror has finished its first scan. Until then, the tree does not show which directories are private.
     pub(super) is_scanned: bool,
 }
 
@@ -31,7 +31,7 @@ pub(super) struct Ranking {
     pub(super) by_host: BTreeMap<String, u64>,
 }
 
-/// A watched path on its way into a directory.
+/// A watched path that is being assigned to a directory pattern, one segment at a time.
 #[derive(Clone, Copy)]
 struct Watched<'a> {
     path: &'a str,
@@ -42,14 +42,14 @@ struct Watched<'a> {
 
 #[derive(Default)]
 struct Totals {
-    /// The largest so far.
+    /// The directories with the most watches so far.
     directories: Vec<WatchedDirectory>,
-    /// The largest directory of each session, and its watches there.
+    /// For each session, the directory in which it has the most watches, and the number of those watches.
     top_directories: BTreeMap<SessionId, (String, u64)>,
 }
 
 impl Scope {
-    /// The path below the chroot. `*` replaces the names in a private or left-out directory, because the servers list watches regardless of ACLs.
+    /// Returns a watched path relative to the chroot. Names inside a private or left-out directory are replaced by `*`, because the servers list watches regardless of ACLs.
     fn shown_path<'a>(&self, server_path: &'a str) -> Option<Cow<'a, str>> {
         let path = below_chroot(&self.chroot, server_path)?;
         let names = path.strip_prefix('/')?.split('/');
@@ -155,8 +155,7 @@ fn top_sessions(
 }
 
 impl Totals {
-    /// A leak often has a directory for each request, with one watch in it. So many small siblings count as one, whatever their names.
-    /// `pattern` is empty for the root.
+    /// Adds up the watches below `pattern`, which is empty for the root. Many sibling directories with few watches each count as one directory, whatever their names, because a watch leak often has one directory per request, with one watch in it.
     fn add_subtree(&mut self, pattern: &str, watched: Vec<Watched<'_>>) {
         let total = watch_count(&watched);
 
