@@ -15,24 +15,24 @@ use crate::{
 
 const BARS: u64 = 96;
 const MAX_ROWS: usize = 50;
-/// Sessions are dropped from the list of writers when it is longer, after this many steps.
+/// The list of writing sessions is pruned when it has more than this many entries, at most once in this many steps.
 const WRITER_BATCH: usize = 10_000;
-/// A child of the root is replaced by its own children if this many of them have nine tenths of its growth.
+/// A top-level directory is replaced by its children in the list, if this many of them account for nine tenths of its growth.
 const MAIN_CHILDREN: usize = 5;
 
-/// For a child of the root, its whole subtree. For a directory of the second level, its descendants.
+/// The growth of the directories at the top two levels. The entry of a top-level directory covers its whole subtree, while that of a second-level directory covers only its descendants.
 type Directories = HashMap<String, DirectoryGrowth, RandomState>;
 
 #[derive(Default)]
 struct DirectoryGrowth {
     znodes: i64,
     bytes: i64,
-    /// The bars in which the number of znodes has changed.
+    /// The change in the number of znodes in each bar of the chart, for the bars in which znodes were created or deleted.
     znodes_by_bar: Vec<(usize, i64)>,
 }
 
 impl DataDirectory {
-    /// Reads all changes up to `until` once, and counts those that are `visible`. Sessions have no names yet.
+    /// Summarizes the `visible` changes up to `until` in one pass. The names of the sessions are not filled in.
     pub fn activity(
         &self,
         until: Position,
@@ -79,7 +79,7 @@ impl DataDirectory {
                         .add(&change, bar),
                 }
             }
-            // Short-lived directories must not fill the memory.
+            // A directory without net growth is dropped, so that short-lived directories do not fill the memory.
             if change.kind == Effect::Created
                 && directories
                     .get(change.path.as_str())
@@ -124,8 +124,7 @@ impl DataDirectory {
         }
     }
 
-    /// Adds the changes of the listed directories of the second level themselves. In the first pass, that would cost an entry for each
-    /// item of a queue.
+    /// Adds the changes to the listed second-level directories themselves, as opposed to their descendants. Doing that in the first pass would need an entry for each item of a queue.
     fn add_own_changes(
         &self,
         grown: &mut [(ZnodePath, DirectoryGrowth)],
@@ -148,7 +147,7 @@ impl DataDirectory {
         }
     }
 
-    /// Drops the sessions that began in a range, so that their sums are complete, unless they are among the busiest.
+    /// Drops the sessions that began in a range, unless they are among the busiest. The changes are read backwards, so the sums of those sessions are already complete.
     fn drop_small_writers(
         &self,
         writers: &mut HashMap<SessionId, Sum, RandomState>,
@@ -166,7 +165,7 @@ impl DataDirectory {
         writers.extend(complete.into_iter().take(MAX_ROWS));
     }
 
-    /// The form that the API sends, without the clients' names. It reads the `visible` changes of the hour before the deletions.
+    /// Converts deletions to the form that the API sends, without the clients' names. To find when each subtree was largest, it reads the `visible` changes of the preceding hour.
     pub fn describe(
         &self,
         deletions: Vec<SubtreeDeletion>,
@@ -209,7 +208,7 @@ impl DirectoryGrowth {
         self.znodes == 0 && self.bytes == 0
     }
 
-    /// About the growth of a snapshot, in which a znode has 76 bytes besides its path and data.
+    /// Returns roughly how much this growth adds to a snapshot, in which each znode takes 76 bytes besides its path and data.
     fn weight(&self) -> i64 {
         self.bytes + 100 * self.znodes
     }
@@ -241,20 +240,20 @@ impl From<Sum> for Total {
     }
 }
 
-/// The keys of [`Directories`] for which a change counts.
+/// Returns the keys in [`Directories`] towards which a change at this path counts.
 fn directories_of(path: &str) -> impl Iterator<Item = &str> {
     let second = Some(prefix(path, 2)).filter(|second| *second != path);
     std::iter::once(prefix(path, 1)).chain(second)
 }
 
-/// Returns the number of dropped subtrees. Empty directories don't count.
+/// Keeps only the largest deletions, and returns how many others were dropped. Deletions of a single empty directory are dropped without being counted.
 fn keep_largest(deletions: &mut Vec<SubtreeDeletion>) -> usize {
     deletions.retain(|deletion| deletion.znodes > 1);
     deletions.sort_by_key(|deletion| Reverse((deletion.znodes, deletion.last)));
     deletions.drain(deletions.len().min(MAX_ROWS)..).count()
 }
 
-/// Subtrees that don't overlap, the largest first.
+/// Returns the subtrees that grew the most, the largest first. They do not overlap.
 fn largest_growth(directories: Directories) -> Vec<(ZnodePath, DirectoryGrowth)> {
     let mut grown: Vec<_> = directories
         .into_iter()

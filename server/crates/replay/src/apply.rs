@@ -14,13 +14,13 @@ use crate::{
     StoredStat, Transaction, pipe,
 };
 
-/// How a transaction fits the tree, from best to worst.
+/// How consistent a transaction is with the replayed tree. The variants are ordered from best to worst.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Fit {
     Consistent,
-    /// The tree already had its result.
+    /// The tree already contained the result of the transaction.
     Repeated,
-    /// Its znode or the parent is missing, or its path is invalid.
+    /// The transaction's znode or its parent is missing, or the path is invalid.
     Impossible,
 }
 
@@ -28,7 +28,7 @@ pub(crate) enum Fit {
 pub(crate) struct Applier {
     pub(crate) tree: Tree,
     pub(crate) index: Index,
-    /// By their bytes in the log, which saves decoding them.
+    /// The ids of the known ACLs, keyed by their encoded bytes in the log, so that they need not be decoded again.
     acls: HashMap<Box<[u8]>, AclId, RandomState>,
 }
 
@@ -36,9 +36,9 @@ pub(crate) struct Applier {
 pub(crate) struct SnapshotTree {
     pub(crate) snapshot: Snapshot,
     pub(crate) tree: Tree,
-    /// A snapshot has no time of its own. This is the time of its newest data up to its zxid, or 0.
+    /// The estimated time of the snapshot, which stores no time itself: the latest `mtime` among the znodes written up to its zxid, or 0.
     pub(crate) time: Timestamp,
-    /// The ids in the file, by the ids in `tree`.
+    /// For each ACL id in `tree`, the id of that ACL in the snapshot file.
     acl_keys: Vec<i64>,
 }
 
@@ -49,7 +49,7 @@ pub(crate) fn step_kind(transaction: &Transaction<'_>) -> StepKind {
 
     match transaction.operation {
         Operation::CreateSession { timeout_ms } => StepKind::SessionCreated { timeout_ms },
-        // The server's own request has no cxid.
+        // When the server closes a session because it expired, the request has no cxid.
         Operation::CloseSession { .. } if transaction.cxid == 0 => StepKind::SessionExpired,
         Operation::CloseSession { .. } => StepKind::SessionClosed,
         _ => StepKind::Write,
@@ -97,7 +97,7 @@ impl Applier {
         self.tree.publish(&[Some(open)], &mut self.index);
     }
 
-    /// `progress` gets the size of each znode in the file.
+    /// Reads a snapshot into a new tree. `progress` is called with the size of each znode in the file.
     pub(crate) fn read_snapshot(
         &mut self,
         file: &SnapshotFile,
@@ -266,7 +266,7 @@ impl Applier {
         Fit::Consistent
     }
 
-    /// The record does not always list the ephemeral znodes, and a fuzzy snapshot can lack those that it lists.
+    /// Deletes the ephemeral znodes of a session that has ended. Both the tree and the log record are consulted, because the record does not always list the znodes, and a fuzzy snapshot can lack some that it lists.
     fn end_session(&mut self, transaction: &Transaction<'_>, cause: DeleteCause) {
         let mut paths: Vec<_> = self.tree.ephemerals(transaction.session).cloned().collect();
         if let Operation::CloseSession { ephemerals } = transaction.operation {

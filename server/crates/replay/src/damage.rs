@@ -11,18 +11,18 @@ use zooscope_protocol::fact::Wording;
 #[error("{}", self.report().sentence())]
 pub struct Damage {
     pub file: PathBuf,
-    /// In bytes: the start of a log's record, or of a snapshot's field. It counts the unpacked bytes of a compressed snapshot.
+    /// The byte offset of the damaged log record or snapshot field. For a compressed snapshot, this is an offset into the uncompressed data.
     pub offset: u64,
     pub kind: DamageKind,
 }
 
-/// What is wrong with the bytes.
+/// The way in which a file is damaged.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum DamageKind {
-    /// The file ends inside a record or before its seal, as a copy from a running server can.
+    /// The file ends inside a record, or before the checksum that seals a snapshot. That can happen if it was copied from a running server.
     Cut,
     Checksum,
-    /// They are not in ZooKeeper's format, or contradict another member's log.
+    /// The bytes are not in ZooKeeper's format, or contradict another member's log.
     Malformed,
     Unreadable(io::ErrorKind),
 }
@@ -36,7 +36,7 @@ impl Damage {
         }
     }
 
-    /// The form that the API sends.
+    /// Converts the damage to the form that the API sends.
     pub fn report(&self) -> files::Damage {
         let kind = match self.kind {
             DamageKind::Cut => files::DamageKind::Cut,

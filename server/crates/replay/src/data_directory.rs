@@ -15,20 +15,20 @@ use crate::steps::{StepReader, Steps, is_reliable};
 use crate::table::Cursor;
 use crate::{Change, Data, Position, Step, StepKind, Version, Znode};
 
-/// Everything that a data directory records. It is a copy in temporary files, so later changes of the directory don't affect it.
+/// Everything that a data directory records. The content is copied into temporary files, so later changes to the directory don't affect it.
 ///
-/// A position beyond the end means the last one. Reads block. If they fail, they find nothing: see [`Self::check`].
+/// A position beyond the end is treated as the last position. Reads block. A failed read returns an empty result instead of an error, so call [`Self::check`] afterwards.
 #[derive(Debug)]
 pub struct DataDirectory {
     pub(crate) index: Index,
-    /// Never empty.
+    /// The timeline, which has at least one step.
     pub(crate) steps: Steps,
     pub(crate) first_with_tree: Position,
     pub(crate) skips_start: bool,
     pub(crate) summary: FilesSummary,
 }
 
-/// The temporary files have failed.
+/// An error in reading or writing the temporary files of the index.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error(
     "cannot keep the index in the temporary folder: {0}; set {variable} to a folder with more room",
@@ -43,7 +43,7 @@ pub struct State<'a> {
     position: Position,
 }
 
-/// Reads the data of znodes. It is fastest in the order in which they were written.
+/// Reads the data of znodes. Reading is fastest in the order in which the data was written.
 #[derive(Debug)]
 pub struct DataReader<'a>(PageCache<'a>);
 
@@ -55,10 +55,10 @@ pub struct Playback<'a> {
     step: Step,
     steps: StepReader<'a>,
     changes: Cursor<'a>,
-    /// The next one to read.
+    /// The next row to read from `changes`.
     change_row: usize,
     versions: Cursor<'a>,
-    /// The next one to read.
+    /// The next row to read from `versions`.
     version_row: usize,
 }
 
@@ -75,8 +75,7 @@ impl DataDirectory {
         Position(self.steps.len() - 1)
     }
 
-    /// The last position with a reliable tree if the files end in a gap, where the tree may be one that never existed. Otherwise, and
-    /// if there is no such position, [`Self::last`].
+    /// Returns the last position whose tree is safe to show. If the files end in a gap, the final tree may never have existed, so this is the last position with a reliable tree. Otherwise, or if there is no reliable tree, it is [`Self::last`].
     pub fn last_good(&self) -> Position {
         let last = self.last();
         if self.certainty(last) != Certainty::Gap {
@@ -89,12 +88,12 @@ impl DataDirectory {
             .unwrap_or(last)
     }
 
-    /// Logs can begin before the oldest snapshot. Their changes are known, but the tree is empty. The last position if there is no tree at all.
+    /// Returns the first position at which the tree is known, or the last position if it never is. Logs can begin before the oldest snapshot; the changes of that part are known, but its tree is empty.
     pub fn first_with_tree(&self) -> Position {
         self.first_with_tree
     }
 
-    /// Whether the options have left out trees before [`Self::first_with_tree`].
+    /// Returns whether the load options caused trees before [`Self::first_with_tree`] to be skipped.
     pub fn skips_start(&self) -> bool {
         self.skips_start
     }
@@ -115,7 +114,7 @@ impl DataDirectory {
         self.steps.get(position.min(self.last()).0)
     }
 
-    /// The position `count` steps before `until`. It is later if those steps have many changes, as one multi can have thousands.
+    /// Returns the position `count` steps before `until`. It goes back less far if those steps have many changes, because one multi can have thousands.
     pub fn go_back(&self, until: Position, count: usize) -> Position {
         const CHANGES_PER_STEP: usize = 3;
 
@@ -129,7 +128,7 @@ impl DataDirectory {
         Position(until.0.saturating_sub(count).max(by_changes)).min(until)
     }
 
-    /// Both ends are included.
+    /// Returns the steps from `from` to `until`, both inclusive.
     pub fn steps(&self, from: Position, until: Position) -> impl Iterator<Item = Step> {
         let mut reader = self.steps.reader();
         (from.0..=until.min(self.last()).0).map(move |index| reader.get(index))
@@ -139,7 +138,7 @@ impl DataDirectory {
         self.steps.certainty(position.0)
     }
 
-    /// Takes constant time.
+    /// Returns a view of the tree and the sessions at a position. This takes constant time.
     pub fn state_at(&self, position: Position) -> State<'_> {
         State {
             directory: self,
@@ -151,7 +150,7 @@ impl DataDirectory {
         DataReader(PageCache::new(&self.index.data))
     }
 
-    /// Its first step is the one after `position`.
+    /// Starts a playback whose first step is the one after `position`.
     pub fn play_after(&self, position: Position) -> Playback<'_> {
         let mut changes = self.index.changes.cursor();
         let mut versions = self.index.versions.cursor();
@@ -168,7 +167,7 @@ impl DataDirectory {
         }
     }
 
-    /// The znodes that may differ between two trees. `None` if there are more than `limit` versions or a snapshot in between.
+    /// Returns the znodes that may differ between the trees at two positions. Returns `None` if more than `limit` versions lie between the positions, or if a snapshot replaced the tree in between.
     pub fn changed_paths(
         &self,
         one: Position,
@@ -185,7 +184,7 @@ impl DataDirectory {
             .collect()
     }
 
-    /// The znode after each earlier write of its data, newest first, back to its creation or to an unreliable tree.
+    /// Returns the earlier versions of a znode, one for each write of its data, the newest first. The list goes back to the znode's creation, or to a point where the tree is unreliable.
     pub fn earlier_versions(
         &self,
         path: &ZnodePath,
@@ -197,7 +196,7 @@ impl DataDirectory {
             let is_older =
                 older.stored.czxid == newer.stored.czxid && older.stored.mzxid < newer.stored.mzxid;
 
-            // Each version in a snapshot has existed, even if the whole tree has not.
+            // Even in a fuzzy snapshot, each znode's version really existed at some time, although the tree as a whole may not have.
             let since = self
                 .at_zxid(older.stored.mzxid)
                 .max(self.index.replacement(overwritten))?;
@@ -209,7 +208,7 @@ impl DataDirectory {
         iter::successors(self.state_at(position).version(path), previous).skip(1)
     }
 
-    /// Call it after reading, before the result is used.
+    /// Checks that all reads so far have succeeded. Call this after reading, before the results are used.
     ///
     /// # Errors
     /// If any read of the temporary files has failed.
@@ -244,7 +243,7 @@ impl DataDirectory {
 }
 
 impl<'a> State<'a> {
-    /// Takes a few microseconds.
+    /// Returns the version of a znode at this position. The look-up takes a few microseconds.
     pub fn version(self, path: &ZnodePath) -> Option<Version> {
         self.directory.index.version(path.as_str(), self.position)
     }
@@ -298,7 +297,7 @@ impl<'a> State<'a> {
 }
 
 impl DataReader<'_> {
-    /// At most the first `limit` bytes.
+    /// Reads the data of a znode, up to `limit` bytes.
     pub fn read(&mut self, data: Data, limit: usize) -> &[u8] {
         self.0
             .read(data.offset, u64::from(data.length).min(limit as u64))
@@ -306,7 +305,7 @@ impl DataReader<'_> {
 }
 
 impl Playback<'_> {
-    /// Skips the changes and versions that were not read.
+    /// Advances to the next step, skipping any unread changes and versions of the current step.
     pub fn next_step(&mut self) -> Step {
         if self.changes.position(self.change_row) == Some(self.position) {
             self.change_row = self.changes.rows_until(self.position);
@@ -320,7 +319,7 @@ impl Playback<'_> {
         self.step
     }
 
-    /// Those of the current step, in their order. Where the tree is not reliable, it can lack a znode that was changed.
+    /// Returns the next change of the current step. Where the tree is unreliable, the changed znode may be missing from it.
     pub fn next_change(&mut self) -> Option<Change> {
         if self.changes.position(self.change_row)? != self.position {
             return None;
@@ -331,7 +330,7 @@ impl Playback<'_> {
         self.directory.change(self.position, &self.step, &row)
     }
 
-    /// The znodes that the current step has changed, including parents. A deleted one has no version.
+    /// Returns the next znode that the current step has changed, including parents whose stat changed. The version is `None` for a deleted znode.
     pub fn next_version(&mut self) -> Option<(ZnodePath, Option<Version>)> {
         if self.versions.position(self.version_row)? != self.position {
             return None;

@@ -15,16 +15,16 @@ use crate::{Effect, Position};
 
 /// Marks a slot without a znode.
 const NO_ROW: usize = usize::MAX;
-/// A baseline follows after this many rows, plus twice its own size.
+/// The next baseline is written after this many rows, plus twice the size of the last baseline.
 const MIN_ROWS_PER_BASELINE: usize = 500;
 
-/// The number of a znode while it exists. A later znode gets it again.
+/// A number that identifies a znode while it exists. After the znode is deleted, its number is reused.
 pub(crate) type Slot = u32;
 
 /// How much a replay keeps.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Detail {
-    /// Enough for totals and deletions, on a fraction of the disk. All trees and all data appear empty.
+    /// Only the changes are kept. That is enough for totals and deletions, and takes a fraction of the disk space. All trees and all data appear empty.
     Changes,
     Trees,
 }
@@ -39,18 +39,18 @@ pub(crate) struct ChangeRow<'a> {
     pub(crate) after: Option<Data>,
 }
 
-/// Without a version, the znode was deleted.
+/// A row of the table `versions`. The version is `None` if the znode was deleted.
 pub(crate) type VersionRow<'a> = (Slot, &'a str, Option<Version>);
-/// The start of such a row, which is faster to decode.
+/// The leading fields of a [`VersionRow`], which are faster to decode than the whole row.
 type VersionKey<'a> = (Slot, &'a [u8], bool);
 
-/// A session with its timeout, which is absent at its end.
+/// A session id and its timeout. The timeout is `None` in the row that ends the session.
 type SessionRow = (i64, Option<i32>);
 
 #[derive(Debug)]
 pub(crate) struct Index {
     detail: Detail,
-    /// Changes and versions are discarded. Data is not, because a later tree can still have it.
+    /// Whether changes and versions are currently discarded. Data is still stored, because a later tree may contain it.
     pub(crate) is_paused: bool,
     pub(crate) changes: Table,
     pub(crate) versions: Table,
@@ -65,16 +65,16 @@ pub(crate) struct Index {
     baselines: Table,
     baseline_due: usize,
     newest: Baseline,
-    /// The position of all writes.
+    /// The position that is assigned to the rows that are written now.
     now: Position,
 }
 
-/// The result of the first rows of `versions` and `sessions`.
+/// A checkpoint: the tree and the open sessions that result from the rows of `versions` and `sessions` up to some point.
 #[derive(Debug, Default, Serialize, Deserialize)]
 struct Baseline {
     sessions: OpenSessions,
     version_rows: usize,
-    /// The newest version in each slot.
+    /// For each slot, the row of its newest version.
     slots: Vec<usize>,
 }
 
@@ -106,7 +106,7 @@ impl OpenSessions {
     }
 }
 
-/// Writing.
+/// The methods that write the index during a replay.
 impl Index {
     pub(crate) fn create(folder: &Path, detail: Detail) -> io::Result<Self> {
         Ok(Self {
@@ -134,7 +134,7 @@ impl Index {
         }
     }
 
-    /// Also ends all sessions.
+    /// Removes all znodes and ends all sessions.
     pub(crate) fn clear_tree(&mut self) {
         self.replacements.push(self.now);
         self.newest.slots.clear();
@@ -142,7 +142,7 @@ impl Index {
         self.add_baseline();
     }
 
-    /// Ends the pause with the whole tree of the current position, which it returns.
+    /// Ends the pause by writing the whole tree at the current position, and returns that position.
     pub(crate) fn resume<'a>(
         &mut self,
         tree: impl Iterator<Item = (Slot, &'a ZnodePath, Version)>,
@@ -193,7 +193,7 @@ impl Index {
         self.newest.sessions.add(row);
     }
 
-    /// Call it before reading.
+    /// Completes the index. Call this before reading from it.
     pub(crate) fn finish(&mut self) {
         self.paths.flush();
         self.add_baseline();
@@ -213,7 +213,7 @@ impl Index {
     }
 }
 
-/// Reading.
+/// The methods that read the finished index.
 impl Index {
     pub(crate) fn check(&self) -> Result<(), io::ErrorKind> {
         self.spools().try_for_each(Spool::check)

@@ -5,7 +5,7 @@ pub(crate) const MAX_LENGTH: usize = 256 * 1024 * 1024;
 
 pub(crate) const NULL_LENGTH: i32 = -1;
 
-/// The bytes that are not decoded yet. Each method returns `None` if they don't begin with such a value.
+/// A decoder that holds the remaining bytes. Each method returns `None` if those bytes don't begin with a valid value of its type.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Jute<'a>(pub(crate) &'a [u8]);
 
@@ -59,7 +59,7 @@ impl<'a> Jute<'a> {
     }
 }
 
-/// The length of a buffer or list. That of null is 0.
+/// Validates the stored length of a buffer or list. A null buffer or list has length 0.
 pub(crate) fn length(stored: i32) -> Option<usize> {
     match stored {
         NULL_LENGTH => Some(0),

@@ -25,16 +25,16 @@ pub struct DirectoryListing {
     layout: Arc<Layout>,
 }
 
-/// The folders that the search has visited, also those without files.
+/// The folders that the search has visited, including those without any data files.
 #[derive(Debug, Default)]
 pub(crate) struct Layout {
-    /// Without the folders of files that were named one by one.
+    /// The folders whose contents were listed. The folder of a file that the user named individually is not included.
     pub(crate) listed: BTreeSet<PathBuf>,
-    /// The folder for logs, by the folder for snapshots: from `zoo.cfg`, or because one of two named folders is empty.
+    /// Maps a folder of snapshots to its folder of logs. A pair is known from `zoo.cfg`, or because the user named two folders and one of them is empty.
     pub(crate) configured: BTreeMap<PathBuf, PathBuf>,
 }
 
-/// Why a path gives no files.
+/// The reason why no snapshots or logs were found at a path.
 #[derive(Debug, thiserror::Error)]
 pub enum FindError {
     #[error("{} is not a ZooKeeper data directory: it has no version-2 folder with snapshot.* or log.* files", .0.display())]
@@ -56,11 +56,12 @@ pub enum FindError {
 }
 
 impl DirectoryListing {
-    /// Each path is a `dataDir` or `dataLogDir`, its `version-2`, a folder up to two levels above them, a `zoo.cfg`, or a single file.
-    /// A `zoo.cfg` or `conf/zoo.cfg` in a folder is followed only if the folder has no logs: that of a copy names the original.
+    /// Finds the snapshots and logs at the given paths. Each path is a `dataDir` or `dataLogDir`, its `version-2`, a folder up to two levels above them, a `zoo.cfg`, or a single file.
+    ///
+    /// A `zoo.cfg` or `conf/zoo.cfg` inside a folder is followed only if that folder has no logs, because the configuration in a copy still points to the original.
     ///
     /// # Errors
-    /// If a path cannot be listed, or has neither snapshots nor logs. Beside a path with files, an empty folder of a server is accepted.
+    /// If a path cannot be listed, or has neither snapshots nor logs. An empty server folder is accepted if another path has files.
     pub fn find(paths: &[PathBuf]) -> Result<Self, FindError> {
         let mut folders: BTreeMap<PathBuf, Listing> = BTreeMap::new();
         let mut seen = HashSet::new();
@@ -133,22 +134,22 @@ impl DirectoryListing {
         })
     }
 
-    /// Those that hold the files.
+    /// Returns the folders that contain the files.
     pub fn folders(&self) -> &[PathBuf] {
         &self.folders
     }
 
-    /// Of all members, ordered by zxid. A zxid can occur twice.
+    /// Returns the snapshots of all members, ordered by zxid. Several snapshots can have the same zxid.
     pub fn snapshots(&self) -> &[SnapshotFile] {
         &self.snapshots
     }
 
-    /// Ordered by member, then by zxid.
+    /// Returns the logs, ordered by member and then by zxid.
     pub fn logs(&self) -> &[LogFile] {
         &self.logs
     }
 
-    /// Those that can have transactions after one zxid, up to another.
+    /// Returns the logs that can contain transactions after `after` and up to `until`.
     pub fn logs_between(&self, after: Zxid, until: Zxid) -> impl Iterator<Item = &LogFile> {
         self.logs
             .chunk_by(|a, b| a.member == b.member)
@@ -222,7 +223,7 @@ impl Listing {
         self.snapshots.is_empty() && self.logs.is_empty()
     }
 
-    /// The `version-2` of a path without files. `None` unless it has one, or is so empty that ZooKeeper has yet to create it.
+    /// Returns the `version-2` folder for a path without data files. Returns `None` unless that folder exists, or the path is an empty folder in which ZooKeeper has yet to create it.
     fn empty_version_folder(&self, path: &Path) -> Option<PathBuf> {
         let mut listed = self.layout.listed.iter();
         if let Some(folder) = listed.find(|folder| folder.ends_with(VERSION_FOLDER)) {
@@ -258,7 +259,7 @@ impl Listing {
         Ok(())
     }
 
-    /// Ignores other names, and files that autopurge has just removed.
+    /// Adds a file if it is named like a snapshot or a log. A file that autopurge has just removed is ignored.
     fn add_file(&mut self, path: &Path) {
         let name = path.file_name().unwrap_or_default().to_string_lossy();
         let (files, number) = match name.split('.').collect::<Vec<_>>()[..] {
@@ -271,7 +272,7 @@ impl Listing {
 
         let bytes = match fs::metadata(path) {
             Ok(metadata) if metadata.is_file() => metadata.len(),
-            // Reading it will report the error, for example of a broken link.
+            // The file is listed anyway, so that reading it reports the error, such as a broken link.
             Err(error) if error.kind() != io::ErrorKind::NotFound || path.is_symlink() => 0,
             _ => return,
         };
@@ -312,7 +313,7 @@ impl Listing {
         }
     }
 
-    /// Relative settings are resolved from `base`.
+    /// Adds the files in the folders that the settings name. Relative paths are resolved from `base`.
     fn add_configured(&mut self, settings: &Settings, base: &Path) -> Result<(), FindError> {
         let folder = |setting: &String| base.join(setting).join(VERSION_FOLDER);
         let data_dir = settings.data_dir.as_ref();
@@ -367,14 +368,15 @@ impl Settings {
     }
 }
 
-/// Kafka calls the file `zookeeper.properties`.
+/// Returns whether a path looks like ZooKeeper's configuration file, which Kafka calls `zookeeper.properties`.
 fn is_config(path: &Path) -> bool {
     path.extension()
         .is_some_and(|extension| extension == "cfg" || extension == "properties")
 }
 
-/// ZooKeeper resolves a relative `dataDir` from the folder in which it was started, and no file records that. This takes the first in
-/// which it exists: the folder of the configuration, or the installation above `conf`. The current folder may have unrelated files.
+/// Guesses the folder from which ZooKeeper was started. ZooKeeper resolves a relative `dataDir` from there, but no file records it.
+///
+/// The result is the first of these in which the `dataDir` exists: the folder of the configuration, or the installation folder above `conf`. The current directory is not tried, because it may have unrelated files.
 fn working_directory(config: &Path, data_dir: &str) -> PathBuf {
     let folder = folder_of(config);
     let installation = fs::canonicalize(&folder)
@@ -389,8 +391,9 @@ fn working_directory(config: &Path, data_dir: &str) -> PathBuf {
         .unwrap_or(folder)
 }
 
-/// One folder with files and one without are the `dataDir` and the `dataLogDir` of a server, in this order. An observer with
-/// `syncEnabled=false` writes no log. An empty folder with a `myid` belongs to another member, unless the files lack a snapshot.
+/// Pairs one folder with files and one empty folder as the `dataDir` and `dataLogDir` of a server. The log folder can be empty, because an observer with `syncEnabled=false` writes no log.
+///
+/// If the files include no snapshot, the empty folder is the `dataDir`. Otherwise, an empty folder with a `myid` belongs to another member.
 fn pair_with_empty(
     folders: &BTreeMap<PathBuf, Listing>,
     empty: &[PathBuf],

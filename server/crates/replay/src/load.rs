@@ -18,22 +18,22 @@ use crate::{
 
 /// The number of steps between two reports of progress.
 const PROGRESS_STEPS: usize = 256;
-/// The same within a snapshot.
+/// The number of bytes between two reports of progress while a snapshot is read.
 const PROGRESS_BYTES: u64 = 1024 * 1024;
 
-/// The part of the files that is replayed. The default is all of them, into the system's temporary folder.
+/// Selects the part of the files that is replayed. By default, everything is replayed, and the index goes into the system's temporary folder.
 #[derive(Debug, Clone)]
 pub struct LoadOptions {
-    /// Leaves out the snapshots before it, and the transactions up to it.
+    /// Snapshots before this zxid are skipped, and so are the transactions up to and including it.
     pub since: Zxid,
-    /// Stops after it, as soon as no later digest or epoch can make it uncertain.
+    /// The replay stops after this zxid, as soon as no later digest or epoch can change its certainty.
     pub until: Zxid,
-    /// The trees before it and the changes up to it are replayed and checked, but cannot be read afterwards.
+    /// The trees before this zxid, and the changes up to it, are replayed and checked, but cannot be read afterwards.
     pub kept_from: Zxid,
-    /// [`DataDirectory::load_moment`] ignores `kept_from` if it leaves fewer steps before the moment, as where zxids are missing.
+    /// The minimum number of readable steps before the requested moment. [`DataDirectory::load_moment`] ignores `kept_from` if that would leave fewer, for example because zxids are missing.
     pub min_kept_steps: usize,
     pub detail: Detail,
-    /// For the index, whose files have no names.
+    /// The folder for the index's unnamed temporary files.
     pub folder: PathBuf,
 }
 
@@ -63,14 +63,15 @@ pub enum LoadError {
     Stopped,
 }
 
-/// A former leader that rejoins by snapshot keeps its uncommitted records. If the snapshot is named after the last committed one,
-/// its log seems to go straight on to the next epoch.
+/// The start of an epoch, at which the replayed tree still has to be checked against the new leader's.
+///
+/// A former leader that rejoins by snapshot keeps its uncommitted records. If that snapshot is named after the last committed transaction, the log seems to go straight on to the next epoch, as if those records were committed.
 #[derive(Clone, Copy)]
 struct EpochStart {
     step: usize,
-    /// The step after the last snapshot of the epoch before, if there is one.
+    /// The step that follows the last snapshot of the previous epoch, if that epoch has a snapshot.
     after_snapshot: Option<usize>,
-    /// So little was logged after that snapshot that all of it can be uncommitted.
+    /// Whether so little was logged after that snapshot that all of it could be uncommitted.
     may_have_forked: bool,
 }
 
@@ -87,27 +88,27 @@ struct Replay<'a> {
     applier: Applier,
     steps: Steps,
     progress: Progress<'a>,
-    /// That of the last transaction.
+    /// The logged time of the last transaction.
     logged_time: Timestamp,
-    /// Those that the replay has not passed yet.
+    /// The snapshots that the replay has not reached yet.
     snapshots: &'a [SnapshotFile],
     first_with_tree: Option<Position>,
     kept_from: Zxid,
     skips_start: bool,
-    /// `Gap` or `WrongDigest`, until the next snapshot.
+    /// The defect of the current tree, either `Gap` or `WrongDigest`. It lasts until the next snapshot is loaded.
     defect: Option<Certainty>,
     /// The zxid at which the loaded snapshot stops being fuzzy.
     exact_from: Zxid,
     /// The step of the loaded snapshot, until there is evidence that its fuzzy part is over.
     unproven_since: Option<usize>,
-    /// No digest has shown yet that the leader of this epoch started from the replayed tree.
+    /// The start of the current epoch, until a digest shows that its leader started from the replayed tree.
     unchecked_epoch: Option<EpochStart>,
-    /// The name of the last snapshot that the replay has passed.
+    /// The zxid in the name of the last snapshot that the replay has passed.
     passed_snapshot: Zxid,
     last_zxid: Zxid,
-    /// The stream has reported lost records before the next transaction.
+    /// Whether the stream has reported lost records before the next transaction.
     records_lost: bool,
-    /// The last step is a snapshot whose time is only a lower bound.
+    /// Whether the last step is a snapshot whose time is only a lower bound.
     time_estimated: bool,
     damage: Vec<Damage>,
     summary: FilesSummary,
@@ -182,7 +183,7 @@ impl Progress<'_> {
         (self.callback)(done.min(self.total), self.total)
     }
 
-    /// A request to stop takes effect after the snapshot.
+    /// Adds one znode of a snapshot to the progress. A request to stop is ignored until the whole snapshot is read.
     fn add_znode(&mut self, bytes: u64) {
         self.snapshot_bytes += bytes;
         if self.snapshot_bytes % PROGRESS_BYTES < bytes {
@@ -317,7 +318,7 @@ impl<'a> Replay<'a> {
         });
     }
 
-    /// Call it when no digest can follow for this tree.
+    /// Marks a possibly uncommitted end of the previous epoch as not confirmed. Call this when no further digest can verify the current tree.
     fn settle_unchecked_epoch(&mut self) {
         let start = self.unchecked_epoch.take();
         let forked = start.filter(|start| start.may_have_forked);
@@ -332,7 +333,7 @@ impl<'a> Replay<'a> {
         self.summary.digests_checked += 1;
 
         if logged == self.applier.tree.digest() {
-            // A snapshot can be fuzzy for longer than it shows.
+            // A snapshot can be fuzzy for longer than its content shows. If a digest matches again, the earlier mismatches were only due to that.
             if let Some(since) = self.unproven_since.take()
                 && self.defect.take().is_some()
             {
@@ -351,7 +352,7 @@ impl<'a> Replay<'a> {
         let since = self.unproven_since.unwrap_or(current).min(first_unchecked);
         self.mark(since..current + 1, Certainty::WrongDigest);
 
-        // The new leader has another tree, so the epoch before can have records that were never committed.
+        // The new leader has a different tree, so the previous epoch may have records that were never committed.
         if let Some(EpochStart {
             step,
             after_snapshot,
@@ -381,7 +382,7 @@ impl<'a> Replay<'a> {
         }
     }
 
-    /// Loads the snapshots before the transaction `next` that know more than the replay. The others are not read.
+    /// Advances past the snapshots before the transaction `next`. A snapshot is only loaded if it can correct the replayed tree, or is ahead of it.
     fn pass_snapshots(&mut self, next: Option<Zxid>) {
         while let Some((file, rest)) = self.snapshots.split_first()
             && next.is_none_or(|next| file.zxid < next)
@@ -415,7 +416,7 @@ impl<'a> Replay<'a> {
         let zxid = new.snapshot.zxid;
         let digest = new.tree.digest();
         if zxid > self.last_zxid {
-            // A member writes such a snapshot when it joins a new leader. Its name hides whether records are missing.
+            // A member writes a snapshot named after transaction 0 of an epoch when it joins a new leader. That name does not show whether records are missing, but an equal digest shows that none are.
             if counter(zxid) == 0 && self.defect.is_none() && digest == self.applier.tree.digest() {
                 self.last_zxid = zxid;
                 self.records_lost &= next.is_none_or(|next| epoch(next) != epoch(zxid));
@@ -434,7 +435,7 @@ impl<'a> Replay<'a> {
         self.push(zxid, new.time, SessionId(0), StepKind::TreeReplaced);
         self.time_estimated = time_estimated;
 
-        // Without a log after it, only its own digest shows that nothing changed while it was written.
+        // If no log follows the snapshot, only its own digest can prove that nothing changed while it was written.
         let has_log = next.is_some_and(|next| follows(zxid, next));
         if !has_log && new.snapshot.digest != Some((zxid, digest)) {
             self.mark(index..index + 1, Certainty::Fuzzy);

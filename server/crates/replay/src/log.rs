@@ -10,16 +10,16 @@ use crate::damage::DamageKind;
 use crate::jute::{Jute, MAX_LENGTH};
 use crate::transaction::{Place, Transaction};
 
-/// The magic and version 2. A database id follows.
+/// The magic number and format version 2 at the start of a log. A database id follows them.
 const MAGIC: &[u8] = b"ZKLG\0\0\0\x02";
 pub(crate) const FIRST_RECORD_OFFSET: u64 = 16;
-/// The checksum and the length.
+/// The size of the checksum and the length that precede each record's payload.
 pub(crate) const PREFIX_BYTES: usize = 12;
-/// Session, cxid, zxid, time and type.
+/// The size of a transaction's header: session, cxid, zxid, time and type.
 pub(crate) const MIN_PAYLOAD_BYTES: usize = 32;
 pub(crate) const END_OF_RECORD: u8 = b'B';
 const READ_AHEAD_BYTES: usize = 128 * 1024;
-/// Bytes with wrong checksums after which the search for records gives up a file. Without a limit, it would be quadratic.
+/// The search for intact records gives up on a file after checking this many bytes with wrong checksums. Without a limit, the search would take quadratic time.
 const MAX_REJECTED_BYTES: usize = 64 * 1024 * 1024;
 
 /// A record with the right checksum.
@@ -66,7 +66,7 @@ impl LogReader {
         Ok(())
     }
 
-    /// The record at `offset`, or `None` at zeros and at the end of the file.
+    /// Reads the record at `offset`. Returns `None` at zero padding and at the end of the file.
     pub(crate) fn record(&mut self, offset: u64) -> Result<Option<Record>, DamageKind> {
         let mut prefix = Jute(self.bytes(offset, PREFIX_BYTES)?);
         if prefix.0.iter().all(|&byte| byte == 0) {
@@ -81,7 +81,7 @@ impl LogReader {
             _ => return Err(DamageKind::Malformed),
         };
 
-        // The last byte shows that the file is that long, before the window grows.
+        // The record's last byte is checked first, so that the window only grows if the file really is that long.
         let record = Record {
             offset,
             payload_bytes,
@@ -149,7 +149,7 @@ impl LogReader {
         }
     }
 
-    /// 0 beyond the end of the file. It does not move the window.
+    /// Reads one byte without moving the window. Returns 0 beyond the end of the file.
     pub(crate) fn byte(&self, offset: u64) -> io::Result<u8> {
         if let Some(&[byte]) = self.cached(offset, 1) {
             return Ok(byte);
@@ -165,10 +165,10 @@ impl LogReader {
         self.window.get(start..)?.get(..length)
     }
 
-    /// Fewer than `length` at the end of the file.
+    /// Returns `length` bytes from `offset`, or fewer at the end of the file.
     pub(crate) fn bytes(&mut self, offset: u64, length: usize) -> io::Result<&[u8]> {
         if self.cached(offset, length).is_none() {
-            // In debug builds, `resize` writes byte by byte.
+            // A new vector is allocated, because in debug builds, `resize` writes byte by byte.
             let size = length.max(READ_AHEAD_BYTES);
             if self.window.len() != size {
                 self.window = vec![0; size];

@@ -1,4 +1,4 @@
-//! Finds the blocks of a table that mention a path. It is a sequence of sorted runs on the disk.
+//! An index that finds the blocks of a table that mention a path. It is stored on the disk as a sequence of sorted runs.
 
 use std::hash::BuildHasher as _;
 use std::io;
@@ -8,7 +8,7 @@ use foldhash::quality::RandomState;
 
 use crate::spool::Spool;
 
-/// A key is the hash of a path, with the number of a block in these bits.
+/// The low bits of a key, which hold the number of a block. The other bits hold the hash of a path.
 const BLOCK_MASK: u64 = (1 << 30) - 1;
 const KEYS_PER_RUN: usize = if cfg!(test) { 1_000 } else { 1 << 20 };
 const KEYS_PER_PAGE: usize = 256;
@@ -18,7 +18,7 @@ const KEY_BYTES: usize = size_of::<u64>();
 pub(crate) struct PathIndex {
     pub(crate) spool: Spool,
     hasher: RandomState,
-    /// The oldest first.
+    /// The sorted runs of keys, the oldest first.
     runs: Vec<Vec<Page>>,
     unsorted: Vec<u64>,
 }
@@ -40,7 +40,7 @@ impl PathIndex {
         })
     }
 
-    /// The numbers of the blocks must not decrease.
+    /// Records that a block mentions a path. Blocks must be added in ascending order.
     pub(crate) fn add(&mut self, path: &str, block: usize) {
         self.unsorted.push(self.lowest_key(path) | block as u64);
         if self.unsorted.len() >= KEYS_PER_RUN {

@@ -20,16 +20,16 @@ pub struct ChangeFilter {
     /// Whether the descendants of `path` match, too.
     pub subtree: bool,
     pub session: Option<SessionId>,
-    /// Included.
+    /// The first position to include.
     pub from: Option<Position>,
-    /// Included.
+    /// The last position to include.
     pub until: Option<Position>,
 }
 
 /// The key of a [`Sum`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum GroupBy {
-    /// The first `depth` segments.
+    /// Groups the changes by the first `depth` segments of their paths.
     Path {
         depth: usize,
     },
@@ -42,21 +42,21 @@ pub struct Sum {
     pub path: Option<ZnodePath>,
     pub session: Option<SessionId>,
     pub creates: u64,
-    /// Of data or ACLs, without the creates.
+    /// The number of changes to data or ACLs, not counting creates.
     pub writes: u64,
     pub deletes: u64,
     pub bytes_written: u64,
-    /// Leaves out the changes whose earlier data is unknown.
+    /// The net growth of the data. Changes whose earlier data is unknown are not counted.
     pub bytes_grown: i64,
 }
 
-/// The deletes that ended with the removal of one znode.
+/// A recursive delete: the series of deletes that ended with the removal of one znode.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SubtreeDeletion {
     pub path: ZnodePath,
     /// The last position with the whole subtree.
     pub before: Position,
-    /// The delete of the znode itself.
+    /// The position at which the root of the subtree was deleted.
     pub last: Position,
     pub session: SessionId,
     pub znodes: u64,
@@ -68,16 +68,16 @@ pub struct SubtreeDeletion {
 /// subtree, back to another write of that session there, or to a pause of more than a minute.
 #[derive(Debug, Default)]
 pub(crate) struct DeletionFinder {
-    /// Those whose start is not reached yet, with the time of their earliest delete.
+    /// The deletions whose start has not been found yet, each with the time of its earliest delete so far.
     open: HashMap<ZnodePath, (SubtreeDeletion, Timestamp), RandomState>,
     /// The size of `open` after the last search for pauses.
     swept_size: usize,
-    /// The caller may take them at any time.
+    /// The deletions whose start has been found. The caller may remove them at any time.
     pub(crate) complete: Vec<SubtreeDeletion>,
 }
 
 impl DeletionFinder {
-    /// Takes the next older change. Returns whether it is a delete that belongs to no followed deletion.
+    /// Processes the next older change. Returns whether it is a delete that belongs to none of the deletions being tracked.
     pub(crate) fn visit(&mut self, change: &Change) -> bool {
         let mut is_separate = matches!(change.kind, Effect::Deleted(_));
         if self.open.is_empty() {
@@ -94,7 +94,7 @@ impl DeletionFinder {
                 _ if change.time.millis_until(*since) > MAX_DELETE_PAUSE_MS => true,
                 Effect::Created | Effect::Deleted(_) if top == path => true,
                 _ if change.session != deletion.session => false,
-                // The session can take and release a lock in the subtree at any time.
+                // The session's own ephemeral znodes are ignored, because it can take and release a lock in the subtree at any time.
                 Effect::Created if change.ephemeral_owner.is_some() => false,
                 Effect::Deleted(DeleteCause::Owner) => false,
                 Effect::Deleted(_) => {
@@ -113,7 +113,7 @@ impl DeletionFinder {
         is_separate
     }
 
-    /// Looks for the start of the deletion that ends with the change that was visited last.
+    /// Starts tracking the deletion that ends with `change`, in order to find its start. `change` must be the change that was visited last.
     pub(crate) fn follow(&mut self, change: &Change) {
         if self.open.len() > 2 * self.swept_size {
             let paused = self
@@ -141,7 +141,7 @@ impl DeletionFinder {
         }
     }
 
-    /// The deletions that were not taken, the newest first.
+    /// Returns all deletions that the caller has not removed yet, the newest first.
     pub(crate) fn finish(mut self) -> Vec<SubtreeDeletion> {
         self.complete
             .extend(self.open.into_values().map(|(deletion, _)| deletion));
@@ -176,7 +176,7 @@ impl Sum {
 }
 
 impl DataDirectory {
-    /// Newest first. It scans the changes in the filter's range as it goes.
+    /// Returns the changes that match the filter, the newest first. The iterator lazily scans all changes in the filter's range.
     pub fn changes<'a>(&'a self, filter: &ChangeFilter) -> impl Iterator<Item = Change> + use<'a> {
         let ChangeFilter {
             path: top,
@@ -285,8 +285,7 @@ impl DataDirectory {
         last_deletions(changes, 1, |change| change.path == *path).pop()
     }
 
-    /// The last deletion of up to `limit` paths that `matches` accepts. It must accept their descendants, too. Those whose
-    /// parent does not match come first, and within both groups the newest.
+    /// Returns the last deletion of each of up to `limit` paths that `matches` accepts. If `matches` accepts a path, it must accept its descendants too. Paths whose parent does not match come first, and each of the two groups is sorted newest first.
     pub fn search_deletions(
         &self,
         until: Position,
@@ -308,7 +307,7 @@ impl DataDirectory {
             )
         };
 
-        // The released locks below a path would hide its own deletion.
+        // The topmost matches are searched first, because the many released locks below a path would crowd out the deletion of that path itself.
         let mut found = search(&is_top);
         for other in search(&|_| true) {
             if found.len() < limit && !found.contains(&other) {

@@ -14,20 +14,20 @@ use crate::data_file::SnapshotFile;
 use crate::jute::{self, Jute};
 use crate::transaction::{DIGEST_VERSION, acl_entry};
 
-/// The magic and version 2. A database id follows.
+/// The magic number and format version 2 at the start of a snapshot. A database id follows them.
 const MAGIC: &[u8] = b"ZKSN\0\0\0\x02";
 pub(crate) const GZIP_MAGIC: &[u8] = b"\x1f\x8b";
-/// snappy-java's own framing. Two version numbers follow.
+/// The magic number of snappy-java's own framing format. Two version numbers follow it.
 pub(crate) const SNAPPY_MAGIC: &[u8] = b"\x82SNAPPY\0";
 const SNAPPY_HEADER_BYTES: usize = 16;
-/// Snappy's longest copy makes 64 bytes from 3.
+/// An upper bound for snappy's compression ratio: its longest copy instruction expands 3 bytes to 64.
 const MAX_SNAPPY_RATIO: usize = 22;
 const READ_AHEAD_BYTES: usize = 128 * 1024;
 
 const OPEN_ACL_ID: i64 = -1;
-/// The ACL id and the stored Stat.
+/// The size of a znode's ACL id and stored Stat.
 const ZNODE_NUMBERS_BYTES: usize = 68;
-/// A checksum and the string `/`.
+/// The size of a seal, which ends each section of a snapshot, and consists of a checksum and the string `/`.
 const SEAL_BYTES: usize = 13;
 pub(crate) const END_OF_SEAL: &[u8] = b"\0\0\0\x01/";
 const DIGEST_BLOCK_BYTES: usize = 20 + SEAL_BYTES;
@@ -36,17 +36,17 @@ const ZXID_BLOCK_BYTES: usize = 8 + SEAL_BYTES;
 /// A tree that a server wrote while it went on applying transactions. Each znode is from some moment between `zxid` and `exact_from`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Snapshot {
-    /// From the file's name. A replay begins with the next transaction.
+    /// The zxid in the file's name. A replay begins with the next transaction.
     pub zxid: Zxid,
     /// The highest zxid anywhere in the file. A replayed tree is exact from there on.
     pub exact_from: Zxid,
-    /// With their timeouts in milliseconds.
+    /// The open sessions, with their timeouts in milliseconds.
     pub sessions: Vec<(SessionId, i32)>,
-    /// By id. ACLs that were first used during the snapshot are missing.
+    /// The ACLs by their ids. ACLs that were first used while the snapshot was written are missing.
     pub acls: HashMap<i64, Vec<AclEntry>>,
-    /// The digest of the tree after that transaction. The zxid is 0 in a snapshot that was received from the leader.
+    /// A zxid, and the digest of the tree after that transaction. The zxid is 0 in a snapshot that was received from the leader.
     pub digest: Option<(Zxid, u64)>,
-    /// The last transaction when the file was complete. Since ZooKeeper 3.9.
+    /// The server's last transaction when it finished writing the file. ZooKeeper stores this since 3.9.
     pub last_zxid: Option<Zxid>,
 }
 
@@ -55,14 +55,14 @@ pub struct Snapshot {
 pub struct SnapshotZnode<'a> {
     pub path: ZnodePath,
     pub data: &'a [u8],
-    /// Clients distinguish null from empty data. `data` is empty then.
+    /// Whether the data is null, which clients distinguish from empty data. If so, `data` is empty.
     pub is_null: bool,
     /// A key of [`Snapshot::acls`].
     pub acl: i64,
     pub stat: StoredStat,
 }
 
-/// ZooKeeper's `StatPersisted`. Clients see another `cversion` and owner.
+/// A znode's stat as ZooKeeper stores it (`StatPersisted`). Clients see different values for `cversion` and the owner.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct StoredStat {
     pub czxid: Zxid,
@@ -74,12 +74,12 @@ pub struct StoredStat {
     /// The number of children that were ever created.
     pub cversion: i32,
     pub aversion: i32,
-    /// A session, 0, `i64::MIN` for a container, or `0xff0000` followed by 40 bits of TTL.
+    /// The stored owner: a session id, 0 for a persistent znode, `i64::MIN` for a container, or `0xff0000` followed by 40 bits of TTL.
     pub owner: i64,
 }
 
 impl SnapshotZnode<'_> {
-    /// Its size in a snapshot that is not packed.
+    /// Returns the size of this znode in an uncompressed snapshot.
     pub(crate) fn stored_bytes(&self) -> u64 {
         (2 * size_of::<i32>() + self.path.as_str().len() + self.data.len() + ZNODE_NUMBERS_BYTES)
             as u64
@@ -87,10 +87,10 @@ impl SnapshotZnode<'_> {
 }
 
 impl Snapshot {
-    /// Passes each znode to `visit`, parents first. The file's first bytes tell the compression.
+    /// Reads a snapshot, and passes each znode to `visit`, parents first. The compression is detected from the first bytes of the file.
     ///
     /// # Errors
-    /// The first defect. Discard the visited znodes then, because only the seals at the end prove them.
+    /// Returns the first defect in the file. The caller must then discard the visited znodes, because they are only verified by the checksums at the end.
     pub fn read(file: &SnapshotFile, visit: impl FnMut(SnapshotZnode<'_>)) -> Result<Self, Damage> {
         let source = unpack(file).map_err(|error| Damage::new(&file.path, 0, error.into()))?;
         let mut input = Input {
@@ -115,7 +115,7 @@ impl Snapshot {
         let offset = file.bytes.checked_sub(tail.len() as u64)?;
         read_exact_at(&File::open(&file.path).ok()?, &mut tail, offset).ok()?;
 
-        // Both blocks follow a seal, and begin with a zxid.
+        // The last block holds either a zxid or a digest. Both kinds follow a seal, and begin with a zxid.
         let (_, block) = [ZXID_BLOCK_BYTES, DIGEST_BLOCK_BYTES]
             .map(|length| tail.split_at(tail.len() - length))
             .into_iter()
@@ -198,10 +198,10 @@ struct Input {
     source: Box<dyn Read>,
     buffer: Vec<u8>,
     buffer_offset: u64,
-    /// The bytes of `buffer` that are decoded.
+    /// The number of bytes in `buffer` that have been decoded.
     position: usize,
     checksum: Adler32,
-    /// The bytes of `buffer` that are in the checksum.
+    /// The number of bytes in `buffer` that have been added to the checksum.
     checked: usize,
     field_offset: u64,
 }
@@ -235,7 +235,7 @@ impl Input {
         }
         self.seal()?;
 
-        // Either block can be switched off, so only the remaining length tells which ones follow.
+        // The digest block and the zxid block can each be switched off, so only the remaining length shows which of them follow.
         let rest = self.fill(DIGEST_BLOCK_BYTES + ZXID_BLOCK_BYTES + 1)?;
         let digest = if rest >= DIGEST_BLOCK_BYTES {
             self.digest_block()?
@@ -274,7 +274,7 @@ impl Input {
         Ok(entries)
     }
 
-    /// The root is stored with an empty path, and `/` ends the list.
+    /// Reads the next znode, or returns `None` at the end of the list. The root is stored with an empty path, and the path `/` marks the end.
     fn znode(&mut self) -> Result<Option<SnapshotZnode<'_>>, DamageKind> {
         let path = match str::from_utf8(self.buffer()?) {
             Ok("/") => return Ok(None),

@@ -1,4 +1,4 @@
-//! The timeline of a replay. The transactions are on the disk, and their certainty is in memory, because later ones can change it.
+//! The timeline of a replay. The steps are stored on the disk, but their certainty is kept in memory, because later transactions can change it.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -17,17 +17,17 @@ use crate::znode::{CompactSession, CompactTime, CompactZxid};
 pub struct Step {
     #[serde(with = "CompactZxid")]
     pub zxid: Zxid,
-    /// The highest time so far.
+    /// The latest time that was logged up to this step. It never goes back.
     #[serde(with = "CompactTime")]
     pub time: Timestamp,
-    /// The leader's clock, which can go back.
+    /// The time by the leader's clock, which can go back.
     #[serde(with = "CompactTime")]
     pub logged_time: Timestamp,
-    /// 0 for ZooKeeper itself.
+    /// The session that made the request, or 0 if ZooKeeper acted by itself.
     #[serde(with = "CompactSession")]
     pub session: SessionId,
     pub kind: StepKind,
-    /// Of the tree after this step.
+    /// The certainty of the tree after this step.
     #[serde(skip)]
     pub certainty: Certainty,
 }
@@ -37,7 +37,7 @@ pub struct Step {
 pub enum StepKind {
     /// A snapshot was loaded, or the server started empty. No changes are listed.
     TreeReplaced,
-    /// Stands for missing transactions.
+    /// A placeholder for transactions that are missing from the logs.
     Hole,
     Write,
     /// A write or multi that changed nothing, with ZooKeeper's error code.
@@ -51,13 +51,13 @@ pub enum StepKind {
     SessionExpired,
 }
 
-/// Zxids and times never go back.
+/// The steps of a replay, in an order in which zxids and times never decrease.
 #[derive(Debug)]
 pub(crate) struct Steps {
     pub(crate) table: Table,
-    /// Each applies from its step to the next entry.
+    /// The steps at which the certainty changes. Each value applies from its step until the next entry.
     certainties: BTreeMap<usize, Certainty>,
-    /// Those of snapshots and holes, which have none of their own.
+    /// The estimated times of the steps for snapshots and holes, which have no logged time.
     estimated_times: BTreeMap<usize, Timestamp>,
     last_time: Option<Timestamp>,
     /// The last transaction whose time is before that of an earlier step.
@@ -71,7 +71,7 @@ pub(crate) struct StepReader<'a> {
 }
 
 impl Step {
-    /// Stands for one that cannot be read from the index.
+    /// A placeholder for a step that cannot be read from the index.
     const LOST: Self = Self {
         zxid: Zxid(0),
         time: Timestamp(0),
@@ -169,7 +169,7 @@ impl Steps {
         None
     }
 
-    /// The number of steps at the start that are earlier.
+    /// Returns the number of leading steps for which `is_earlier` is true, using a binary search.
     pub(crate) fn partition_point(&self, is_earlier: impl Fn(&Step) -> bool) -> usize {
         let mut reader = self.reader();
         let mut range = 0..self.len();
@@ -213,7 +213,7 @@ impl Steps {
         }
     }
 
-    /// Changes those certainties in a range that `replaces` accepts.
+    /// Sets the certainty of a range of steps to `new`, wherever `replaces` accepts the current certainty.
     pub(crate) fn mark(
         &mut self,
         steps: Range<usize>,
@@ -246,7 +246,7 @@ impl Steps {
         repeats.for_each(drop);
     }
 
-    /// Starts each hole just after the step before it, and keeps an empty first snapshot out of 1970.
+    /// Adjusts the estimated times. A hole begins just after the previous step. An empty first snapshot, whose time would be 1970, gets the time of the next step.
     pub(crate) fn settle_times(&mut self) {
         let followed = self.estimated_times.range(..self.len().saturating_sub(1));
         let indices: Vec<_> = followed.map(|(index, _)| *index).rev().collect();
@@ -264,7 +264,7 @@ impl Steps {
         }
     }
 
-    /// Marks the steps after the clock went back, and the earlier ones whose times it passed again.
+    /// Marks the steps whose times are ambiguous because the clock was set back: the steps after the jump, and the earlier steps whose times the clock then passed again.
     pub(crate) fn mark_repeated_times(&mut self) {
         let Some(last_behind) = self.last_behind else {
             return;

@@ -1,4 +1,4 @@
-//! Rows on the disk in the order of their positions. Memory has only the start of each block.
+//! A table of rows on the disk, ordered by position. Only the start of each block is kept in memory.
 
 use std::io;
 use std::ops::Range;
@@ -10,10 +10,10 @@ use serde::{Deserialize, Serialize};
 use crate::spool::Spool;
 
 const BLOCK_BYTES: u64 = 8 * 1024;
-/// The length of the row, and the distance of its position from that of the block.
+/// The size of a row's header, which holds the row's length, and its position relative to the first position of the block.
 const HEADER_BYTES: usize = 6;
 
-/// The state after one step of a history. Positions are consecutive numbers from 0.
+/// Identifies the state after one step of a replay. Positions are consecutive numbers from 0.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Default)]
 pub struct Position(pub usize);
 
@@ -32,7 +32,7 @@ struct Block {
     first_position: Position,
 }
 
-/// Keeps the last block that it has read.
+/// Reads the rows of a table, and caches the last block that it has read.
 #[derive(Debug)]
 pub(crate) struct Cursor<'a> {
     table: &'a Table,
@@ -41,7 +41,7 @@ pub(crate) struct Cursor<'a> {
     rows: Vec<(Position, Range<usize>)>,
 }
 
-/// Postcard's own buffers call `memcpy` for each number. This one copies numbers byte by byte.
+/// An output buffer for postcard that copies numbers byte by byte. Postcard's own buffers call `memcpy` for each number.
 struct RowBuffer<'a>(&'a mut Vec<u8>);
 
 impl Flavor for RowBuffer<'_> {
@@ -83,7 +83,7 @@ impl Table {
         self.rows
     }
 
-    /// Returns the number of the row's block.
+    /// Appends a row, and returns the number of the block that contains it.
     pub(crate) fn push(&mut self, position: Position, row: &impl Serialize) -> usize {
         let offset = self.spool.len();
         let open = self
@@ -139,7 +139,7 @@ impl Table {
 }
 
 impl Cursor<'_> {
-    /// `None` after the last row, and after an error. `T` may have only the first fields of the row.
+    /// Decodes a row, or returns `None` past the last row or after an error. `T` may consist of only the first fields of the row.
     pub(crate) fn get<'a, T: Deserialize<'a>>(&'a mut self, row: usize) -> Option<(Position, T)> {
         let (position, range) = self.locate(row)?;
 

@@ -32,14 +32,14 @@ const DIGEST_BYTES: usize = 12;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Transaction<'a> {
     pub zxid: Zxid,
-    /// By the leader's wall clock, which can go back.
+    /// The time by the leader's wall clock, which can go back.
     pub time: Timestamp,
-    /// 0 if the server acted by itself.
+    /// The session that made the request, or 0 if the server acted by itself.
     pub session: SessionId,
     /// The client's number for its request. 0 in the `CloseSession` of a session that expired.
     pub cxid: i32,
     pub operation: Operation<'a>,
-    /// The digest of the tree afterwards. Not before ZooKeeper 3.6, and not for failed writes.
+    /// The digest of the tree after this transaction. It is absent before ZooKeeper 3.6, and for failed writes.
     pub digest: Option<u64>,
     pub place: Place,
 }
@@ -49,11 +49,11 @@ pub struct Transaction<'a> {
 pub struct Place {
     /// An index into [`crate::DirectoryListing::logs`].
     pub file: u32,
-    /// In bytes.
+    /// The byte offset of the record in that file.
     pub offset: u64,
 }
 
-/// What a transaction or a part of a multi does. Paths start with `/`; nothing else about them is checked. Null data is empty, with `is_null`.
+/// The operation of a transaction, or of one part of a multi. Paths are only checked to start with `/`. Null data is represented as empty data with `is_null` set.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Operation<'a> {
     Create {
@@ -62,22 +62,22 @@ pub enum Operation<'a> {
         is_null: bool,
         acl: Acl<'a>,
         mode: CreateMode,
-        /// The number of creates in the parent, including this one. ZooKeeper 3.3 did not log it.
+        /// The number of children ever created in the parent, including this one. ZooKeeper 3.3 did not log it.
         parent_creates: Option<i32>,
     },
     Delete {
         path: &'a str,
-        /// The server removed an empty container or an expired TTL znode.
+        /// Whether the server removed the znode by itself, as an empty container or an expired TTL znode.
         by_server: bool,
     },
-    /// Also a reconfiguration, which sets `/zookeeper/config`. The version is the new one.
+    /// Replaces a znode's data. A reconfiguration also appears as this, on `/zookeeper/config`. `version` is the new version.
     SetData {
         path: &'a str,
         data: &'a [u8],
         is_null: bool,
         version: i32,
     },
-    /// The version is the new `aversion`.
+    /// Replaces a znode's ACL. `version` is the new `aversion`.
     SetAcl {
         path: &'a str,
         acl: Acl<'a>,
@@ -95,13 +95,13 @@ pub enum Operation<'a> {
     CreateSession {
         timeout_ms: i32,
     },
-    /// The list is empty before ZooKeeper 3.6 and with `closeSessionTxn.enabled=false`, even if the session owns znodes.
+    /// Ends a session. The list of its ephemeral znodes is always empty before ZooKeeper 3.6, and with `closeSessionTxn.enabled=false`.
     CloseSession {
         ephemerals: Paths<'a>,
     },
 }
 
-/// What ends a new znode, besides a delete.
+/// The type of a new znode, which determines when ZooKeeper deletes it automatically.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CreateMode {
     Persistent,
@@ -137,7 +137,7 @@ impl<'a> Transaction<'a> {
                 timeout_ms: input.i32()?,
             },
             code::CLOSE_SESSION => {
-                // A digest alone begins like a list of two paths, but two paths need more bytes.
+                // The list of paths is optional. A digest without a list begins like a list of two paths, but two paths would need more bytes.
                 let has_list = !input.0.is_empty() && decode_digest(input).is_none();
                 let paths = if has_list {
                     input.list(Jute::path)?
@@ -172,7 +172,7 @@ impl<'a> Transaction<'a> {
         single.into_iter().chain(parts.iter())
     }
 
-    /// The `KeeperException.Code` of a failed write or multi. Nothing of it was applied, though a multi keeps the parts before the one that failed.
+    /// Returns the `KeeperException.Code` if this write or multi failed. Nothing was applied in that case, although the record of a multi still contains the parts before the failed one.
     pub fn error(&self) -> Option<i32> {
         let codes = self.parts().filter_map(|part| match part {
             Operation::Error { code } => Some(code),
@@ -185,7 +185,7 @@ impl<'a> Transaction<'a> {
 }
 
 impl<'a> Operation<'a> {
-    /// `None` for multis, failed writes and sessions.
+    /// Returns the path of the affected znode, or `None` for a multi, a failed write, or the start or end of a session.
     pub fn path(&self) -> Option<&'a str> {
         match *self {
             Self::Create { path, .. }
@@ -202,7 +202,7 @@ impl<'a> Operation<'a> {
 }
 
 impl<'a> Acl<'a> {
-    /// Decodes it. Password hashes are included.
+    /// Decodes the entries of the ACL, including their password hashes.
     pub fn entries(&self) -> Vec<AclEntry> {
         let mut input = Jute(self.0);
         iter::from_fn(|| decode_acl_entry(&mut input))
@@ -210,14 +210,14 @@ impl<'a> Acl<'a> {
             .collect()
     }
 
-    /// Equal bytes mean equal entries.
+    /// Returns the encoded ACL. Two ACLs with equal bytes have equal entries.
     pub fn as_bytes(&self) -> &'a [u8] {
         self.0
     }
 }
 
 impl<'a> Parts<'a> {
-    /// In the order of the request.
+    /// Returns the operations in the order of the request.
     pub fn iter(&self) -> impl Iterator<Item = Operation<'a>> + use<'a> {
         let mut input = Jute(self.0);
         iter::from_fn(move || decode_part(&mut input))
@@ -225,7 +225,7 @@ impl<'a> Parts<'a> {
 }
 
 impl<'a> Paths<'a> {
-    /// In no particular order.
+    /// Returns the paths in no particular order.
     pub fn iter(&self) -> impl Iterator<Item = &'a str> + use<'a> {
         let mut input = Jute(self.0);
         iter::from_fn(move || input.path())

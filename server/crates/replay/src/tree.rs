@@ -12,12 +12,12 @@ use crate::znode::{AclId, Version, ancestors, is_unlogged};
 
 #[derive(Debug, Default)]
 pub(crate) struct Tree {
-    /// With the hash of each path, so that the table grows without reading the paths.
+    /// The slot of each znode, stored with the hash of its path, so that the table can grow without reading the paths.
     slots: HashTable<(PathHash, Slot)>,
     hasher: foldhash::quality::RandomState,
     nodes: Vec<Node>,
     free: Vec<Slot>,
-    /// Only of znodes that have had some.
+    /// The children of each znode. Only znodes that have ever had children have an entry.
     children: HashMap<Slot, Vec<Slot>, RandomState>,
     ephemerals: BTreeSet<(SessionId, Slot)>,
     digest: u64,
@@ -30,21 +30,21 @@ struct PathHash(u32);
 struct Node {
     path: ZnodePath,
     content: Content,
-    /// Its index among the children of its parent.
+    /// The node's index among the children of its parent.
     place: u32,
-    /// Its share of the tree's digest.
+    /// The node's contribution to the tree's digest.
     digest: u32,
 }
 
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Content {
     pub(crate) version: Version,
-    /// Of the path and the data, so that a change of children does not need the data.
+    /// The CRC of the znode's path and data. It is stored so that the digest can be updated without the data when only the children change.
     crc: u32,
 }
 
 impl PathHash {
-    /// The table uses the lowest and the highest bits.
+    /// Repeats the hash in both halves of a `u64`, because the hash table uses both the lowest and the highest bits.
     fn widen(self) -> u64 {
         u64::from(self.0) << 32 | u64::from(self.0)
     }
@@ -64,7 +64,7 @@ impl Content {
         }
     }
 
-    /// Follows ZooKeeper's `DigestCalculator`.
+    /// Computes the digest of one znode, like ZooKeeper's `DigestCalculator`.
     fn digest(&self) -> u32 {
         let stored = &self.version.stored;
         let mut stat = [0; 60];
@@ -117,13 +117,13 @@ impl Tree {
         })
     }
 
-    /// Leaves the parent and the children as they are.
+    /// Replaces the content of one znode, without updating its parent or its children.
     pub(crate) fn set(&mut self, slot: Slot, content: Content, index: &mut Index) {
         self.set_content(slot, Some(content));
         index.add_version(slot, &self.nodes[slot as usize].path, Some(content.version));
     }
 
-    /// Returns false if the parent is missing. After a fuzzy snapshot the znode can exist, and its parent can be ahead.
+    /// Creates a znode, or returns `false` if its parent is missing. After a fuzzy snapshot, the znode may already exist, and the parent's stat may already include this or later changes.
     pub(crate) fn create(
         &mut self,
         path: ZnodePath,
@@ -157,7 +157,7 @@ impl Tree {
         true
     }
 
-    /// Removes the whole subtree: children can only come from a fuzzy snapshot, and later records create them again.
+    /// Deletes a znode with its whole subtree. A deleted znode can only have children if they came from a fuzzy snapshot, and later records create those again.
     pub(crate) fn delete(&mut self, path: &ZnodePath, zxid: Zxid, index: &mut Index) {
         let Some((parent_slot, mut parent)) = self.parent(path) else {
             return;
@@ -195,7 +195,7 @@ impl Tree {
             return;
         }
 
-        // The count is not in the digest.
+        // The parent's digest needs no update, because the number of children is not part of it.
         if let Some(parent) = parent {
             self.nodes[parent as usize].content.version.children += 1;
         }
@@ -203,7 +203,7 @@ impl Tree {
         self.set_content(slot, Some(content));
     }
 
-    /// Makes a restored tree that of the index. Its ACLs were indices into `acls` so far.
+    /// Writes a restored tree to the index as the current tree. Until now, the ACL ids of its znodes were indices into `acls`; they are translated here.
     pub(crate) fn publish(&mut self, acls: &[Option<AclId>], index: &mut Index) {
         index.clear_tree();
 

@@ -5,7 +5,7 @@ use zooscope_protocol::{AclEntry, SessionId, Stat, Timestamp, ZnodePath, Zxid};
 
 use crate::{CreateMode, StoredStat};
 
-/// The stored owners of containers and TTL znodes, from ZooKeeper's `EphemeralType`.
+/// The special value of the stored owner that marks a container. This value and that for TTL znodes come from ZooKeeper's `EphemeralType`.
 const CONTAINER_OWNER: i64 = i64::MIN;
 const TTL_OWNER: i64 = -1 << 56;
 const TTL_MASK: i64 = (1 << 40) - 1;
@@ -15,21 +15,21 @@ const TTL_MASK: i64 = (1 << 40) - 1;
 pub struct Znode<'a> {
     pub path: ZnodePath,
     pub data: Vec<u8>,
-    /// Clients distinguish null from empty data. `data` is empty then.
+    /// Whether the data is null, which clients distinguish from empty data. If so, `data` is empty.
     pub is_null: bool,
-    /// `None` while a fuzzy snapshot names an ACL that its table lacks. It includes password hashes.
+    /// The znode's ACL, including password hashes. It is `None` if a fuzzy snapshot refers to an ACL that is missing from its ACL table.
     pub acl: Option<&'a [AclEntry]>,
     pub stat: Stat,
     pub mode: CreateMode,
 }
 
-/// Stands for data on the disk. [`crate::DataReader`] reads it.
+/// A reference to a znode's data on the disk, which [`crate::DataReader`] can read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Data {
     pub(crate) offset: u64,
-    /// In bytes.
+    /// The length of the data in bytes.
     pub length: u32,
-    /// Clients distinguish null from empty data.
+    /// Whether the data is null, which clients distinguish from empty data.
     pub is_null: bool,
 }
 
@@ -46,7 +46,7 @@ pub struct Version {
     pub(crate) children: i32,
 }
 
-// The API's types serialize as text.
+// The API's types serialize as text, so the index uses these compact numeric forms instead.
 #[derive(Serialize, Deserialize)]
 #[serde(remote = "Zxid")]
 pub(crate) struct CompactZxid(i64);
@@ -79,7 +79,7 @@ struct CompactStat {
 }
 
 impl Version {
-    /// As clients see it, which differs from the stored one in `cversion` and the owner.
+    /// Returns the stat as clients see it, which differs from the stored stat in `cversion` and the owner.
     pub fn stat(&self) -> Stat {
         let stored = self.stored;
         Stat {
@@ -88,7 +88,7 @@ impl Version {
             ctime: stored.ctime,
             mtime: stored.mtime,
             version: stored.version,
-            // Clients see the number of creates and deletes.
+            // ZooKeeper stores the number of created children, but clients see the number of creates plus deletes.
             cversion: stored.cversion.wrapping_mul(2).wrapping_sub(self.children),
             aversion: stored.aversion,
             ephemeral_owner: self.session().map_or(0, |session| session.0),
@@ -128,7 +128,7 @@ pub(crate) fn is_unlogged(path: &str) -> bool {
     path.starts_with("/zookeeper/")
 }
 
-/// From the parent to the root.
+/// Returns the ancestors of a path, from its parent up to the root.
 pub(crate) fn ancestors(path: &str) -> impl Iterator<Item = &str> {
     let ends = path.trim_end_matches('/').rmatch_indices(['/']);
     ends.map(|(end, _)| &path[..end.max(1)])

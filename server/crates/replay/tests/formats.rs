@@ -20,7 +20,7 @@ const EPOCH_1: i64 = 1 << 32;
 const EPOCH_2: i64 = 2 << 32;
 const EPOCH_3: i64 = 3 << 32;
 
-/// With the data, the ACL's id and the stat of each znode.
+/// The znodes of a snapshot by path, each with its data, ACL id and stat.
 type Znodes = BTreeMap<String, (Vec<u8>, i64, StoredStat)>;
 
 fn read_snapshot(file: &SnapshotFile) -> Result<(Snapshot, Znodes), Damage> {
@@ -92,7 +92,7 @@ struct SmallLog {
     listing: DirectoryListing,
     file: File,
     bytes: Vec<u8>,
-    /// Where the transactions 1, 2, … are.
+    /// The byte ranges of the transactions 1, 2, … in the file.
     records: Vec<Range<usize>>,
 }
 
@@ -177,7 +177,7 @@ fn each_way_to_name_a_directory_finds_its_files() {
     fs::create_dir_all(config.parent().unwrap()).unwrap();
     fs::write(&config, settings).unwrap();
 
-    // Relative to the installation, in the other forms of Java's properties.
+    // This configuration has paths relative to the installation, and uses the other separators that Java properties allow.
     let relative = server.join("config/zookeeper.properties");
     fs::create_dir(server.join("config")).unwrap();
     fs::write(&relative, "dataDir: ./data\r\n dataLogDir datalog\r\n").unwrap();
@@ -240,7 +240,7 @@ fn other_paths_are_refused() {
             .contains("in /no/such/data on this machine")
     );
 
-    // Only an empty folder is accepted beside one with files.
+    // A folder without data files is accepted beside one with files only if it is completely empty.
     write_member(folder.path(), "member", &[0], 1..=3);
     fs::create_dir_all(folder.path().join("other/photos")).unwrap();
     let beside =

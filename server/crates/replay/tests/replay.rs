@@ -142,7 +142,7 @@ fn is_trusted(directory: &DataDirectory, position: Position) -> bool {
     )
 }
 
-/// Compares every `stride`th tree from the end, unless it has a warning.
+/// Compares every `stride`th tree, counted from the end, with the same tree in `intact`. Trees that are marked as uncertain are skipped.
 fn assert_no_wrong_tree(
     directory: &DataDirectory,
     intact: &DataDirectory,
@@ -377,7 +377,7 @@ fn creates_without_the_parents_counter_give_the_same_tree() {
 fn repeated_warnings_are_summed_up() {
     let recording = Recording::unpack("old-3.4");
     for index in 10..40 {
-        // An unknown type.
+        // Give the record an unknown transaction type.
         edit_record(&recording.file("log.1"), index, |payload| {
             payload[28..32].fill(1);
         });
@@ -483,7 +483,7 @@ fn wrong_digest_marks_the_tree_until_the_next_snapshot() {
     let intact = recording.load();
     let shop = intact.state_at(intact.last()).get(&path("/shop")).unwrap();
 
-    // The last byte of the time of its create.
+    // Change the last byte of the time in the record that creates the znode.
     let index = shop.stat.czxid.0 as usize - 1;
     edit_record(&recording.file("log.1"), index, |payload| payload[27] ^= 1);
     let directory = recording.load();
@@ -665,7 +665,7 @@ impl Random {
     }
 }
 
-/// Damages a file. Returns true if its checksums were repaired, so that no reader can notice all changes.
+/// Damages a file. Returns `true` if its checksums were repaired afterwards, in which case a reader cannot be expected to notice the damage.
 fn mutate(bytes: &mut Vec<u8>, random: &mut Random) -> bool {
     let is_log = bytes.starts_with(b"ZKLG");
     let records = if is_log { payloads(bytes) } else { Vec::new() };
@@ -737,7 +737,7 @@ mod heavy {
 
     #[test]
     fn cut_files_give_the_right_tree_or_a_warning() {
-        // The long run cuts at every byte.
+        // The long fuzzing run cuts the files at every byte, and the normal run at every seventh.
         let stride = std::env::var("ZOOSCOPE_FUZZ_SECONDS").map_or(7, |_| 1);
         let recording = Recording::unpack("ensemble-3.9");
         let intact = recording.load();

@@ -1,4 +1,4 @@
-//! Checks the epoch files of a member, as `QuorumPeer.loadDataBase` does. Without them, nothing can fail.
+//! Checks the epoch files of a member, as `QuorumPeer.loadDataBase` does. If there are no epoch files, this check cannot fail.
 
 use std::fs::File;
 use std::io::{self, Read as _};

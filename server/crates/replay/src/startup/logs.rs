@@ -1,4 +1,4 @@
-//! Follows the logs after a snapshot: [`replay`] as ZooKeeper does, and [`plan_repair`] as far as fixes can keep them without a gap.
+//! Reads the logs that follow a snapshot. [`replay`] reads them as ZooKeeper does, and [`plan_repair`] finds the fixes that keep as many transactions as possible without a gap.
 
 use std::mem::discriminant;
 use std::path::Path;
@@ -23,20 +23,20 @@ pub(super) struct Replay {
 
 #[derive(Default)]
 pub(super) struct Repair {
-    /// The last transaction after the fixes.
+    /// The last transaction that remains after the fixes are applied.
     pub(super) last: Zxid,
     pub(super) obstacles: Vec<Obstacle>,
-    /// The defects since the last transaction. The next one shows whether they lose anything.
+    /// The defects that were found since the last intact transaction. The next intact transaction shows whether they have caused a loss.
     pending: Vec<PendingDefect>,
 }
 
 struct PendingDefect {
     obstacle: Obstacle,
-    /// The length of the log without the defect and everything after it.
+    /// The length to which the log must be cut to remove the defect and everything after it.
     length: u64,
 }
 
-/// `None` if ZooKeeper stops with an error.
+/// Simulates how ZooKeeper replays the logs after `start`. Returns `None` if ZooKeeper would stop with an error.
 pub(super) fn replay(
     logs: &[LogFile],
     start: Zxid,
@@ -82,7 +82,7 @@ pub(super) fn replay(
     }))
 }
 
-/// `reached` are transactions that must have existed.
+/// Finds the obstacles in the logs, and their fixes. `reached` lists transactions that are known to have existed.
 pub(super) fn plan_repair(
     folder: &Path,
     logs: &[LogFile],
@@ -192,7 +192,7 @@ impl Repair {
                 .any(|obstacle| obstacle.last_good.is_some())
     }
 
-    /// Leaves the logs as they are, unless a fix regains transactions. ZooKeeper then reaches `last`.
+    /// Replaces the suggested fixes by "restore or accept the loss", unless one of them would recover transactions. With the logs unchanged, ZooKeeper reaches the transaction `last`.
     pub(super) fn accept_loss(&mut self, last: Zxid) {
         let only_cuts = |obstacle: &Obstacle| {
             matches!(
@@ -222,9 +222,9 @@ impl Repair {
         })
     }
 
-    /// Without `bytes`, the defect reaches to the end of the log.
+    /// Records a defect that is `bytes` long. If `bytes` is `None`, the defect extends to the end of the log.
     fn add_defect(&mut self, log: &LogFile, cause: StartCause, from: u64, bytes: Option<u64>) {
-        // A log without records must go, because its name could hide the log before it from a later start.
+        // A log that would have no records left must be deleted, because its name could make a later start skip the log before it.
         let length = if from > FIRST_RECORD_OFFSET { from } else { 0 };
         let is_lossless = false;
         let fix = match bytes {
@@ -249,7 +249,7 @@ impl Repair {
     fn settle_defects(&mut self, are_lossless: bool) {
         for PendingDefect { mut obstacle, .. } in self.pending.drain(..) {
             match (&obstacle.cause, &mut obstacle.fix) {
-                // A crash leaves this, and ZooKeeper skips it.
+                // An incomplete last record is normal after a crash, and ZooKeeper skips it.
                 (StartCause::IncompleteRecord { .. }, StartFix::CutLog { .. }) if are_lossless => {
                     continue;
                 }
@@ -279,7 +279,7 @@ impl Repair {
         }
     }
 
-    /// Keeps one obstacle for each setting: that of the largest record, or else the first.
+    /// Adds an obstacle that requires a ZooKeeper setting. Only one obstacle is kept for each setting: the one with the largest record, or else the first.
     fn add_setting(&mut self, new: Obstacle) {
         let size = |obstacle: &Obstacle| match obstacle.cause {
             StartCause::LargeRecord { bytes, .. } => bytes,
@@ -303,7 +303,7 @@ fn select(logs: &[LogFile], start: Zxid) -> Checked<&[LogFile]> {
         .map_or(start, |log| log.zxid);
     let logs = &logs[logs.partition_point(|log| log.zxid < first)..];
 
-    // The order of the directory's entries decides, and a copy has another order.
+    // If two logs have the same zxid, the outcome cannot be predicted. It depends on the order of the directory entries, which differs in a copy.
     if let Some([log, other]) = logs.windows(2).find(|pair| pair[0].zxid == pair[1].zxid) {
         return Err(StartHeadline::DuplicateLog {
             file: verbatim(&log.path),

@@ -12,16 +12,16 @@ use super::obstacle::{Obstacle, verbatim};
 
 pub(super) const CONFIG_PATH: &str = "/zookeeper/config";
 
-/// The servers in one snapshot. It leaves out their addresses, because members can rightly write them differently, as with `0.0.0.0`.
+/// The list of servers in one snapshot. Their addresses are left out, because members can legitimately write them differently, for example as `0.0.0.0`.
 pub(super) struct MemberList {
     snapshot: PathBuf,
-    /// `reconfig` raises it. A member with an older one learns the new list from the leader.
+    /// The version of the configuration, which `reconfig` increases. A member with an older version learns the new list from the leader.
     version: String,
     is_observer_by_id: BTreeMap<u64, bool>,
 }
 
 impl MemberList {
-    /// `None` if the data names no server, as that of a standalone server.
+    /// Parses the data of `/zookeeper/config`. Returns `None` if it lists no server, as on a standalone server.
     pub(super) fn parse(snapshot: &Path, data: &[u8]) -> Option<Self> {
         let text = String::from_utf8_lossy(data);
         let settings = || text.lines().filter_map(|line| line.split_once('='));
@@ -41,7 +41,7 @@ impl MemberList {
         })
     }
 
-    /// `None` if most lists of its version agree with it. `all` includes this one.
+    /// Returns an obstacle unless most lists with the same version agree with this one. `all` must include this list.
     pub(super) fn conflict(&self, all: &[&Self]) -> Option<Obstacle> {
         let comparable = all.iter().filter(|other| other.version == self.version);
         let (same, different): (Vec<&Self>, Vec<&Self>) = comparable
@@ -59,7 +59,7 @@ impl MemberList {
         Some(Obstacle::new(&self.snapshot, cause, StartFix::AlignServers))
     }
 
-    /// Such as `1, 2, 3 (observer)`.
+    /// Formats the list for a message, such as `1, 2, 3 (observer)`.
     fn excerpt(&self) -> Option<Excerpt> {
         let label = |(id, is_observer): (&u64, &bool)| match is_observer {
             true => format!("{id} (observer)"),

@@ -4,12 +4,12 @@ use std::collections::HashSet;
 
 use crate::transaction::{Operation, Transaction};
 
-/// The paths of the znodes without an ACL, as a snapshot stores them: that of the root is empty.
+/// The paths of the znodes whose ACL is missing. As in a snapshot, the path of the root is empty.
 #[derive(Clone, Default)]
 pub(super) struct MissingAcls(pub(super) HashSet<Vec<u8>>);
 
 impl MissingAcls {
-    /// Returns whether the transaction reads a missing ACL. That succeeds only if the replay has assigned its id again.
+    /// Applies a transaction, and returns whether it reads a missing ACL. In ZooKeeper, that read succeeds only if the replay has assigned the ACL's id again by then.
     pub(super) fn apply(&mut self, transaction: &Transaction<'_>) -> bool {
         transaction.error().is_none() && transaction.parts().any(|part| self.apply_part(part))
     }

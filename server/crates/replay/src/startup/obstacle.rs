@@ -8,7 +8,7 @@ use zooscope_protocol::{ZnodePath, Zxid};
 
 const MAX_BUFFER_STEP_BYTES: u64 = 1024 * 1024;
 
-/// The error is the reason why there is no verdict.
+/// The result of a part of the start check. The error explains why no verdict can be given.
 pub(super) type Checked<T> = Result<T, StartHeadline>;
 
 pub(super) struct Obstacle {

@@ -13,13 +13,13 @@ use crate::log::{
 };
 use crate::transaction::{Operation, Transaction};
 
-/// The header of a transaction and a digest.
+/// The size of a `CloseSession` record that lists no ephemeral znodes: a transaction header and a digest.
 const CLOSE_WITHOUT_LIST_BYTES: usize = MIN_PAYLOAD_BYTES + 12;
 
 pub(super) enum Item<'a> {
     Transaction {
         transaction: Transaction<'a>,
-        /// ZooKeeper reads it only with this setting.
+        /// The setting that ZooKeeper needs in order to read this record, if any, with the reason.
         setting: Option<(StartCause, StartFix)>,
     },
     Defect {
@@ -33,7 +33,7 @@ pub(super) enum Item<'a> {
 pub(super) struct Records<'a> {
     path: &'a Path,
     reader: LogReader,
-    /// `None` at the end.
+    /// The offset of the next item, or `None` at the end of the log.
     offset: Option<u64>,
 }
 
@@ -94,7 +94,7 @@ impl<'a> Records<'a> {
         }
     }
 
-    /// ZooKeeper ignores the version.
+    /// Checks the header of the log. Like ZooKeeper, this ignores the format version.
     fn header_defect(&mut self) -> io::Result<Option<Item<'static>>> {
         let cause = match self.reader.bytes(0, FIRST_RECORD_OFFSET as usize)? {
             header if header.len() < FIRST_RECORD_OFFSET as usize => StartCause::CutHeader,
@@ -111,7 +111,7 @@ impl<'a> Records<'a> {
         }))
     }
 
-    /// ZooKeeper checks the length, then the last byte, then the checksum.
+    /// Classifies a bad record in the order of ZooKeeper's checks: first the length, then the last byte, then the checksum.
     fn record_defect(&mut self, offset: u64) -> io::Result<StartCause> {
         let mut prefix = Jute(self.reader.bytes(offset, PREFIX_BYTES)?);
         let length = prefix.i64().and_then(|_| prefix.i32()).unwrap_or(0);
@@ -171,7 +171,7 @@ fn required_setting(
     ))
 }
 
-/// ZooKeeper reads the digest as two paths. It tolerates that the record ends inside them, but not an unreasonable length.
+/// Returns whether ZooKeeper fails when it misreads this digest as a list of two paths. It tolerates a record that ends inside those paths, but not an unreasonable length.
 fn fails_as_list(digest: u64) -> bool {
     let halves = [(digest >> 32) as u32, digest as u32];
     let length = halves

@@ -26,13 +26,13 @@ const MIN_PLAIN_BYTES: u64 = 10;
 const OPEN_ACL_ID: i64 = -1;
 const HEADER_BYTES: usize = 16;
 const SESSION_BYTES: usize = 12;
-/// The ACL id and the stored Stat.
+/// The size of a znode's ACL id and stored Stat.
 const ZNODE_NUMBERS_BYTES: usize = 68;
-/// Of `mzxid` and `pzxid` in these bytes.
+/// The offsets of `mzxid` and `pzxid` within a znode's [`ZNODE_NUMBERS_BYTES`].
 const ZXID_OFFSETS: [usize; 2] = [16, 60];
 
 pub(super) struct Contents {
-    /// The highest zxid in the name and the znodes.
+    /// The highest zxid in the file's name and its znodes.
     pub(super) highest: Zxid,
     pub(super) missing_acls: MissingAcls,
     pub(super) members: Option<MemberList>,
@@ -46,7 +46,7 @@ pub(super) enum Failure {
     Cut,
     Damaged,
     MissingParent(Option<FactPath>),
-    /// ZooKeeper tries no older snapshot.
+    /// ZooKeeper stops without trying an older snapshot.
     Fatal,
     Unreadable,
 }
@@ -62,7 +62,7 @@ pub(super) fn load(file: &SnapshotFile) -> Result<Contents, Failure> {
     }
 }
 
-/// `SnapStream.isValidSnapshot`. The name decides on the compression.
+/// Performs the check of ZooKeeper's `SnapStream.isValidSnapshot`, which infers the compression from the file's name.
 fn looks_complete(file: &SnapshotFile) -> io::Result<bool> {
     let source = File::open(&file.path)?;
     let extension = file
@@ -149,7 +149,7 @@ fn walk(file: &SnapshotFile, mut parents: Parents) -> Result<Contents, Failure> 
 }
 
 enum Parents {
-    /// Enough for the depth-first order in which ZooKeeper writes.
+    /// Only the last path is remembered. That is enough to find each parent in the depth-first order in which ZooKeeper writes.
     LastPath(Vec<u8>),
     Hashes(HashSet<u64>),
 }
@@ -190,7 +190,7 @@ struct Input {
 }
 
 impl Input {
-    /// Reads up to the znodes, and returns the ids of the ACLs.
+    /// Reads the header, the sessions and the ACLs that precede the znodes, and returns the ids of the ACLs.
     fn tables(&mut self) -> Result<HashSet<i64>, Failure> {
         if !self.array::<HEADER_BYTES>()?.starts_with(b"ZKSN") {
             return Err(Failure::Damaged);
@@ -215,7 +215,7 @@ impl Input {
         Ok(acl_ids)
     }
 
-    /// The digest and the last zxid. A file that ends inside either passes as one from an older version.
+    /// Reads the final blocks, which hold the digest and the last zxid. A file that ends inside either block is accepted as coming from an older version.
     fn last_blocks(&mut self) -> Result<LastBlocks, Failure> {
         match self.digest() {
             Ok(LastBlocks::Readable) => self.seal()?,
@@ -238,7 +238,7 @@ impl Input {
             return self.i64().map(|_| LastBlocks::Readable);
         }
 
-        // An old digest is a string. Without a digest, ZooKeeper takes the checksum of the next block for its length.
+        // In the old format, a digest is a string. If the file has no digest, ZooKeeper misreads the checksum of the next block as the length of that string.
         let length = self.i32()?.cast_unsigned();
         if u64::from(length) <= MAX_LOADED_BYTES {
             self.skip(length.into())?;

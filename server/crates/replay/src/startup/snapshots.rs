@@ -16,15 +16,15 @@ const MAX_ATTEMPTS: usize = 100;
 pub(super) struct Snapshots {
     /// The zxid from which ZooKeeper replays the logs. `None` if it stops before that.
     pub(super) loaded: Option<Zxid>,
-    /// Of the loaded snapshot.
+    /// The znodes whose ACLs are missing from the loaded snapshot.
     pub(super) missing_acls: MissingAcls,
-    /// Of the newest intact snapshot.
+    /// The list of members in the newest intact snapshot.
     pub(super) members: Option<MemberList>,
-    /// ZooKeeper keeps the sessions and ephemeral owners that it has read from a damaged snapshot.
+    /// Whether ZooKeeper reads a damaged snapshot first. It keeps the sessions and ephemeral owners that it has read from such a snapshot.
     pub(super) reads_damage: bool,
-    /// The zxid of the snapshot that it loads after the fixes.
+    /// The zxid of the snapshot that ZooKeeper loads after the fixes are applied.
     pub(super) intact: Option<Zxid>,
-    /// Transactions that the server had applied, according to that snapshot and the names of newer ones.
+    /// Transactions that the server is known to have applied, from the content of the intact snapshot and the names of newer snapshots.
     pub(super) reached: Vec<Zxid>,
     pub(super) obstacles: Vec<Obstacle>,
 }
@@ -73,12 +73,12 @@ impl Snapshots {
             }
         }
 
-        // ZooKeeper takes this for a new server.
+        // Without any snapshots and logs, ZooKeeper starts as a new server.
         if attempts == 0 && files.logs.is_empty() {
             snapshots.loaded = Some(Zxid(0));
         }
 
-        // The start of an epoch is not logged.
+        // Transaction 0 of an epoch is never logged, so the logs cannot be expected to contain it.
         snapshots.reached.retain(|&zxid| counter_of(zxid) > 0);
         Ok(snapshots)
     }

@@ -4,7 +4,7 @@ use std::process::Command;
 
 use tempfile::TempDir;
 
-/// A temporary folder that holds the folder `name`.
+/// Unpacks the fixture `name` into a new temporary folder.
 pub(crate) fn unpack(name: &str) -> TempDir {
     let folder = TempDir::new().unwrap();
     let archive = format!(
