@@ -10,11 +10,10 @@ pub const CREATE: u32 = 4;
 pub const DELETE: u32 = 8;
 pub const ADMIN: u32 = 16;
 
-/// Most znodes share a few ACLs, so they are not copied.
+/// A reference-counted ACL. Most znodes have one of a few ACLs, so sharing them avoids copies.
 pub type Acl = Arc<[AclEntry]>;
 
-/// ZooKeeper shows `x` instead of password hashes to clients without ADMIN permission (`FinalRequestProcessor`). A new znode with
-/// such an ACL would be inaccessible.
+/// Returns whether an ACL has entries and all its password hashes. ZooKeeper shows `x` instead of the hashes to clients without ADMIN permission (`FinalRequestProcessor`), and a new znode with such an ACL would be inaccessible.
 pub fn is_complete(acl: &[AclEntry]) -> bool {
     !acl.is_empty() && !acl.iter().any(AclEntry::lacks_password_hash)
 }

@@ -1,4 +1,4 @@
-//! Checks the znodes that an undo or an import creates in one cluster, and raises their counters.
+//! Checks the znodes that an undo or an import creates in one cluster, and raises the sequence counters of their directories.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::OnceLock;
@@ -29,13 +29,13 @@ pub(crate) struct TreeBuilder<'a, P> {
     left_out: HashSet<ZnodePath>,
     /// How many children will be created in each directory.
     new_children: HashMap<ZnodePath, u32>,
-    /// The existing directories that get children.
+    /// The existing directories in which the plan creates children.
     pub(crate) directories: HashMap<ZnodePath, NewChildren>,
-    /// The counter that each directory must reach.
+    /// The value that the sequence counter of each directory must reach.
     wanted_counters: HashMap<ZnodePath, u32>,
-    /// The top of all changes.
+    /// The root of the subtree that contains all changes.
     scope: ZnodePath,
-    /// It is computed only if the plan meets a protected znode.
+    /// The revision without the znodes that the console has imported. It is computed only if the plan touches a protected znode.
     without_imports: OnceLock<Option<Revision>>,
 }
 
@@ -64,12 +64,12 @@ impl<'a, P: Probe> TreeBuilder<'a, P> {
         Ok(warnings)
     }
 
-    /// The protection of a path that belongs to an application.
+    /// Returns the protection warning for a path that belongs to an application.
     pub(crate) fn application_warning(&self, path: &ZnodePath) -> Option<Warning> {
         application_warning(self.side.revision, path).filter(|warning| self.applies(warning, path))
     }
 
-    /// `false` if the warning protects an application whose znodes were only imported, and never used.
+    /// Returns whether a warning is relevant. An application needs no protection if its znodes were only imported, and no client has used them.
     fn applies(&self, warning: &Warning, path: &ZnodePath) -> bool {
         let Warning::Protection {
             protection:
@@ -86,7 +86,7 @@ impl<'a, P: Probe> TreeBuilder<'a, P> {
         earlier.is_none_or(|earlier| new_children(earlier, path).protection.is_some())
     }
 
-    /// The lock of which a new znode would be a member, so that it must be left out.
+    /// Returns the lock that a new znode at this path would join as a member. Such a znode must be left out.
     pub(crate) fn joined_lock(&self, path: &ZnodePath) -> Option<ZnodePath> {
         let parent = path.parent()?;
         if !is_numbered(path) || self.directories.get(&parent)?.check(path.name()).is_ok() {
@@ -96,12 +96,12 @@ impl<'a, P: Probe> TreeBuilder<'a, P> {
         enclosing_lock(self.side.revision, &parent)
     }
 
-    /// The descendants of a missing znode that is left out are left out too.
+    /// Records that a missing znode will not be created, so that its descendants are left out too.
     pub(crate) fn leave_out_descendants(&mut self, path: &ZnodePath) {
         self.left_out.insert(path.clone());
     }
 
-    /// `None` unless the parent is left out.
+    /// Returns the refusal for the children of `parent`, if `parent` itself is left out of the plan.
     pub(crate) fn parent_left_out(&self, parent: &ZnodePath) -> Option<Refusal> {
         if !self.left_out.contains(parent) {
             return None;
@@ -111,7 +111,7 @@ impl<'a, P: Probe> TreeBuilder<'a, P> {
         Some(TreeRefusal::ParentLeftOut { parent }.into())
     }
 
-    /// The complete ACL that a directory has or will get.
+    /// Returns the ACL that a directory has or will get, or `None` if that ACL is not completely known.
     pub(crate) async fn acl_of(&mut self, directory: &ZnodePath) -> Result<Option<Acl>, Refusal> {
         if let Some(acl) = self.created.get(directory) {
             return Ok(Some(acl.clone()));
@@ -126,7 +126,7 @@ impl<'a, P: Probe> TreeBuilder<'a, P> {
         })
     }
 
-    /// Plans a znode that does not exist. Its parent must exist, or must have been passed before.
+    /// Plans the creation of a znode. Its parent must either exist, or have been planned by an earlier call.
     pub(crate) async fn create(
         &mut self,
         path: &ZnodePath,
@@ -196,14 +196,14 @@ impl<'a, P: Probe> TreeBuilder<'a, P> {
         Ok(change)
     }
 
-    /// Why a directory cannot get any new children.
+    /// Returns the reason why no children can be created in a directory, if there is one.
     async fn parent_obstacle(&mut self, parent: &ZnodePath) -> Result<Option<Refusal>, Refusal> {
         if let Some(refusal) = self.parent_left_out(parent) {
             return Ok(Some(refusal));
         }
 
         let may_create = if let Some(acl) = self.created.get(parent) {
-            // If the probe cannot tell, the execution will show it.
+            // If the probe cannot determine the permission, the plan assumes it, and the execution will show whether that was right.
             self.side.probe.grants(acl, CREATE).await? != Some(false)
         } else {
             if !self.directories.contains_key(parent)
@@ -223,7 +223,7 @@ impl<'a, P: Probe> TreeBuilder<'a, P> {
         ))
     }
 
-    /// Notes how an existing directory is used. Returns the obstacle instead if it is gone or ephemeral.
+    /// Records how clients use an existing directory. Returns a refusal instead if the directory is gone or ephemeral.
     async fn add_directory(&mut self, path: &ZnodePath) -> Result<Option<Refusal>, Refusal> {
         let parent = path.into();
         match self.side.probe.acl(path).await? {
@@ -247,7 +247,7 @@ impl<'a, P: Probe> TreeBuilder<'a, P> {
         Ok(None)
     }
 
-    /// Refuses a name that would join a lock. If the parent is a queue, returns the claim that must not exist.
+    /// Refuses a name with which the new znode would join a lock. If the parent is a queue, returns the path of the znode with which a consumer would claim the new item. That znode must not exist.
     fn check_name(&self, parent: &ZnodePath, name: &str) -> Result<Option<ZnodePath>, Refusal> {
         match self.directories.get(parent) {
             Some(directory) if !self.creates(parent) => directory.check(name),
@@ -255,9 +255,9 @@ impl<'a, P: Probe> TreeBuilder<'a, P> {
         }
     }
 
-    /// The next sequential child of a directory must get at least this number.
+    /// Records that the next sequential child of a directory must get a number of at least `children_created`.
     pub(crate) fn want_counter(&mut self, path: &ZnodePath, children_created: u32) {
-        // Raising a counter creates children.
+        // Raising a counter creates children, so it is only done in directories whose children are mirrored.
         let has_mirrored_children = || self.side.revision.leave_out.place(path) == Place::Mirrored;
 
         if children_created > 0 && !path.is_root() && has_mirrored_children() {
@@ -308,7 +308,7 @@ impl<'a, P: Probe> TreeBuilder<'a, P> {
         Ok(counters)
     }
 
-    /// How far a counter is below `wanted`. Zero if the directory will not exist, or must not be touched.
+    /// Returns how far the sequence counter of a directory is below `wanted`. Returns 0 if the directory will not exist, or must not be touched.
     async fn missing_numbers(&mut self, path: &ZnodePath, wanted: u32) -> Result<u32, Refusal> {
         if self.creates(path) || wanted == 0 {
             return Ok(wanted);
@@ -333,7 +333,7 @@ impl<'a, P: Probe> TreeBuilder<'a, P> {
         })
     }
 
-    /// Raises the counter of each new directory right after its creation, so that its clients get low numbers for the shortest time.
+    /// Inserts the changes that raise the counter of each new directory right after its creation. This minimizes the time in which clients could get sequence numbers that are too low.
     pub(crate) fn with_raises(&self, changes: Vec<Change>, counters: &Counters) -> Vec<Change> {
         if counters.raised.is_empty() {
             return changes;

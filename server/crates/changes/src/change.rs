@@ -1,4 +1,4 @@
-//! Changes of single znodes, their batches, and the steps of a batch.
+//! Defines the change of a single znode, groups changes into batches, and turns a batch into the steps of a transaction.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -12,12 +12,11 @@ use zooscope_protocol::{AclEntry, Permission, Refusal, Stat, Step, ZnodePath};
 
 use crate::acl::Acl;
 
-/// Measured with ZooKeeper 3.9.5: batches of 100 take twice as long for each znode. Larger ones gain little, and other clients
-/// wait for each batch.
+/// The maximum number of changes in one batch. With ZooKeeper 3.9.5, batches of 100 took twice as long per znode. Larger batches gain little, and other clients have to wait for each batch.
 pub const MAX_BATCH_CHANGES: usize = 1_000;
-/// Servers before 3.6 accept 512 KiB, including the commit marker. A larger znode gets a batch of its own.
+/// The maximum size of a batch. Servers before 3.6 accept 512 KiB, which must include the commit marker. A larger znode gets a batch of its own.
 const MAX_BATCH_BYTES: usize = 480 * 1024;
-/// The longest name of a commit marker or of the child that raises a counter, with the ACL of the console's own znodes.
+/// The maximum size of the name and ACL of a znode that the console creates for itself: a commit marker, or the temporary child that raises a counter.
 const OWN_ZNODE_BYTES: usize = 96;
 
 /// One write of a plan, with the conditions under which it may run.
@@ -25,20 +24,20 @@ const OWN_ZNODE_BYTES: usize = 96;
 pub struct Change {
     pub path: ZnodePath,
     pub kind: ChangeKind,
-    /// Set if it writes a copy. The change is skipped if the source has changed.
+    /// The original znode, if this change writes a copy. The change is skipped if the original has changed.
     pub source: Option<Box<Source>>,
-    /// Set if a move or its undo destroys data here. The change is skipped unless the copy exists.
+    /// The copy that must exist, if this change destroys data as part of a move or its undo. Without that copy, the change is skipped.
     pub copy: Option<Box<MovedTo>>,
-    /// Set for the deletion of a left-over directory. It is skipped if a client has created a child since the plan.
+    /// Whether this change deletes a left-over lock directory, and must be skipped if a client has created a child there since planning.
     pub must_be_unused: bool,
 }
 
-/// The znode from which a change has its data or its ACL, as it was when the change was planned.
+/// The znode from which a change copies its data or its ACL, as it was when the change was planned.
 #[derive(Debug, Clone)]
 pub struct Source {
     pub path: ZnodePath,
     pub stat: Stat,
-    /// Whether its ACL is copied.
+    /// Whether the change copies the ACL of the source.
     pub with_acl: bool,
 }
 
@@ -48,7 +47,7 @@ pub enum ChangeKind {
     Create {
         data: Data,
         acl: Acl,
-        /// For an item of a queue, the znode with which a consumer would claim it. It must not exist.
+        /// If the new znode is a queue item, the path at which a consumer would claim it. No znode may exist at that path.
         claim: Option<ZnodePath>,
     },
     RaiseCounter {
@@ -64,7 +63,7 @@ pub enum ChangeKind {
     },
     Delete {
         expected: Stat,
-        /// Known if the undo was checked.
+        /// The ACL of the deleted znode. It is filled in by the check of whether the deletion can be undone.
         acl: Option<Acl>,
     },
 }
@@ -72,40 +71,40 @@ pub enum ChangeKind {
 /// The new data of a znode.
 #[derive(Debug, Clone)]
 pub enum Data {
-    /// `None` is null.
+    /// The complete data, or `None` for null data.
     Known(Option<Arc<[u8]>>),
-    /// The length of data of which the mirror has only the start. It is read from the source right before it is written.
+    /// Data that is too long for the mirror to hold completely. Only its length is stored; the data is read from the source right before it is written.
     Long(usize),
 }
 
-/// The copy of a moved znode. For the undo of a move, it is the original.
+/// The copy that a move makes of a znode. When a move is undone, this refers to the restored original instead.
 #[derive(Debug, Clone)]
 pub struct MovedTo {
     pub path: ZnodePath,
-    /// Otherwise it only has to exist.
+    /// Whether the copy must equal the znode that is deleted. If not, the copy only has to exist.
     pub must_be_equal: bool,
-    /// For an item of a queue, the znode with which a consumer would claim the deleted znode. It must not exist.
+    /// If the deleted znode is a queue item, the path at which a consumer would claim it. No znode may exist at that path.
     pub claim: Option<ZnodePath>,
 }
 
-/// The input of a transaction that its plan does not contain.
+/// The values that are needed to execute a transaction, but are not stored in its plan.
 #[derive(Debug, Default)]
 pub struct Payloads {
-    /// For `Recreate` and `SetData` steps. `None` is null.
+    /// The data that `Recreate` and `SetData` steps write. `None` stands for null data.
     pub data: HashMap<ZnodePath, Option<Arc<[u8]>>>,
-    /// For `Recreate` steps.
+    /// The ACLs of the znodes that `Recreate` steps create.
     pub new_acls: HashMap<ZnodePath, Acl>,
-    /// For `Delete` steps, the ACLs with which the undo was checked, and their versions.
+    /// The ACL and ACL version of each znode that a `Delete` step removes, as they were when the undo was checked.
     pub old_acls: HashMap<ZnodePath, (Acl, i32)>,
     pub saving: Saving,
-    /// For the guard `NoSiblingDeleted`, the stat of the parent when the plan was made.
+    /// The stat that the parent had when the plan was made. The guard `NoSiblingDeleted` needs it.
     pub parent_stat: Option<Stat>,
 }
 
 /// The znodes that a transaction saves in the audit log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Saving {
-    /// The job is above the limit of the undo, or the znode is unreadable.
+    /// Nothing is saved, because the job is too large to be undone, or the znode is unreadable.
     Nothing,
     #[default]
     Changed,
@@ -144,7 +143,7 @@ impl Change {
         Self::new(path, kind)
     }
 
-    /// Whether the progress of a job counts it.
+    /// Returns whether this change counts towards the progress of a job. Raising a counter does not.
     pub fn is_item(&self) -> bool {
         !matches!(self.kind, ChangeKind::RaiseCounter { .. })
     }
@@ -178,7 +177,7 @@ impl Change {
         self.copy.as_deref()
     }
 
-    /// The znode that must not exist, because it would mean that a consumer has this item.
+    /// Returns the path at which a consumer would claim this queue item. The change requires that no znode exists there.
     pub fn claim(&self) -> Option<&ZnodePath> {
         match &self.kind {
             ChangeKind::Create { claim, .. } => claim.as_ref(),
@@ -186,18 +185,18 @@ impl Change {
         }
     }
 
-    /// Whether it writes the data of this znode.
+    /// Returns whether this change writes the data of the znode at `path`.
     pub fn writes(&self, path: &ZnodePath) -> bool {
         self.new_data().is_some() && self.path == *path
     }
 
-    /// Whether it deletes the znode whose copy the previous change writes. Both belong to one transaction.
+    /// Returns whether this change deletes the znode whose copy `previous` writes. Two such changes must be in the same transaction.
     pub fn is_tied_to(&self, previous: &Self) -> bool {
         self.moved_to()
             .is_some_and(|copy| previous.writes(&copy.path))
     }
 
-    /// The size of the data that the audit log saves for it.
+    /// Returns the size of the old data that the audit log saves for this change.
     pub(crate) fn saved_bytes(&self) -> usize {
         match &self.kind {
             ChangeKind::SetData { expected, .. } | ChangeKind::Delete { expected, .. } => {
@@ -207,7 +206,7 @@ impl Change {
         }
     }
 
-    /// An upper bound of its size in a request.
+    /// Returns an upper bound for the size of this change in a request.
     fn request_bytes(&self, limit: RequestLimit) -> usize {
         let path = &self.path;
         let temporary = |path| 2 * limit.write_bytes(path, 0, &[]) + OWN_ZNODE_BYTES;
@@ -232,7 +231,7 @@ impl Change {
         self.request_bytes(limit) + marker
     }
 
-    /// The changes that raise the counter of a directory. Each fits into a batch.
+    /// Returns the changes that raise the sequence counter of a directory, split so that each change fits into a batch.
     pub(crate) fn raises(path: &ZnodePath, by: u32, limit: RequestLimit) -> Vec<Self> {
         let raise = |by| Self::new(path.clone(), ChangeKind::RaiseCounter { by });
 
@@ -243,7 +242,7 @@ impl Change {
             .collect()
     }
 
-    /// Covers everything that decides what is written.
+    /// Adds to the hash everything that determines what this change writes.
     pub(crate) fn add_to_digest(&self, hash: &mut Sha256) {
         hash_part(hash, self.path.as_str().as_bytes());
         hash.update([self.permission() as u8]);
@@ -287,7 +286,7 @@ impl Data {
     }
 }
 
-/// How many of the next changes form one batch: at least one, unless there are none. Tied changes can exceed `max_changes` by one.
+/// Returns how many of the next changes form one batch, which is at least one unless `changes` is empty. A batch can exceed `max_changes` by one, to keep the copy and the deletion of a moved znode together.
 pub fn batch_len<'a>(
     changes: impl Iterator<Item = &'a Change>,
     limit: RequestLimit,
@@ -325,7 +324,7 @@ pub(crate) fn batches(
     })
 }
 
-/// The parts of a plan that a batch decides.
+/// The steps of one batch, with the znodes that they expect and the values that they write.
 #[derive(Debug, Default)]
 pub struct Steps {
     pub steps: Vec<Step>,
@@ -334,7 +333,7 @@ pub struct Steps {
 }
 
 impl Steps {
-    /// `data` is the whole new data of the change, if it has any.
+    /// Adds the steps for one change. `data` is the complete new data, if the change writes any.
     pub fn add(&mut self, change: &Change, data: Option<Arc<[u8]>>) {
         let path = change.path.clone();
         if let Some(stat) = change.expected() {
@@ -400,12 +399,12 @@ pub(crate) fn data_length(stat: &Stat) -> usize {
     usize::try_from(stat.data_length).unwrap_or(0)
 }
 
-/// Shows later whether a znode still has the data that an action wrote. Null differs from empty data.
+/// Hashes data, so that an undo can check whether a znode still has the data that an action wrote. Null data and empty data have different hashes.
 pub fn data_hash(data: Option<&[u8]>) -> [u8; 32] {
     data.map_or([0; 32], |data| Sha256::digest(data).into())
 }
 
-/// Like [`data_hash`]. The order of the entries has no meaning, and ZooKeeper removes repeated ones.
+/// Hashes an ACL for the same purpose as [`data_hash`]. The hash ignores the order of the entries, which has no meaning, and duplicates, which ZooKeeper removes.
 pub fn acl_hash(acl: &[AclEntry]) -> [u8; 32] {
     let mut entries: Vec<&AclEntry> = acl.iter().collect();
     entries.sort_by_key(|entry| (&entry.scheme, &entry.id, entry.permissions));

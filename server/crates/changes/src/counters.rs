@@ -10,24 +10,24 @@ use zooscope_protocol::fact::protection::{DirectoryKind, RecipeDirectory};
 
 use crate::to_u32;
 
-/// ZooKeeper 3.9.5 needs about two seconds for this many.
+/// The largest amount by which one directory's counter is raised. ZooKeeper 3.9.5 needs about two seconds for that.
 const MAX_PER_DIRECTORY: u32 = 100_000;
 const MAX_PER_JOB: u32 = 1_000_000;
 const MAX_NAMED: usize = 10;
 
-/// A directory whose counter would be too low.
+/// A directory whose sequence counter would be too low after the job.
 #[derive(Debug)]
 pub(crate) struct Shortfall {
     pub(crate) path: ZnodePath,
     pub(crate) missing: u32,
-    /// Whether the console may create and delete children there.
+    /// Whether the console may create and delete children in this directory.
     pub(crate) is_allowed: bool,
 }
 
 #[derive(Debug, Default)]
 pub(crate) struct Counters {
     pub(crate) raised: HashMap<ZnodePath, u32>,
-    /// Sorted.
+    /// The directories whose counters stay too low, sorted by path.
     pub(crate) too_low: Vec<ZnodePath>,
 }
 
@@ -56,7 +56,7 @@ impl Counters {
         (count > 0).then_some(Effect::CountersRaised { count })
     }
 
-    /// Names the locks and queues that `state` knows, and then other directories.
+    /// Returns the warning about the counters that stay too low. It lists the locks and queues that `state` knows first, and then other directories.
     pub(crate) fn warning(&self, state: &ClusterState) -> Option<Warning> {
         self.warning_with(|path| recipe_directory(state, path))
     }

@@ -18,11 +18,11 @@ pub struct TreeDraft {
     pub scope: ZnodePath,
     pub job: TreeJob,
     pub excluded: Vec<ExcludedZnode>,
-    /// The entries of `excluded` that stand for all znodes below them, which the mirror or the file lacks.
+    /// The paths in `excluded` that stand for a whole subtree, because the mirror or the file lacks the znodes below them.
     pub(crate) left_out_subtrees: Vec<ZnodePath>,
-    /// For each znode that is left out because it would be in a lock, that lock. The result is complete without them.
+    /// One entry for each znode that is left out because it would become a member of a lock: the path of that lock, and the refusal. The result of the job counts as complete without these znodes.
     pub(crate) lock_members: Vec<(ZnodePath, Refusal)>,
-    /// The server checks them together, so that one refusal names all missing rules.
+    /// The protected znodes that the job changes. The server checks them all together, so that a single refusal can name all missing policy rules.
     pub protected: Vec<ProtectedZnodes>,
     pub warnings: Vec<Warning>,
     pub effects: Vec<Effect>,
@@ -61,7 +61,7 @@ impl TreeDraft {
         }
     }
 
-    /// Whether it warns that it cannot be undone.
+    /// Returns whether the draft has a warning that the job cannot be undone.
     pub fn rules_out_undo(&self) -> bool {
         let is_irreversible = |warning: &Warning| matches!(warning, Warning::NoUndo { .. });
         self.warnings.iter().any(is_irreversible)
@@ -72,7 +72,7 @@ impl TreeDraft {
         self.excluded.push(ExcludedZnode { path, refusal });
     }
 
-    /// The reason for the first znode that is left out.
+    /// Returns the reason why the first excluded znode was left out.
     pub(crate) fn into_first_refusal(self) -> Option<Refusal> {
         let excluded = self.excluded.into_iter().map(|znode| znode.refusal);
         let members = self.lock_members.into_iter().map(|(_, refusal)| refusal);
@@ -106,7 +106,7 @@ impl TreeDraft {
         self.warn(warning);
     }
 
-    /// Adds the warnings whose code is new.
+    /// Adds each warning, unless the draft already has one with the same code.
     pub(crate) fn warn(&mut self, warnings: impl IntoIterator<Item = Warning>) {
         for warning in warnings {
             let is_known = |known: &Warning| known.code() == warning.code();
@@ -116,7 +116,7 @@ impl TreeDraft {
         }
     }
 
-    /// "Cannot be undone" comes before all other warnings.
+    /// Adds the statements about whether the job can be undone. A "cannot be undone" warning goes before all other warnings.
     pub(crate) fn add_promise(&mut self, (warnings, effects): (Vec<Warning>, Vec<Effect>)) {
         self.warnings.splice(0..0, warnings);
 

@@ -1,4 +1,4 @@
-//! The work of a job on trees: its changes, grouped by cluster.
+//! The changes that a job makes to znode trees, grouped by cluster.
 
 use sha2::{Digest as _, Sha256};
 use zooscope_model::RequestLimit;
@@ -16,18 +16,18 @@ pub struct TreeJob {
     pub saving: Saving,
 }
 
-/// Changes in one cluster. No batch spans two parts.
+/// A consecutive run of a job's changes in one cluster. No batch spans two parts.
 #[derive(Debug)]
 pub struct Part {
     pub cluster: String,
-    /// The action that the audit entries name.
+    /// The action that is recorded in the audit entries of this part.
     pub action: Action,
     pub scope: ZnodePath,
     pub limit: RequestLimit,
     pub changes: Vec<Change>,
-    /// The cluster that has the sources of its writes, and the copies of the znodes that it moves.
+    /// The cluster that holds the originals of the znodes that this part writes, and the copies of the znodes that it moves away.
     pub other_cluster: Option<String>,
-    /// Whether it deletes the znodes that the previous part has copied. A job does not stop before it.
+    /// Whether this part deletes the znodes that the previous part has copied. A job never stops between those two parts.
     pub completes_move: bool,
 }
 
@@ -41,13 +41,13 @@ impl TreeJob {
         parts.flat_map(|part| &part.changes).collect()
     }
 
-    /// The znodes that the progress counts.
+    /// Returns the paths of the changes that count towards the job's progress.
     pub fn item_paths(&self) -> impl Iterator<Item = &ZnodePath> {
         let items = self.changes().filter(|change| change.is_item());
         items.map(|change| &change.path)
     }
 
-    /// Its memory, in changes without data. A kibibyte of data and paths counts as one more.
+    /// Estimates the job's memory use. Each change counts as one unit, plus one for each KiB of its data and path.
     pub fn size(&self) -> usize {
         let size = |change: &Change| {
             let data = change
@@ -82,7 +82,7 @@ impl TreeJob {
         hex::encode(hash.finalize())
     }
 
-    /// The reader must see all paths of the job.
+    /// Returns one page of the planned changes. Nothing is redacted, so the caller must be allowed to see all paths of the job.
     pub fn page(&self, after: usize, limit: usize) -> PlannedChanges {
         let planned = |(index, (part, change)): (usize, (&Part, &Change))| PlannedChange {
             index: to_u32(index),
@@ -103,7 +103,7 @@ impl TreeJob {
         }
     }
 
-    /// The changes that the progress counts, with their parts.
+    /// Returns the changes that count towards the job's progress, each with its part.
     pub fn items(&self) -> impl Iterator<Item = (&Part, &Change)> {
         self.parts.iter().flat_map(|part| {
             let items = part.changes.iter().filter(|change| change.is_item());
@@ -113,7 +113,7 @@ impl TreeJob {
 }
 
 impl Part {
-    /// Without changes.
+    /// Creates a part that has no changes yet.
     pub(crate) fn new(
         cluster: &str,
         action: Action,
@@ -131,7 +131,7 @@ impl Part {
         }
     }
 
-    /// Another part of the same kind.
+    /// Creates a part with the same cluster, action and scope as this one, but with other changes.
     pub(crate) fn with_changes(&self, changes: Vec<Change>) -> Self {
         Self {
             changes,
@@ -144,7 +144,7 @@ impl Part {
         self.other_cluster.as_ref() == Some(&self.cluster)
     }
 
-    /// The plan of one batch. Only the audit log gets it, so it has no sentences.
+    /// Builds the plan of one batch. The plan only goes to the audit log, so it has no texts for a reviewer.
     pub fn plan(&self, digest: String, steps: &mut Steps) -> Plan {
         let work = Transaction::new(
             self.action.clone(),
@@ -154,7 +154,7 @@ impl Part {
         Plan::unreviewed(digest, self.scope.clone(), work)
     }
 
-    /// The znodes whose change needs this permission. Raised counters are not among them.
+    /// Returns the paths of the changes that need this permission, except for changes that raise a counter.
     pub fn item_paths_with(&self, permission: Permission) -> impl Iterator<Item = &ZnodePath> {
         let changes = self.changes.iter();
         changes

@@ -43,7 +43,7 @@ pub fn marker_directory() -> ZnodePath {
     ZnodePath::parse("/zooscope/ops").unwrap_or_else(|_| ZnodePath::root())
 }
 
-/// The closest znode that contains all paths. `None` if there are none.
+/// Returns the deepest znode whose subtree contains all paths, or `None` if there are no paths.
 pub fn common_ancestor<'a>(paths: impl IntoIterator<Item = &'a ZnodePath>) -> Option<ZnodePath> {
     let mut paths = paths.into_iter();
     let mut ancestor = paths.next()?.clone();
@@ -56,7 +56,7 @@ pub fn common_ancestor<'a>(paths: impl IntoIterator<Item = &'a ZnodePath>) -> Op
     Some(ancestor)
 }
 
-/// A count for a plan. It saturates.
+/// Converts a count to the `u32` that plans use, saturating at the maximum.
 pub fn to_u32(count: usize) -> u32 {
     u32::try_from(count).unwrap_or(u32::MAX)
 }

@@ -1,8 +1,6 @@
-//! Orders the changes of a move, so that each znode is in both places for the shortest time. A consumer could take a queue item there
-//! twice.
+//! Orders the changes of a move, so that each znode exists in both places for the shortest possible time. During that time, a queue item could be consumed twice.
 //!
-//! A leaf is deleted right after its copy is written: in the same transaction, or between clusters in the next one. Directories
-//! follow at the end.
+//! A leaf is deleted right after its copy is written: in the same transaction within one cluster, or in the next transaction between two clusters. Directories are deleted at the end.
 
 use std::collections::{HashMap, HashSet};
 
@@ -11,7 +9,7 @@ use zooscope_protocol::ZnodePath;
 use crate::change::{Change, batches};
 use crate::job::Part;
 
-/// `target` and `source` have the changes of both sides. The deletions in `source` have children before their parents.
+/// Interleaves the writes in `target` with the deletions in `source`. The deletions must list children before their parents.
 pub(crate) fn interleave(mut target: Part, mut source: Part) -> Vec<Part> {
     let writes = std::mem::take(&mut target.changes);
     let (mut leaves, rest) = split_deletions(std::mem::take(&mut source.changes), &writes);
@@ -40,7 +38,7 @@ pub(crate) fn interleave(mut target: Part, mut source: Part) -> Vec<Part> {
     parts
 }
 
-/// Returns the deletions that can follow a single write, by the path of that write, and the others in a valid order.
+/// Splits the deletions into two groups. The first has those that can directly follow the one write of their copy, keyed by the path of the copy. The second has the rest, in a valid order.
 fn split_deletions(
     deletions: Vec<Change>,
     writes: &[Change],
@@ -67,7 +65,7 @@ fn split_deletions(
         if is_leaf && written.contains(&copy.path) && !written_again.contains(&copy.path) {
             leaves.insert(copy.path.clone(), deletion);
         } else if is_leaf && copy.claim.is_some() {
-            // The directory of its claim may be deleted too.
+            // Queue items are deleted before the other znodes, which may include the directory of their claims.
             items.push(deletion);
         } else {
             others.push(deletion);

@@ -7,7 +7,7 @@ use zooscope_protocol::{AclEntry, Refusal, Stat, ZnodePath};
 
 use crate::acl::Acl;
 
-/// Answers for one plan in one cluster, with the console's own permissions. It changes nothing.
+/// Answers the planner's questions for one plan in one cluster, with the console's own permissions. A probe changes nothing.
 ///
 /// An error means that a request has failed, and ends the planning.
 pub trait Probe: Send {
@@ -19,22 +19,22 @@ pub trait Probe: Send {
         paths: Vec<ZnodePath>,
     ) -> impl Future<Output = Result<(), Refusal>> + Send;
 
-    /// The ACL lacks its password hashes unless the console has the ADMIN permission.
+    /// Reads the ACL of a znode. The ACL lacks its password hashes unless the console has the ADMIN permission.
     fn acl(&mut self, path: &ZnodePath) -> impl Future<Output = Result<AclAnswer, Refusal>> + Send;
 
-    /// Each path comes with the expected size of its data, so that the reads can be split into answers of a bounded size.
+    /// Reads the data of znodes, and returns its hashes. Each path comes with the expected size of its data, so that the reads can be split into responses of a bounded size.
     fn data_hashes(
         &mut self,
         znodes: &[(ZnodePath, i32)],
     ) -> impl Future<Output = Result<HashMap<ZnodePath, DataAnswer>, Refusal>> + Send;
 
-    /// A missing znode has no children.
+    /// Lists the children of a znode. The list is empty if the znode does not exist.
     fn children(
         &mut self,
         path: &ZnodePath,
     ) -> impl Future<Output = Result<Vec<(ZnodePath, Stat)>, Refusal>> + Send;
 
-    /// The console has no rights in a missing znode.
+    /// Returns whether the console may create and delete children of a znode. Both are denied if the znode does not exist.
     fn directory_rights(
         &mut self,
         path: &ZnodePath,

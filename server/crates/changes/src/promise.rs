@@ -18,11 +18,11 @@ use crate::probe::{Answer, DirectoryRights, Probe};
 const MAX_SAVED_ZNODES: usize = 100_000;
 const MAX_SAVED_MIB: usize = 256;
 
-/// Whether changes can be undone, and with which limits.
+/// The result of checking whether changes can be undone, including the limitations of that undo.
 #[derive(Debug, Default)]
 pub(crate) struct Promise {
     obstacle: Option<IrreversibleChange>,
-    /// Names the directories whose counters the undo cannot raise.
+    /// A warning that lists the directories whose sequence counters the undo cannot raise.
     counters: Option<Warning>,
     deletes: bool,
 }
@@ -31,13 +31,12 @@ struct UndoCheck<'a, P> {
     probe: &'a mut P,
     /// The ACLs of the znodes that the changes create or delete.
     own_acls: HashMap<ZnodePath, Acl>,
-    /// The new ACLs of other znodes.
+    /// The ACLs that the changes set on existing znodes.
     new_acls: HashMap<ZnodePath, Acl>,
     promise: Promise,
 }
 
-/// What the audit log saves for the plan of a creation, a deletion, an edit or an ACL change. `None` for other plans, and for those
-/// that already rule out an undo.
+/// Returns the kind of content that the audit log saves for a creation, a deletion, an edit or an ACL change. Returns `None` for other plans, and for plans that already say that they cannot be undone.
 pub fn saved_content(plan: &Plan) -> Option<SavedContent> {
     if matches!(plan.work.action, Action::Create(_)) {
         return Some(SavedContent::Creation);
@@ -78,7 +77,7 @@ pub async fn promise_steps(
     Ok(promise.statements(saved))
 }
 
-/// A creation destroys nothing, so a missing undo is no reason for a warning.
+/// Returns whether a creation can be undone. If it cannot, no warning is needed, because a creation destroys nothing.
 async fn can_undo_creation(
     probe: &mut impl Probe,
     revision: &Revision,
@@ -108,7 +107,7 @@ async fn can_undo_creation(
         changes.push(Change::new(path.clone(), kind));
     }
 
-    // Deletions fit below every quota.
+    // Quotas are not checked, because undoing a creation only deletes znodes.
     let promise = check_znodes(probe, revision, &mut changes).await?;
     Ok(promise.obstacle.is_none())
 }
@@ -160,7 +159,7 @@ impl Promise {
         }
     }
 
-    /// The promise for the changes of both.
+    /// Combines two promises into one that covers the changes of both.
     pub(crate) fn and(self, other: Self) -> Self {
         Self {
             obstacle: self.obstacle.or(other.obstacle),
@@ -169,7 +168,7 @@ impl Promise {
         }
     }
 
-    /// Withdraws the promise if a hard quota could refuse the undo. `changes` are all those of one cluster, in the order of the job.
+    /// Withdraws the promise of an undo if a hard quota could make that undo fail. `changes` must be all changes in one cluster, in the order of the job.
     pub(crate) async fn check_quotas<'a>(
         &mut self,
         probe: &mut impl Probe,
@@ -201,7 +200,7 @@ impl Promise {
     }
 }
 
-/// Whether the audit log saves the znodes of these changes. A moved znode counts once.
+/// Returns whether these changes are small enough for the audit log to save their znodes. A moved znode counts only once.
 pub(crate) fn is_within_limit<'a>(changes: impl Iterator<Item = &'a Change>) -> bool {
     let mut znodes = 0;
     let mut bytes = 0;
@@ -214,7 +213,7 @@ pub(crate) fn is_within_limit<'a>(changes: impl Iterator<Item = &'a Change>) -> 
     znodes <= MAX_SAVED_ZNODES && bytes <= MAX_SAVED_MIB << 20
 }
 
-/// Checks changes of one cluster that run in this order. Also records in them what [`check_znodes`] reads.
+/// Checks whether changes in one cluster can be undone, if they run in the given order. Like [`check_znodes`], it stores the ACLs that it reads in the changes.
 pub(crate) async fn check_undo(
     probe: &mut impl Probe,
     state: &ClusterState,
@@ -225,8 +224,7 @@ pub(crate) async fn check_undo(
     Ok(promise)
 }
 
-/// The checks that do not depend on the order of the changes. Also records in them the ACLs and ACL versions that it reads, which
-/// the mirror does not know.
+/// Runs the undo checks that do not depend on the order of the changes. It also stores the ACLs and ACL versions that it reads in the changes, because the mirror does not have them.
 pub(crate) async fn check_znodes(
     probe: &mut impl Probe,
     state: &ClusterState,
@@ -273,7 +271,7 @@ pub(crate) async fn check_znodes(
     Ok(check.promise)
 }
 
-/// The hard quotas that count the changed znodes, and how much their usage grows.
+/// Returns the hard quotas that apply to the changed znodes, each with the amount by which its usage grows.
 pub(crate) async fn quota_changes<'a>(
     probe: &mut impl Probe,
     changes: impl Iterator<Item = &'a Change> + Clone,
@@ -389,7 +387,7 @@ impl<P: Probe> UndoCheck<'_, P> {
                 return Ok(None);
             }
             ChangeKind::SetData { expected, .. } => {
-                // The undo compares the data while the znode has its new ACL.
+                // The undo reads the data while the znode still has its new ACL, so that ACL must grant READ.
                 let is_granted = match self.new_acls.get(path) {
                     Some(acl) => self.probe.grants(acl, READ).await?,
                     None => Some(true),
@@ -413,7 +411,7 @@ impl<P: Probe> UndoCheck<'_, P> {
                 None => (parent(), CREATE),
             },
             ChangeKind::Create { acl, .. } => {
-                // The undo deletes a znode only if it still has the same data.
+                // The undo needs READ, because it deletes a znode only after checking that the data is unchanged.
                 let is_granted = self.probe.grants(acl, READ).await?;
                 match lacks(is_granted, path, READ) {
                     Some(obstacle) => return Ok(Some(obstacle)),
@@ -433,13 +431,13 @@ impl<P: Probe> UndoCheck<'_, P> {
             claim: None,
         };
 
-        // Even a server with a raised limit may have had no room to spare.
+        // The default request limit applies here, because even on a server with a raised limit, the znode may have left no room to spare.
         let limit = self.probe.limit();
         let fits = Change::new(path.clone(), kind).transaction_bytes(limit) <= limit.default_bytes;
         (!fits).then(|| IrreversibleChange::ZnodeTooLarge { path: path.into() })
     }
 
-    /// `permission` is CREATE or DELETE.
+    /// Returns whether the undo will have a permission in a directory. `permission` must be CREATE or DELETE.
     async fn grants_in(
         &mut self,
         directory: &ZnodePath,
@@ -451,7 +449,7 @@ impl<P: Probe> UndoCheck<'_, P> {
             return Ok(Some(is_granted));
         }
 
-        // The undo is planned while a directory has its new ACL. But it restores the old ACL first, so that must allow the write too.
+        // Both ACLs of the directory must allow the write. The undo is planned while the new ACL is in effect, but it restores the old ACL before it writes.
         if let Some(acl) = self.new_acls.get(directory)
             && self.probe.grants(acl, permission).await? == Some(false)
         {

@@ -11,13 +11,13 @@ use crate::acl::Acl;
 pub struct SavedTransaction {
     pub audit_id: String,
     pub cluster: String,
-    /// In the order of the undo, without landmarks and ephemeral znodes.
+    /// The saved znodes in the order in which they are undone, without landmarks and ephemeral znodes.
     pub znodes: Vec<ZnodeSnapshot>,
     /// The znodes that an earlier undo has written.
     pub undone: HashSet<ZnodePath>,
-    /// Whether the cluster is known to be the ensemble on which the transaction ran, with the same chroot.
+    /// Whether the cluster is known to still point to the ensemble and chroot on which the transaction ran.
     pub ran_here: bool,
-    /// How many ephemeral znodes it deleted.
+    /// The number of ephemeral znodes that the transaction deleted.
     pub ephemerals: u32,
 }
 
@@ -25,20 +25,20 @@ pub struct SavedTransaction {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ZnodeSnapshot {
     pub path: ZnodePath,
-    /// `None` for `null`.
+    /// The znode's data, or `None` if the data was null.
     pub data: Option<Vec<u8>>,
     pub acl: Acl,
     pub stat: Stat,
     pub change: SavedChange,
 }
 
-/// What an action did to a saved znode. `written` is a hash of what it wrote. It could reveal masked data, so it never leaves the server.
+/// The change that an action made to a saved znode. `written` is a hash of the value that the action wrote. The hash could reveal masked data, so it never leaves the server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SavedChange {
     Deleted,
-    /// It is only counted, and has neither data nor an ACL.
+    /// An ephemeral znode was deleted. Such znodes are only counted, so neither data nor an ACL is saved.
     DeletedEphemeral,
-    /// The action did nothing to it. It shows on which ensemble the action ran. `chroot` is a hash.
+    /// The action did not change this znode. It is saved only to identify the ensemble on which the action ran. `chroot` is a hash of the chroot path.
     Landmark {
         chroot: [u8; 32],
     },
@@ -56,7 +56,7 @@ pub enum SavedChange {
 }
 
 impl ZnodeSnapshot {
-    /// A row without data and without an ACL.
+    /// Creates a snapshot without data and without an ACL.
     pub fn bare(path: ZnodePath, stat: Stat, change: SavedChange) -> Self {
         Self {
             path,
@@ -72,7 +72,7 @@ impl ZnodeSnapshot {
         self.data.as_deref().unwrap_or_default()
     }
 
-    /// Whether the action itself deleted or replaced something of this znode. The other rows only serve the undo.
+    /// Returns whether the action itself deleted this znode, or replaced its data or ACL. All other snapshots are saved only because the undo needs them.
     pub fn is_listed(&self) -> bool {
         matches!(
             self.change,

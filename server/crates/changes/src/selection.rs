@@ -12,18 +12,20 @@ use crate::probe::Probe;
 use crate::side::Side;
 use crate::subtree::plan_deletion;
 
-/// Subtrees that do not overlap.
+/// The subtrees that are selected for deletion. They do not overlap.
 #[derive(Debug)]
 pub struct Selection<'a> {
     pub scope: ZnodePath,
-    /// Those that the caller may delete. Siblings that follow each other can share a transaction.
+    /// The subtrees that the caller may delete. Consecutive siblings can share a transaction.
     pub trees: Vec<CheckedTree<'a>>,
-    /// The tops of the others.
+    /// The roots of the selected subtrees that are left out.
     pub excluded: Vec<ExcludedZnode>,
 }
 
+/// Plans the deletion of the selected subtrees.
+///
 /// # Errors
-/// Those of [`plan_deletion`].
+/// Fails in the same cases as [`plan_deletion`].
 pub async fn plan_selection<'a, P: Probe>(
     side: Side<'a, P>,
     selection: Selection<'a>,
@@ -42,7 +44,7 @@ pub async fn plan_selection<'a, P: Probe>(
     Ok(draft)
 }
 
-/// Makes a deletion of left-over lock directories skip those that a client uses again after the plan.
+/// Marks a deletion of left-over lock directories, so that it skips any directory that a client has used since planning.
 pub fn require_unused(draft: &mut TreeDraft) {
     draft.warn([Warning::LockMayBeReused]);
 
@@ -53,13 +55,13 @@ pub fn require_unused(draft: &mut TreeDraft) {
     }
 }
 
-/// A part needs the permission for its scope, which the caller may lack for the common ancestor of a selection.
+/// Splits the deletions into parts by the parent of each subtree. Each part needs the permission for its scope, and the caller may lack that permission for the common ancestor of the whole selection.
 fn split_by_parent(mut whole: Part, tops: &HashSet<ZnodePath>) -> Vec<Part> {
     let mut parts = Vec::<Part>::new();
     let mut subtree = Vec::new();
 
     for change in std::mem::take(&mut whole.changes) {
-        // The top of a subtree is its last change.
+        // Children are deleted first, so the root of a subtree marks the end of its changes.
         if !tops.contains(&change.path) {
             subtree.push(change);
             continue;

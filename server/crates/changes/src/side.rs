@@ -1,4 +1,4 @@
-//! What a planner is given about one cluster.
+//! The inputs that a planner gets for each cluster.
 
 use std::fmt::Debug;
 
@@ -11,7 +11,7 @@ use zooscope_protocol::{AclEntry, Permission, Refusal, ZnodePath};
 #[derive(Debug)]
 pub struct Side<'a, P> {
     pub cluster: &'a str,
-    /// It is not redacted.
+    /// The mirrored state of the cluster, which is not redacted.
     pub revision: &'a Revision,
     pub access: &'a dyn Access,
     pub probe: P,
@@ -22,17 +22,17 @@ pub struct Side<'a, P> {
 pub trait Access: Debug + Sync {
     fn can_see(&self, path: &ZnodePath) -> bool;
 
-    /// Refuses a subtree with hidden znodes. The caller must be allowed to change its top.
+    /// Fails if the subtree contains znodes that are hidden from the caller. The caller must be allowed to change `top`.
     fn check_all_visible(&self, top: &ZnodePath) -> Result<(), Refusal>;
 
-    /// Counts the guesses of the console's password in an ACL that the caller brings. Fails above the limit.
+    /// Counts the entries of a caller-supplied ACL that could be guesses of the console's password. Fails if the caller has made too many guesses.
     fn count_guesses(&self, acl: &[AclEntry]) -> Result<(), Refusal>;
 
-    /// Fails unless rules lift the protection. The refusal names the missing ones.
+    /// Fails unless policy rules allow the changes to these protected znodes. The refusal names the missing rules.
     fn check_protected(&self, protected: &[ProtectedZnodes]) -> Result<(), Refusal>;
 }
 
-/// Znodes that may be changed only if a rule allows the permission by its name.
+/// Znodes that may be changed only if a policy rule names the permission explicitly.
 #[derive(Debug)]
 pub struct ProtectedZnodes {
     pub cluster: String,
@@ -42,7 +42,7 @@ pub struct ProtectedZnodes {
 }
 
 impl ProtectedZnodes {
-    /// `None` unless one of the warnings is a protection.
+    /// Returns the paths as protected znodes if one of the warnings is about a protection, and `None` otherwise.
     pub fn find<'a>(
         cluster: &str,
         permission: Permission,

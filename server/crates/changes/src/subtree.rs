@@ -15,7 +15,7 @@ use crate::promise::{Promise, check_undo, is_within_limit};
 use crate::side::Side;
 use crate::to_u32;
 
-/// Whether the deletion of a subtree needs more than one transaction, or znodes that the mirror lacks.
+/// Returns whether deleting a subtree needs a job, because it takes more than one transaction, or includes znodes that are too deep for the mirror.
 pub fn needs_job(tree: &Tree, top: &ZnodePath, limit: RequestLimit) -> bool {
     let znodes = tree.subtree(top);
     let znodes: Vec<_> = znodes.take(TreeLimit::TRANSACTION.znodes + 1).collect();
@@ -100,7 +100,7 @@ async fn finish<P: Probe>(
         draft.add_promise(promise.statements(saved));
     }
 
-    // The action can be empty, because the steps of each transaction name its znodes.
+    // The batch can be empty, because the steps of each transaction already name the affected znodes.
     let action = Action::Batch(Batch {
         actions: Vec::new(),
     });

@@ -53,9 +53,9 @@ struct TransferPlanner<'a, P> {
     target: TreeBuilder<'a, P>,
     keeps_acls: bool,
     draft: TreeDraft,
-    /// New znodes and new data, parents first.
+    /// The changes that create znodes or replace their data, with parents before children.
     writes: Vec<Change>,
-    /// They come last, children first, because a new ACL may take permissions away from the console.
+    /// The changes that replace ACLs. They run last, and children first, because a new ACL may take permissions away from the console.
     acl_changes: Vec<Change>,
     surplus: Vec<Change>,
     own_acls: BTreeSet<ZnodePath>,
@@ -63,7 +63,7 @@ struct TransferPlanner<'a, P> {
     unequal: HashSet<&'a ZnodePath>,
 }
 
-/// Leaves out the znodes that cannot be written. A move keeps them at the source.
+/// Plans an import, a copy or a move. Znodes that cannot be written are left out, and a move keeps them at the source.
 ///
 /// # Errors
 /// If nothing is left to write, if the probe fails, or if the transfer as a whole is not possible or not allowed.
@@ -178,7 +178,7 @@ impl<'a, P: Probe> TransferPlanner<'a, P> {
             let data = Data::Known(Some(Arc::default()));
             match self.target.create(&path, data, acl).await? {
                 Decision::Write(change) => self.writes.push(change),
-                // Nothing can be written without its ancestors.
+                // If an ancestor of the target cannot be created, nothing else can be written either.
                 Decision::LeaveOut(refusal) => return Err(refusal),
             }
         }
@@ -219,7 +219,7 @@ impl<'a, P: Probe> TransferPlanner<'a, P> {
         self.draft.leave_out(path, reason.into());
     }
 
-    /// Lists a subtree that was not compared. One whose top is only in the target is surplus, and is kept or listed as that.
+    /// Lists a subtree that was not compared as left out. If its root exists only in the target, it is treated as surplus instead, and is not listed here.
     fn leave_out_subtree(&mut self, top: &ZnodePath) {
         if self.source_znode(top).is_some() {
             let refusal = TreeRefusal::SubtreeLeftOut { path: top.into() };
@@ -228,7 +228,7 @@ impl<'a, P: Probe> TransferPlanner<'a, P> {
         }
     }
 
-    /// Also leaves out its descendants. The members of a lock are only counted, not listed.
+    /// Leaves out a new znode and its descendants. Members of a lock are only counted, not listed.
     fn leave_out_new(&mut self, path: &'a ZnodePath, refusal: Refusal) {
         self.target.leave_out_descendants(path);
 
@@ -288,7 +288,7 @@ impl<'a, P: Probe> TransferPlanner<'a, P> {
         Ok(decision)
     }
 
-    /// If both the data and the ACL differ, either both are written or neither.
+    /// Decides how to overwrite a znode that differs from its source. If both the data and the ACL differ, either both are written or neither.
     async fn decide_replacement(
         &mut self,
         difference: &ZnodeDifference,
@@ -340,14 +340,14 @@ impl<'a, P: Probe> TransferPlanner<'a, P> {
         source_path.rebased(self.compared.source.top, &self.request.to)
     }
 
-    /// The znode of the source that belongs to a path of the target.
+    /// Returns the source znode that corresponds to a path in the target.
     fn source_znode(&self, path: &ZnodePath) -> Option<(ZnodePath, &'a Znode)> {
         let source_path = self.source_path(path)?;
         let znode = self.compared.source.tree.get(&source_path)?;
         Some((source_path, znode))
     }
 
-    /// The znode that must be unchanged when `path` is written. `None` for an import.
+    /// Returns the source znode, which must still be unchanged when `path` is written. Returns `None` for an import.
     async fn source_of(
         &mut self,
         path: &ZnodePath,
@@ -359,7 +359,7 @@ impl<'a, P: Probe> TransferPlanner<'a, P> {
             return Ok(None);
         };
 
-        // No watch tells the mirror about a new ACL.
+        // ACL changes trigger no watches, so the mirror's ACL version may be outdated.
         let mut stat = znode.stat();
         if with_acl && let Answer::Found(_, read) = source.probe.acl(&path).await? {
             stat.aversion = read.aversion;
@@ -372,7 +372,7 @@ impl<'a, P: Probe> TransferPlanner<'a, P> {
         })))
     }
 
-    /// Whether a file only implies the znode, as the parent of others.
+    /// Returns whether the imported file only implies this znode, as the parent of other znodes.
     fn is_placeholder(&self, path: &ZnodePath) -> bool {
         let Some(file) = self.source.file() else {
             return false;
@@ -382,12 +382,12 @@ impl<'a, P: Probe> TransferPlanner<'a, P> {
         znode.is_some_and(|(_, znode)| file.content.is_placeholder(znode))
     }
 
-    /// The error is the reason to leave the znode out.
+    /// Returns the data to write at a target path. An error is the reason to leave that znode out.
     fn source_data(&self, path: &ZnodePath) -> Result<Data, Refusal> {
         let (source_path, znode) = self.source_znode(path).ok_or_else(|| unreadable(path))?;
         let record = znode.record();
 
-        // The source is restricted to the caller, so this includes masked znodes.
+        // The source tree is redacted for the caller, so masked znodes count as unreadable too.
         if !record.readable {
             return Err(unreadable(path));
         }
@@ -406,7 +406,7 @@ impl<'a, P: Probe> TransferPlanner<'a, P> {
         })
     }
 
-    /// `None` if the source has none, if it cannot be read, or if the znode was replaced since the comparison.
+    /// Returns the ACL of the source znode. Returns `None` if the source has no ACL, if the ACL cannot be read, or if the znode was replaced since the comparison.
     async fn source_acl(&mut self, path: &ZnodePath) -> Result<Option<Acl>, Refusal> {
         let Some((source_path, znode)) = self.source_znode(path) else {
             return Ok(None);
@@ -450,7 +450,7 @@ impl<'a, P: Probe> TransferPlanner<'a, P> {
         for top in surplus.into_iter().filter(is_top) {
             let side = &self.target.side;
             let checked = deletions(side, top, deletable_tree, delete).and_then(|subtree| {
-                // A surplus application is left out. Inside an application, the job as a whole needs a rule.
+                // A surplus subtree that contains a protected application is left out, unless a policy rule allows its deletion. If the subtree is inside an application, the whole job needs such a rule instead.
                 let parent = top.parent().unwrap_or_default();
                 if self.target.application_warning(&parent).is_none() {
                     side.access.check_protected(subtree.protected.as_slice())?;
@@ -525,7 +525,7 @@ impl<'a, P: Probe> TransferPlanner<'a, P> {
         Ok(())
     }
 
-    /// Ephemeral znodes are never copied. In a file of another tool, some of them are really the members of locks.
+    /// Adds the statements about ephemeral znodes, which are never copied. In a file from another tool, some of these znodes are lock members, and are reported as such.
     fn describe_ephemerals(&mut self, mut count: u32) {
         if let Some(members) = self.source.file().and_then(|file| file.lock_members) {
             count -= members.count;
@@ -553,7 +553,7 @@ impl<'a, P: Probe> TransferPlanner<'a, P> {
 
         let top = self.compared.source.top;
         let delete = |path: &ZnodePath, _: &Znode| {
-            // Expect the stat of the data that is copied, which may be older than the revision.
+            // The deletion expects the stat from the compared tree, because that is the data that gets copied. The revision may be newer.
             let copied = self.compared.source.tree.get(path)?;
             let copy = path.rebased(top, &self.request.to)?;
             if self.unequal.contains(&copy) || self.compared.target.left_out_above(&copy).is_some()
@@ -643,7 +643,7 @@ impl<'a, P: Probe> TransferPlanner<'a, P> {
         }
     }
 
-    /// Checks the changes as a whole, and puts them into their order. `moved` are the deletions at the source.
+    /// Checks the changes as a whole, and puts them in the order of execution. `moved` contains the deletions at the source of a move.
     async fn finish(mut self, mut moved: Vec<Change>) -> Result<TransferDraft, Refusal> {
         let mut changes = std::mem::take(&mut self.writes);
         changes.append(&mut self.surplus);
@@ -671,7 +671,7 @@ impl<'a, P: Probe> TransferPlanner<'a, P> {
         })
     }
 
-    /// Notes each new znode and each replacement that belongs to an application. Deletions were noted by subtree.
+    /// Records each created or overwritten znode that belongs to a protected application. Protected deletions were already recorded for each subtree.
     fn note_protected(&mut self, changes: &[Change]) -> Result<(), Refusal> {
         for change in changes {
             let path = &change.path;
@@ -695,16 +695,16 @@ impl<'a, P: Probe> TransferPlanner<'a, P> {
         Ok(())
     }
 
-    /// The protection of a znode that is written in an existing directory.
+    /// Returns the protection warning for a znode that is written in an existing directory, if it is protected.
     fn protection_in(&self, directory: &ZnodePath, path: &ZnodePath) -> Option<Warning> {
         let directory = self.target.directories.get(directory)?;
 
-        // An application that shares its root owns some names in it, but not the directory.
+        // If an application shares its root directory with others, only certain names in that directory are protected.
         let by_name = || self.target.application_warning(path);
         directory.protection.clone().or_else(by_name)
     }
 
-    /// Whether the znodes on both sides can be written back.
+    /// Checks whether an undo could restore the znodes in both the target and the source.
     async fn check_znodes(
         &mut self,
         changes: &mut [Change],
@@ -727,7 +727,7 @@ impl<'a, P: Probe> TransferPlanner<'a, P> {
         })
     }
 
-    /// Warns if the job exceeds a hard quota, and withdraws the promise if its undo could.
+    /// Warns if the job exceeds a hard quota. If the undo could exceed one, the plan no longer promises an undo.
     async fn check_quotas(&mut self, promise: &mut Promise) -> Result<(), Refusal> {
         let target = &mut self.target.side;
         if let TransferSource::Cluster(source) = &mut self.source
@@ -799,7 +799,7 @@ impl<'a, P: Probe> TransferPlanner<'a, P> {
     }
 }
 
-/// A move within a quota adds nothing in total, but it needs room for its first copy.
+/// Returns a warning if the changes would exceed a hard quota. A move within the quota's subtree adds nothing in total, but still needs room for its first copy.
 fn quota_warning(quota: &HardQuota, total_growth: i64, changes: &[&Change]) -> Option<Warning> {
     let mut growths = changes.iter().map(|change| growth(change, quota));
     let first_growth = growths.find(|growth| *growth != 0).unwrap_or(0);

@@ -26,17 +26,17 @@ use crate::{common_ancestor, to_u32};
 
 #[derive(Debug)]
 pub struct UndoInput<'a> {
-    /// The last one comes first.
+    /// The transactions to undo, the most recent first.
     pub transactions: Vec<SavedTransaction>,
-    /// The subtree that the plan names.
+    /// The subtree that is shown as the scope of the plan.
     pub scope: ZnodePath,
-    /// The plan does not mention the znodes that this hides.
+    /// The caller's access rules. The plan does not mention znodes that are hidden from the caller.
     pub access: &'a dyn Access,
-    /// Set if a copy or a move is undone.
+    /// The copy or move that is undone, or `None` for other actions.
     pub transfer: Option<UndoneTransfer<'a>>,
 }
 
-/// By cluster, the closest common ancestor of the changed znodes. A cluster in which nothing was saved is missing.
+/// Returns the closest common ancestor of the changed znodes in each cluster. Clusters without saved znodes have no entry.
 pub fn undo_scopes(transactions: &[SavedTransaction]) -> BTreeMap<String, ZnodePath> {
     let clusters: BTreeSet<&String> = transactions.iter().map(|saved| &saved.cluster).collect();
 
@@ -49,7 +49,7 @@ pub fn undo_scopes(transactions: &[SavedTransaction]) -> BTreeMap<String, ZnodeP
     clusters.into_iter().filter_map(with_scope).collect()
 }
 
-/// `sides` has each cluster of [`undo_scopes`] with its scope. Znodes that have changed again are left out.
+/// Plans an undo, leaving out the znodes that have changed again since the action. `sides` must have each cluster that [`undo_scopes`] returns, together with its scope.
 ///
 /// # Errors
 /// If nothing is left to undo, if a probe fails, or if clients use a lock or a queue that the undo would delete.
@@ -121,8 +121,7 @@ fn saved_in<'a>(
     own.flat_map(|saved| &saved.znodes)
 }
 
-/// Once clients use an imported or copied subtree, its removal has the rules of any deletion. Children that are left out are
-/// not from the console either. Returns the warnings.
+/// Applies the checks of an ordinary deletion to each imported or copied subtree that clients may be using, and returns the warnings. A subtree counts as used if it has ephemeral znodes, or children that the mirror leaves out, because the console creates neither.
 fn check_created_trees(
     revision: &Revision,
     transactions: &[SavedTransaction],

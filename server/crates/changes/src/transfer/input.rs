@@ -28,12 +28,12 @@ pub enum TransferKind {
     Move,
 }
 
-/// The comparison of the source with the target. Both trees are restricted to the caller, and may be older than the revisions.
+/// The comparison of the source with the target. Both trees are redacted for the caller, and may be older than the current revisions.
 #[derive(Debug, Clone, Copy)]
 pub struct ComparedTrees<'a> {
     pub source: Subtree<'a>,
     pub target: &'a Tree,
-    /// All differences, with the paths in the target, depth first, parents first.
+    /// All differences, identified by their paths in the target. They are in depth-first order, with parents before children.
     pub differences: &'a [ZnodeDifference],
     pub counts: ComparisonCounts,
     pub acls_compared: bool,
@@ -41,11 +41,10 @@ pub struct ComparedTrees<'a> {
 
 /// Tells whether a reader could see more of a znode at its new path than at its old one.
 pub trait Masks: Debug + Sync {
-    /// By the rules of the configuration. Such a znode is left out.
+    /// Returns whether the copy would reveal data that the configured rules mask. Such a znode is left out.
     fn reveals_masked(&self, from: &ZnodePath, to: &ZnodePath) -> bool;
 
-    /// Also by the built-in masks for the secrets of known applications. That only leads to a warning, because a copy of an
-    /// application gets these masks as soon as it is complete.
+    /// Like [`Self::reveals_masked`], but also considers the built-in masks for the secrets of known applications. This only leads to a warning, because the copy of an application gets the same masks as soon as it is complete.
     fn reveals_secret(&self, from: &ZnodePath, to: &ZnodePath) -> bool;
 }
 
@@ -59,18 +58,18 @@ pub enum TransferSource<'a, P> {
 pub struct ImportedFile<'a> {
     pub content: &'a dyn FileContent,
     pub has_acls: bool,
-    /// Whether it has only selected subtrees below its top.
+    /// Whether the file contains only selected subtrees below its root.
     pub is_partial: bool,
-    /// Set if it was exported from a data directory.
+    /// How certain the file's content is, if the file was exported from a data directory.
     pub certainty: Option<Certainty>,
-    /// Whether its format shows ephemeral znodes as persistent.
+    /// Whether the file's format stores ephemeral znodes as if they were persistent.
     pub may_have_ephemerals: bool,
     pub lock_members: Option<&'a LockMembers>,
 }
 
 /// The parts of a file's znodes that a [`Tree`] does not hold.
 pub trait FileContent: Debug + Sync {
-    /// The whole data. `None` is null.
+    /// Returns the complete data of a znode, or `None` for null data.
     fn data(&self, znode: &Znode) -> Option<Arc<[u8]>>;
 
     /// `None` if the file has no ACL for the znode.
@@ -80,7 +79,7 @@ pub trait FileContent: Debug + Sync {
     fn is_placeholder(&self, znode: &Znode) -> bool;
 }
 
-/// The znodes in a file of another tool that look like members of locks. The file's tree has them as ephemeral znodes.
+/// The znodes that look like lock members in a file from another tool. The tree that is read from the file marks them as ephemeral.
 #[derive(Debug, Clone)]
 pub struct LockMembers {
     pub count: u32,

@@ -1,4 +1,4 @@
-//! The undo of a copy or a move destroys the copies. If the originals are gone by then, these are the last ones.
+//! Guards against data loss when a copy or a move is undone. The undo destroys the copies, which hold the only remaining data if the originals are gone by then.
 
 use std::collections::HashSet;
 use std::fmt::Debug;
@@ -25,7 +25,7 @@ pub struct UndoneTransfer<'a> {
     pub from: &'a ZnodePath,
     pub to: &'a ZnodePath,
     pub source_cluster: &'a str,
-    /// It is read last, because an original may be deleted while the planner reads the copies.
+    /// The tree of the source cluster. It is read last, because an original may be deleted while the planner reads the copies.
     pub source_tree: &'a dyn LiveTree,
     pub source_access: &'a dyn Access,
 }
@@ -49,7 +49,7 @@ pub(super) fn last_copies_warnings(copied: UndoneTransfer<'_>, draft: &TreeDraft
     gone.into_iter().chain(left_out).collect()
 }
 
-/// The undo of a move removes a copy only if its source is still there or comes back. A source that is left out may be gone.
+/// Restricts the undo of a move, so that it removes a copy only if the original still exists or is restored. An original that the plan leaves out is treated as gone.
 pub(super) fn keep_last_copies(moved: UndoneTransfer<'_>, draft: &mut TreeDraft) {
     let parts = draft.job.parts.iter();
     let in_source = parts.filter(|part| part.cluster == moved.source_cluster);

@@ -14,7 +14,7 @@ pub(crate) const CONSOLE: &str = "console:YSBoYXNo";
 pub(crate) const CUSTOM_SCHEME: &str = "sasl";
 pub(crate) const ALL: u32 = READ | WRITE | CREATE | DELETE | ADMIN;
 
-/// `None` is null.
+/// The data of a znode, or `None` for null data.
 pub(crate) type Bytes = Option<Arc<[u8]>>;
 
 #[derive(Debug, Clone)]
@@ -39,7 +39,7 @@ pub(crate) struct Quota {
     pub(crate) limit: u64,
 }
 
-/// The numbers are the expected versions.
+/// A write request. The `i32` fields are the expected versions.
 #[derive(Debug, Clone)]
 pub(crate) enum Write {
     Create(ZnodePath, Bytes, Acl),
@@ -61,7 +61,7 @@ pub(crate) enum Error {
 }
 
 impl Ensemble {
-    /// It has only an open root.
+    /// Creates an ensemble that has only the root znode, with an open ACL.
     pub(crate) fn new() -> Self {
         let root = Stored {
             data: Some(Arc::default()),
@@ -199,7 +199,7 @@ impl Ensemble {
         self.read(path, READ, |znode| znode.data.clone())
     }
 
-    /// Without the ADMIN permission, it has `x` instead of each password hash.
+    /// Reads an ACL. If the console lacks the ADMIN permission, each password hash is replaced by `x`.
     pub(crate) fn acl(&self, path: &ZnodePath) -> Answer<Acl> {
         let without_hash = |entry: &AclEntry| match entry.id.split_once(':') {
             Some((user, _)) => acl_entry(&entry.scheme, &format!("{user}:x"), entry.permissions),
@@ -235,7 +235,7 @@ impl Ensemble {
         self.znodes.iter().filter(|(path, _)| path.is_within(top))
     }
 
-    /// Zero without a quota.
+    /// Returns the usage of the quota, or 0 if there is no quota.
     pub(crate) fn quota_usage(&self) -> u64 {
         let Some(quota) = &self.quota else { return 0 };
 

@@ -109,7 +109,7 @@ impl Execution {
     }
 }
 
-/// Long data comes from `source`.
+/// Converts a change into write requests. Data that is too long for the mirror is read from `source`.
 fn writes(change: &Change, source: &Ensemble) -> Vec<Write> {
     let path = change.path.clone();
     let bytes = |data: &Data| match data {

@@ -1,4 +1,4 @@
-//! What must hold for every plan, and a check that the random scenarios reach the cases in which it could fail.
+//! The properties that every plan must have, and a check that the random scenarios reach the cases in which those properties could fail.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -48,7 +48,7 @@ proptest! {
     fn zookeeper_refuses_only_what_no_plan_checks(scenario in scenario(ALL_KINDS)) {
         let refused = Trial::of_transfer(scenario).and_then(|trial| trial.execution.refused);
 
-        // A plan checks the permission to create znodes. It does not try the others on each znode.
+        // A plan checks the permission to create znodes, but not the other permissions on each znode, so only other writes may fail with `NoAuth`.
         let is_expected = match &refused {
             None | Some((_, Error::QuotaExceeded)) => true,
             Some((write, Error::NoAuth)) => !matches!(write, Write::Create(..)),
@@ -69,7 +69,7 @@ proptest! {
         let Some(trial) = Trial::of_transfer(scenario) else { return Ok(()) };
         trial.assert_no_data_is_lost(&trial.execution);
 
-        // That also holds for an undo that was not promised.
+        // The undo must not lose data either, even if the plan did not promise an undo.
         if let Some(undo) = trial.undo() {
             trial.assert_no_data_is_lost(&undo);
         }
@@ -96,7 +96,7 @@ proptest! {
 
 #[test]
 fn promise_needs_the_old_acl_of_a_directory_too() {
-    // The copy opens the target, but its undo closes it again before it deletes the new child.
+    // The copy gives the target an open ACL, but the undo restores the old ACL before it deletes the new child.
     for (old_acl, is_promised) in [
         (AclKind::Without(DELETE), false),
         (AclKind::ConsoleOnly, true),
@@ -218,7 +218,7 @@ impl Trial {
             .collect()
     }
 
-    /// The plan cannot name the znodes below one that it cannot read or delete, so it names that ancestor.
+    /// Returns whether the plan leaves out this path or an ancestor. If the plan cannot read or delete a znode, it lists only that znode and not its descendants.
     fn is_left_out(&self, path: &ZnodePath) -> bool {
         let mut excluded = self.draft.excluded.iter();
         excluded.any(|znode| path.is_within(&znode.path))

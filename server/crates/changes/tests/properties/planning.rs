@@ -48,7 +48,7 @@ pub(crate) fn transfer(scenario: &Scenario, clusters: &Clusters) -> Result<TreeD
             },
             target: &target.revision.tree,
             differences: &differences(&source, &target, acls_compared),
-            // They only appear in sentences.
+            // The counts only appear in the texts of a plan.
             counts: ComparisonCounts::default(),
             acls_compared,
         },
@@ -88,7 +88,7 @@ pub(crate) fn subtree_change(
     block_on(plan_acl_change(cluster.side(), action, top, tree, acl))
 }
 
-/// `action` is that of the job that has saved the transactions.
+/// Plans an undo. `action` is the action of the job that saved the transactions.
 pub(crate) fn undo(
     scenario: &Scenario,
     clusters: &Clusters,
@@ -122,7 +122,7 @@ pub(crate) fn undo(
     block_on(plan_undo(input, sides.collect()))
 }
 
-/// Completes the comparison of the mirrors with long data and ACLs.
+/// Compares the two mirrored trees, and also the long data and ACLs that the mirrors lack.
 fn differences(
     source: &Mirrored<'_>,
     target: &Mirrored<'_>,
@@ -189,7 +189,7 @@ impl<'a> Mirrored<'a> {
         }
     }
 
-    /// A file with all that the console can read.
+    /// Returns an export file with everything that the console can read.
     fn export(&self) -> ImportedFile<'_> {
         ImportedFile {
             content: self.ensemble,
@@ -255,7 +255,7 @@ impl Masks for Unrestricted {
     }
 }
 
-/// No client writes during a plan.
+/// A tree that no client changes during planning.
 #[derive(Debug)]
 struct IdleTree(Tree);
 

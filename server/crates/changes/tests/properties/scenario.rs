@@ -39,12 +39,12 @@ pub(crate) struct Scenario {
 
 #[derive(Debug, Clone)]
 struct NewZnode {
-    /// Its path below the top. Missing ancestors are created empty and open.
+    /// The segments of the znode's path below the root of the subtree. Missing ancestors are created without data and with an open ACL.
     names: Vec<&'static str>,
     data: DataKind,
     acl: AclKind,
     is_ephemeral: bool,
-    /// How far its sequence counter is ahead of its children.
+    /// The number of children that were created and deleted, which have advanced the znode's sequence counter.
     deleted_children: i32,
 }
 
@@ -52,7 +52,7 @@ struct NewZnode {
 enum DataKind {
     Null,
     Text(&'static str),
-    /// It differs from other long data only after the part that the mirror keeps.
+    /// Long data. Two such values differ only beyond the prefix that the mirror keeps.
     Long(u8),
 }
 
@@ -69,7 +69,7 @@ pub(crate) enum AclKind {
 struct NewQuota {
     top: &'static str,
     unit: QuotaUnit,
-    /// The limit less the usage.
+    /// The quota's limit minus its usage.
     room: i64,
 }
 
@@ -217,7 +217,7 @@ impl Scenario {
         }
     }
 
-    /// The target and its parent are missing unless it has znodes.
+    /// Builds the clusters. The target znode and its parent exist only if the scenario puts znodes into the target.
     pub(crate) fn clusters(&self) -> Clusters {
         let mut clusters = Clusters::from([(TARGET, Ensemble::new()), (OTHER, Ensemble::new())]);
 
@@ -251,7 +251,7 @@ pub(crate) fn target_top() -> ZnodePath {
 }
 
 impl NewZnode {
-    /// Replaces an earlier znode at its path. Does nothing below an ephemeral one.
+    /// Adds this znode, replacing any earlier znode at its path. Does nothing if the path is below an ephemeral znode.
     fn add_to(&self, ensemble: &mut Ensemble, top: &ZnodePath) {
         let path = self
             .names
