@@ -18,9 +18,7 @@ use zooscope_protocol::api::command::{CreatePlan, ExecutePlan};
 use zooscope_protocol::api::request::{LockRequest, NodeRequest};
 use zooscope_protocol::api::{ExecuteRequest, LockBody};
 use zooscope_protocol::text::escape::quote_for_shell;
-use zooscope_protocol::{
-    Action, Node, Outcome, RefusalCode, SessionId, Step, Target, ZnodePath,
-};
+use zooscope_protocol::{Action, Node, Outcome, RefusalCode, SessionId, Step, Target, ZnodePath};
 
 use super::client::{Client, ConnectionFlags, from_json, hide_direct_flags};
 use super::completeness::{CompletenessFlag, Omissions, with_reference};

@@ -222,7 +222,13 @@ fn routes_outside_the_api_match_snapshot() {
     } = RouteGroups::new();
 
     let routes = oidc.merge(metrics).merge(probes).routes;
-    let line = |route: &Route| format!("{} {}", route.method.name().to_uppercase(), route.path);
+    let line = |route: &Route| {
+        format!(
+            "{} {}",
+            super::method_name(route.method).to_uppercase(),
+            route.path
+        )
+    };
     let lines: Vec<String> = routes.iter().map(line).collect();
     assert_snapshot("other_routes", &lines);
 }
