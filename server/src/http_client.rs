@@ -44,7 +44,7 @@ fn trust_only(builder: ClientBuilder, ca: &[CertificateDer<'_>]) -> Result<Clien
 
 fn build(builder: ClientBuilder) -> Result<reqwest::Client, String> {
     // reqwest uses the default crypto provider of the process. An error means that it is already installed.
-    let _ = tokio_rustls::rustls::crypto::ring::default_provider().install_default();
+    let _ = zooscope_cluster::zookeeper::tls_provider().install_default();
     builder
         // Redirects could lead to addresses that the configuration doesn't allow.
         .redirect(reqwest::redirect::Policy::none())

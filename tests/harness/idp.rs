@@ -14,7 +14,7 @@ use ring::hmac;
 use ring::rand::SystemRandom;
 use ring::rsa::PublicKeyComponents;
 use ring::signature::{Ed25519KeyPair, KeyPair as _, RSA_PKCS1_SHA256, RsaKeyPair};
-use rsa::RsaPrivateKey;
+use rsa::Generate as _;
 use rsa::pkcs8::EncodePrivateKey as _;
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
@@ -222,7 +222,7 @@ impl IdentityProvider {
 
 /// Generates an RSA key without `ring`, which cannot generate them.
 fn rsa_key() -> RsaKeyPair {
-    let key = RsaPrivateKey::new(&mut rsa::rand_core::OsRng, 2048).expect("an RSA key");
+    let key = rsa::PrivateKey::generate();
     RsaKeyPair::from_pkcs8(key.to_pkcs8_der().expect("PKCS #8").as_bytes()).expect("an RSA key")
 }
 

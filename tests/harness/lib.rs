@@ -128,5 +128,10 @@ pub fn write_private_file(folder: &Path, name: &str, text: &str) -> PathBuf {
 /// Installs the crypto provider of rustls. Call it before a `reqwest` client is built.
 pub(crate) fn install_tls_provider() {
     // The call fails if a provider is already installed, which is fine.
-    let _ = tokio_rustls::rustls::crypto::ring::default_provider().install_default();
+    let _ = tls_provider().install_default();
+}
+
+#[expect(deprecated, reason = "the console uses ring too")]
+pub(crate) fn tls_provider() -> tokio_rustls::rustls::crypto::CryptoProvider {
+    tokio_rustls::rustls::crypto::ring::default_provider()
 }

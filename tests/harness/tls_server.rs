@@ -131,7 +131,9 @@ impl CertificateAuthority {
         let key = KeyPair::generate().expect("a key");
         let signed = params.signed_by(&key, &self.issuer).expect("a certificate");
         crate::install_tls_provider();
-        ServerConfig::builder()
+        ServerConfig::builder_with_provider(crate::tls_provider().into())
+            .with_safe_default_protocol_versions()
+            .expect("ring has the default versions")
             .with_no_client_auth()
             .with_single_cert(
                 vec![CertificateDer::from(signed.der().to_vec())],

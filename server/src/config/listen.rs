@@ -8,6 +8,7 @@ use std::time::Duration;
 use ipnet::IpNet;
 use serde::Deserialize;
 use tokio_rustls::rustls::ServerConfig;
+use zooscope_cluster::zookeeper::tls_provider;
 use zooscope_host::certificates::{read_certificates, read_private_key};
 use zooscope_protocol::access::auth::AuthMode;
 
@@ -47,9 +48,9 @@ impl Certificate {
             .map_err(|why| Error::value("tls.certificate", why))?;
         let key = read_private_key(&self.key).map_err(|why| Error::value("tls.key", why))?;
 
-        let mut config = ServerConfig::builder()
-            .with_no_client_auth()
-            .with_single_cert(chain, key)
+        let mut config = ServerConfig::builder_with_provider(tls_provider().into())
+            .with_safe_default_protocol_versions()
+            .and_then(|builder| builder.with_no_client_auth().with_single_cert(chain, key))
             .map_err(|error| {
                 Error::value("tls.key", format!("`{}`: {error}", self.key.display()))
             })?;

@@ -15,6 +15,7 @@ mod write;
 
 pub use connect::{
     Authorities, ClientCertificate, ConnectOptions, ConnectString, Credentials, Pem, TlsOptions,
+    tls_provider,
 };
 pub use error::{Error, Reaction};
 pub use kerberos::KerberosLogin;

@@ -4,6 +4,7 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use tokio_rustls::rustls::crypto::{CryptoProvider, ring};
 use tokio_rustls::rustls::pki_types::pem::PemObject as _;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use tokio_rustls::rustls::{self, ClientConfig, RootCertStore};
@@ -193,13 +194,25 @@ fn in_file(path: &Path, error: &impl fmt::Display) -> String {
     format!("`{}`: {error}", path.display())
 }
 
+/// Returns the cryptography for all TLS connections of the console.
+#[expect(
+    deprecated,
+    reason = "ring has no post-quantum key exchange; .cargo/deny.toml keeps it our only provider"
+)]
+pub fn tls_provider() -> CryptoProvider {
+    ring::default_provider()
+}
+
 impl TlsOptions {
     /// Reads the certificate files and builds the TLS configuration. This call blocks while it reads, and while it derives keys from the password of a store.
     ///
     /// # Errors
     /// Returns the affected key of `[cluster.tls]` and a message if a file is unreadable or invalid, or if other users can read a private key or a password.
     pub fn client_config(&self) -> Result<Arc<ClientConfig>, (&'static str, String)> {
-        let builder = ClientConfig::builder().with_root_certificates(self.ca.roots()?);
+        let builder = ClientConfig::builder_with_provider(tls_provider().into())
+            .with_safe_default_protocol_versions()
+            .map_err(|error| ("ca", error.to_string()))?
+            .with_root_certificates(self.ca.roots()?);
         let Some(certificate) = &self.client_certificate else {
             return Ok(Arc::new(builder.with_no_client_auth()));
         };

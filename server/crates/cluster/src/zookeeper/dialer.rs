@@ -138,7 +138,11 @@ impl Dialer {
 
     /// Returns whether a server's port uses TLS. It starts a handshake that trusts no certificate, and looks at how the handshake fails.
     pub(super) async fn speaks_tls(&self, server: &Server) -> bool {
-        let config = ClientConfig::builder()
+        let builder = ClientConfig::builder_with_provider(super::tls_provider().into());
+        let Ok(builder) = builder.with_safe_default_protocol_versions() else {
+            return false;
+        };
+        let config = builder
             .with_root_certificates(RootCertStore::empty())
             .with_no_client_auth();
 
