@@ -25,6 +25,8 @@ const REST_PER_WATCH: Duration = Duration::from_micros(600);
 const ANSWERS_PER_RUN: u32 = 3;
 /// How long a refused four-letter word is not sent again. ZooKeeper logs each refusal, and its whitelist changes only with a restart.
 const REFUSAL_PAUSE: Duration = Duration::from_secs(600);
+/// The first pause after a refusal by a server that was just interrupted. It doubles with each further refusal. In a rolling restart the server's own restart may come next, and may be too quick to be noticed.
+const FIRST_REFUSAL_PAUSE: Duration = Duration::from_secs(15);
 /// The number of timeouts of `srvr` after which a server counts as lost. One is not enough, because `srvr` may just have waited behind the slow query that is now paused.
 const TIMEOUTS_UNTIL_LOST: u32 = 2;
 
@@ -40,7 +42,9 @@ pub(crate) struct QueryBudget {
 #[derive(Debug, Default)]
 pub(super) struct ServerBudget {
     accounts: BTreeMap<StatusQuery, Account>,
-    refused_at: BTreeMap<StatusQuery, Instant>,
+    refusals: BTreeMap<StatusQuery, RefusalPause>,
+    /// Whether the server has ever restarted, changed its role or missed an answer to `srvr`.
+    was_interrupted: bool,
     /// The fastest response time of `srvr`. This much of each query's duration is attributed to the network.
     round_trip: Option<Duration>,
     /// A score that increases with each failure of `srvr`, and is reset by an answer.
@@ -62,6 +66,13 @@ pub(super) struct ServerBudget {
 struct Rest {
     until: Instant,
     watches: u64,
+}
+
+/// The time in which a word that the whitelist lacks is not sent again.
+#[derive(Debug, Clone, Copy)]
+struct RefusalPause {
+    start: Instant,
+    length: Duration,
 }
 
 #[derive(Debug)]
@@ -183,6 +194,8 @@ impl ServerBudget {
             None => {
                 if self.is_lost() {
                     self.restart();
+                } else if self.silence > 0 {
+                    self.forget_refusals();
                 }
                 self.silence = 0;
                 self.round_trip = Some(self.round_trip.map_or(took, |fastest| fastest.min(took)));
@@ -194,7 +207,12 @@ impl ServerBudget {
     pub(super) fn restart(&mut self) {
         self.accounts.clear();
         self.rest = None;
-        self.refused_at.clear();
+        self.forget_refusals();
+    }
+
+    fn forget_refusals(&mut self) {
+        self.refusals.clear();
+        self.was_interrupted = true;
     }
 
     pub(super) fn is_lost(&self) -> bool {
@@ -203,14 +221,20 @@ impl ServerBudget {
     }
 
     pub(super) fn record_refusal(&mut self, query: StatusQuery, now: Instant) {
-        self.refused_at.insert(query, now);
+        let length = match self.refusals.get(&query) {
+            Some(earlier) => (earlier.length * 2).min(REFUSAL_PAUSE),
+            None if self.was_interrupted => FIRST_REFUSAL_PAUSE,
+            None => REFUSAL_PAUSE,
+        };
+        self.refusals
+            .insert(query, RefusalPause { start: now, length });
     }
 
     /// Whether the word is known to be missing in the whitelist. The AdminServer may still answer.
     pub(super) fn is_refused(&self, query: StatusQuery, now: Instant) -> bool {
-        self.refused_at
+        self.refusals
             .get(&query)
-            .is_some_and(|at| now < *at + REFUSAL_PAUSE)
+            .is_some_and(|pause| now < pause.start + pause.length)
     }
 
     pub(super) fn paused(&self, now: Instant) -> Vec<PausedQuery> {
@@ -315,6 +339,27 @@ mod tests {
 
         let is_refused = |seconds| budget.is_refused(QUERY, now + SECOND * seconds);
         assert_eq!([599, 600].map(is_refused), [true, false]);
+    }
+
+    #[test]
+    fn refused_word_is_tried_again_soon_after_an_interruption() {
+        let mut budget = ServerBudget::default();
+        let start = Instant::now();
+        budget.record_refusal(QUERY, start);
+
+        // One closed connection may be all that the console sees of a restart.
+        budget.record_probe(SECOND, Some(QueryError::Closed));
+        budget.record_probe(SECOND, None);
+
+        let mut attempts = Vec::new();
+        for second in 0..2_000 {
+            let now = start + SECOND * second;
+            if !budget.is_refused(QUERY, now) {
+                budget.record_refusal(QUERY, now);
+                attempts.push(second);
+            }
+        }
+        assert_eq!(attempts, [0, 15, 45, 105, 225, 465, 945, 1_545]);
     }
 
     #[test]
