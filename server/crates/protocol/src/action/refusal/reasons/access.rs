@@ -98,7 +98,7 @@ fn activity(permission: Permission) -> &'static str {
         Permission::Evict => "release all locks of a session",
         Permission::Fix => "fix locks",
         Permission::Requeue => "requeue items",
-        Permission::GiveBack => "return items to their queue",
+        Permission::GiveBack => "requeue taken items",
         Permission::DeadLetter => "move items to the dead-letter queue",
         Permission::Replay => "put dead letters back",
         Permission::Delete => "delete znodes",

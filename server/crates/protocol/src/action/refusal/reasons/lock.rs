@@ -21,7 +21,7 @@ reasons! {
         IsRecipeDirectory,
 
         /// The znode is a consumer's claim on an item.
-        #[refusal(NoLock, "this is a consumer's claim on an item; return the item from the queue's page instead")]
+        #[refusal(NoLock, "this is a consumer's claim on an item; requeue the item from the queue's page instead")]
         IsClaim,
 
         /// The znode opens a double barrier.

@@ -160,7 +160,7 @@ fn member_of_recipe(path: &FactPath, owner: &RecipeDirectory) -> String {
     let advice = match owner.kind {
         DirectoryKind::Group => "stop its client",
         DirectoryKind::Lock => "release it",
-        DirectoryKind::Queue => "requeue, return, dead-letter or delete the item",
+        DirectoryKind::Queue => "requeue, dead-letter or delete the item",
     };
     format!("`{path}` belongs to {}; {advice} instead", owner.phrase())
 }
