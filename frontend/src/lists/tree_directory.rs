@@ -1,85 +1,116 @@
-//! The rows of one open directory of the tree. They follow its window of children, but deleted children stay for a moment, and
-//! pinned rows keep their place.
+//! Computes the rows of one open directory of the tree.
+//!
+//! The server sends a *window*: the part of the directory's children that is loaded. The rows normally equal that window, with two exceptions that keep the tree readable while it changes:
+//!
+//! - A deleted child keeps its row for a few seconds, so that the user sees the deletion.
+//! - *Pinned* rows, those from the top down to the mouse pointer, are neither moved nor removed.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 use zooscope_protocol::SubscriptionId;
 use zooscope_protocol::tree::znode::ChildSort;
 
+/// How long a deleted child keeps its row.
 const DELETED_ROW_MS: i64 = 5_000;
-/// In each directory, unless they are pinned. A busy queue would otherwise show nothing else.
+/// The most rows of deleted children that a directory keeps, not counting pinned rows. Without a limit, a busy queue would show nothing else.
 const MAX_DELETED_ROWS: usize = 3;
 
-/// The loaded part of an open directory.
+/// The loaded part of an open directory: either a window from the server, or the rows that are shown for it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Directory {
-    /// Only the rows of the same subscription are compared. `None` while the children are unknown.
+    /// The subscription that the children come from, or `None` while they are unknown. Rows are compared only with a window of the same subscription.
     pub source: Option<SubscriptionId>,
     pub sort: ChildSort,
     pub total: usize,
-    /// Index of the first loaded child.
+    /// The index of the first loaded child among all children.
     pub start: usize,
     pub names: Vec<String>,
-    /// Those of `names` that the window no longer has.
+    /// The entries of `names` that are missing from the newest window, each with the reason.
     pub absent: BTreeMap<String, Absence>,
 }
 
+/// The reason why a child that has a row is missing from the window.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Absence {
     Deleted {
         at: i64,
     },
-    /// It may only have moved out of the window.
+    /// The child may still exist, and only have moved out of the window.
     Unknown,
 }
 
 /// The loaded rows of a directory that must keep their place.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Pinned {
+    /// This many rows at the top are pinned. The rows below them follow the window.
     First(usize),
-    /// No row may be added either, because it would move the rows below the directory.
+    /// All rows are pinned and no row may be added, because a new row would move the rows below the directory.
     All,
 }
 
 impl Directory {
-    /// The rows that follow these, for a newly `loaded` window.
+    /// Returns the rows to show after the window `loaded` has arrived. `self` holds the rows that are shown now.
+    ///
+    /// It first finds out which shown children are missing from the window, and why. If all rows are pinned, those children are only marked. Otherwise the shown rows are merged with the window.
     #[must_use]
     pub fn next(&self, loaded: Self, pinned: Pinned, now: i64) -> Self {
+        let is_comparable = loaded.source.is_some() && loaded.source == self.source;
         let is_unchanged = self.names == loaded.names && pinned == Pinned::First(0);
-        if loaded.source.is_none() || loaded.source != self.source || is_unchanged {
+        if !is_comparable || is_unchanged {
             return loaded;
         }
 
-        let mut absent = self.absences(&loaded, now);
-        let Pinned::First(pinned) = pinned else {
-            return Self {
+        let absent = self.absences(&loaded, now);
+        match pinned {
+            Pinned::All => Self {
                 absent,
                 ..self.clone()
-            };
-        };
+            },
+            Pinned::First(pinned_count) => self.merge(loaded, absent, pinned_count, now),
+        }
+    }
 
-        let (pinned, free) = self.names.split_at(pinned.min(self.names.len()));
-        let is_pinned: HashSet<&String> = pinned.iter().collect();
-        let rest = loaded.names.iter().filter(|name| !is_pinned.contains(name));
-        let mut rest: Vec<&String> = rest.collect();
+    /// Keeps the first `pinned_count` rows, and takes the rows below them from the window `loaded`. Recently deleted children are then put back among those lower rows.
+    fn merge(
+        &self,
+        loaded: Self,
+        mut absent: BTreeMap<String, Absence>,
+        pinned_count: usize,
+        now: i64,
+    ) -> Self {
+        let (top_rows, old_lower_rows) = self.names.split_at(pinned_count.min(self.names.len()));
+        let top_names: HashSet<&String> = top_rows.iter().collect();
 
-        // Each deleted row follows the same row as before.
-        let deleted = recently_deleted(free, &absent, now);
-        for &index in deleted.iter().rev() {
-            let mut above = free[..index].iter();
-            let above = above.rfind(|name| !absent.contains_key(*name));
-            let position = rest.iter().position(|name| Some(*name) == above);
-            rest.insert(position.map_or(0, |above| above + 1), &free[index]);
+        // A child that already has a row at the top must not get a second one below.
+        let mut lower_rows: Vec<&String> = loaded
+            .names
+            .iter()
+            .filter(|name| !top_names.contains(name))
+            .collect();
+
+        // Deleted neighbours get the same insertion point. Inserting the last one first keeps them in their old order.
+        let deleted_indexes = recently_deleted(old_lower_rows, &absent, now);
+        for &index in deleted_indexes.iter().rev() {
+            let position = insertion_point(&lower_rows, &old_lower_rows[..index], &absent);
+            lower_rows.insert(position, &old_lower_rows[index]);
         }
 
-        let is_kept = |name: &String| deleted.iter().any(|&index| free[index] == *name);
-        absent.retain(|name, _| is_pinned.contains(name) || is_kept(name));
+        // An absence is remembered only as long as its child has a row.
+        absent.retain(|name, _| {
+            top_names.contains(name)
+                || deleted_indexes
+                    .iter()
+                    .any(|&index| old_lower_rows[index] == *name)
+        });
 
-        let names: Vec<String> = pinned.iter().chain(rest).cloned().collect();
-        let start = match pinned {
-            [] => loaded.start,
-            _ => self.start,
+        // Pinned rows would move if the rows began at another index, so they keep the old start.
+        let start = if top_rows.is_empty() {
+            loaded.start
+        } else {
+            self.start
         };
+        let names: Vec<String> = top_rows.iter().chain(lower_rows).cloned().collect();
+
         Self {
             total: start + names.len() + loaded.unloaded_at_end(),
             start,
@@ -93,55 +124,80 @@ impl Directory {
         self.total.saturating_sub(self.start + self.names.len())
     }
 
-    /// A missing child is deleted only if its place is still inside the window.
+    /// Returns the shown children that `loaded` lacks, each with the reason.
+    ///
+    /// A missing child was either deleted, or has moved out of the window. It counts as deleted if the window holds the whole directory, or if the sort order is stable and the child's place is still inside the window.
     fn absences(&self, loaded: &Self, now: i64) -> BTreeMap<String, Absence> {
         let present: HashSet<&String> = loaded.names.iter().collect();
-        let first = self.names.iter().position(|name| present.contains(name));
-        let last = self.names.iter().rposition(|name| present.contains(name));
+        let first_present = self.names.iter().position(|name| present.contains(name));
+        let last_present = self.names.iter().rposition(|name| present.contains(name));
 
-        let has_start = loaded.start == 0;
-        let has_end = loaded.unloaded_at_end() == 0;
-        let has_fixed_order = self.sort == loaded.sort && is_fixed(loaded.sort);
-        let is_deleted = |index: usize| {
-            let is_inside = (has_start || first.is_some_and(|first| first < index))
-                && (has_end || last.is_some_and(|last| index < last));
-            (has_start && has_end) || (has_fixed_order && is_inside)
-        };
+        let reaches_start = loaded.start == 0;
+        let reaches_end = loaded.unloaded_at_end() == 0;
+        let is_whole_directory = reaches_start && reaches_end;
+        let is_order_stable = self.sort == loaded.sort && is_stable(loaded.sort);
 
-        let names = self.names.iter().enumerate();
-        let missing = names.filter(|(_, name)| !present.contains(name));
-        let absence = |(index, name): (usize, &String)| {
+        let mut absent = BTreeMap::new();
+        for (index, name) in self.names.iter().enumerate() {
+            if present.contains(name) {
+                continue;
+            }
+
+            // The child's place is inside the window if each side has either a child that is still present, or the end of the directory.
+            let is_inside = (reaches_start || first_present.is_some_and(|first| first < index))
+                && (reaches_end || last_present.is_some_and(|last| index < last));
+            let is_deleted = is_whole_directory || (is_order_stable && is_inside);
+
+            // A child that was already missing keeps its reason, and with it the time of its deletion.
             let absence = match self.absent.get(name) {
                 Some(known) => *known,
-                None if is_deleted(index) => Absence::Deleted { at: now },
+                None if is_deleted => Absence::Deleted { at: now },
                 None => Absence::Unknown,
             };
-            (name.clone(), absence)
-        };
-        missing.map(absence).collect()
+            absent.insert(name.clone(), absence);
+        }
+
+        absent
     }
 }
 
-/// Whether a child keeps its place among the others for as long as it exists.
-fn is_fixed(sort: ChildSort) -> bool {
+/// Returns the index in `rows` at which the row of a deleted child belongs. `old_rows_above` are the rows that were above it. The row goes below the nearest of them that is not absent, or else to the top.
+fn insertion_point(
+    rows: &[&String],
+    old_rows_above: &[String],
+    absent: &BTreeMap<String, Absence>,
+) -> usize {
+    let neighbour = old_rows_above
+        .iter()
+        .rfind(|name| !absent.contains_key(*name));
+
+    let neighbour_index = rows.iter().position(|name| Some(*name) == neighbour);
+    neighbour_index.map_or(0, |index| index + 1)
+}
+
+/// Whether, in this sort order, a child keeps its place among the others for as long as it exists.
+fn is_stable(sort: ChildSort) -> bool {
     match sort {
         ChildSort::Line | ChildSort::Name | ChildSort::Number | ChildSort::Created => true,
         ChildSort::Changed | ChildSort::Size | ChildSort::Descendants => false,
     }
 }
 
-/// The indexes of the deleted rows that stay.
+/// Returns the indexes in `names` of the deleted children that keep their row: the newest few of those deleted within [`DELETED_ROW_MS`].
 fn recently_deleted(
     names: &[String],
     absent: &BTreeMap<String, Absence>,
     now: i64,
 ) -> BTreeSet<usize> {
-    let with_time = |(index, name): (usize, &String)| match absent.get(name)? {
-        Absence::Deleted { at } if (0..DELETED_ROW_MS).contains(&(now - at)) => Some((*at, index)),
-        _ => None,
-    };
+    let mut by_time: BTreeSet<(i64, usize)> = BTreeSet::new();
+    for (index, name) in names.iter().enumerate() {
+        if let Some(&Absence::Deleted { at }) = absent.get(name)
+            && (0..DELETED_ROW_MS).contains(&(now - at))
+        {
+            by_time.insert((at, index));
+        }
+    }
 
-    let by_time: BTreeSet<_> = names.iter().enumerate().filter_map(with_time).collect();
     let newest = by_time.iter().rev().take(MAX_DELETED_ROWS);
     newest.map(|(_, index)| *index).collect()
 }
@@ -152,7 +208,7 @@ mod tests {
 
     const FREE: Pinned = Pinned::First(0);
 
-    /// Each letter is a name.
+    /// Builds a window in which each letter of `names` is one child.
     fn window(names: &str, start: usize, total: usize) -> Directory {
         Directory {
             source: Some(SubscriptionId(1)),
@@ -167,7 +223,7 @@ mod tests {
         window(names, 0, names.len())
     }
 
-    /// Deleted rows are capitals, and other absent rows are `?`.
+    /// Draws the rows as letters. Deleted rows are capitals, and other absent rows are `?`.
     fn drawn(directory: &Directory) -> String {
         let draw = |name: &String| match directory.absent.get(name) {
             Some(Absence::Deleted { .. }) => name.to_uppercase(),

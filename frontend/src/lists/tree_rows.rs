@@ -94,8 +94,7 @@ impl TreeRows {
         tree
     }
 
-    /// The rows that follow these, for the newly `loaded` windows. The row `pointed` keeps its position, so all rows above it are
-    /// pinned. The rows below it are free to change.
+    /// Returns the rows to show after the windows `loaded` have arrived. The row `pointed`, which is under the mouse pointer, must keep its position, so all rows above it are pinned. The rows below it are free to change.
     #[must_use]
     pub fn next(
         &self,
@@ -108,7 +107,7 @@ impl TreeRows {
                 return (path, loaded);
             };
 
-            let pinned = pointed.and_then(|pointed| self.pinned(&path, pointed));
+            let pinned = pointed.and_then(|pointed| self.rows_to_pin(&path, pointed));
             let next = before.next(loaded, pinned.unwrap_or(Pinned::First(0)), now);
             (path, next)
         };
@@ -116,8 +115,8 @@ impl TreeRows {
         Self::new(loaded.into_iter().map(next).collect())
     }
 
-    /// `None` unless the directory is above the row `pointed`.
-    fn pinned(&self, directory: &str, pointed: &str) -> Option<Pinned> {
+    /// Returns which rows of `directory` must be pinned to keep the row `pointed` in place. Returns `None` unless the directory is above that row.
+    fn rows_to_pin(&self, directory: &str, pointed: &str) -> Option<Pinned> {
         if self.position(directory)? >= self.position(pointed)? {
             return None;
         }
@@ -131,7 +130,7 @@ impl TreeRows {
         Some(Pinned::First(index + 1))
     }
 
-    /// Set if a row is only kept, because its znode has just been deleted or the row is pinned.
+    /// Returns why the znode of a row is missing, if the row is only kept because it is pinned or its znode has just been deleted.
     pub fn absence(&self, path: &str) -> Option<Absence> {
         let directory = self.directories.get(parent_path(path)?)?;
         directory.absent.get(path.rsplit('/').next()?).copied()
