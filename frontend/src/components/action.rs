@@ -123,7 +123,9 @@ pub(crate) const EDIT: ActionButton = ActionButton {
     shortcut: Some("e"),
 };
 
-/// Checks the permissions at `path`, and explains a denial in its tooltip. It is busy while an action on `target` runs.
+/// Renders a button that calls `review` to open the review dialog.
+///
+/// The button is disabled if the cluster allows no actions, if the user lacks the permission at `path`, or if `other_reason` returns a reason. Its tooltip shows the first of these reasons. While an action on `target` is running, the button shows that it is busy.
 pub(crate) fn action_button(
     button: ActionButton,
     path: impl Fn() -> Option<ZnodePath> + Send + Sync + 'static,
@@ -135,12 +137,13 @@ pub(crate) fn action_button(
     let reviews = expect_context::<Reviews>();
     let path = memo(move |_| path());
 
-    let common_reason = move || match &*path.read() {
-        Some(path) => cluster.action_disabled_reason(path.as_str(), button.permission),
-        None => cluster.disabled_reason.get(),
-    };
-
-    let disabled_reason = memo(move |_| common_reason().or_else(&other_reason));
+    let disabled_reason = memo(move |_| {
+        let common_reason = match &*path.read() {
+            Some(path) => cluster.action_disabled_reason(path.as_str(), button.permission),
+            None => cluster.disabled_reason.get(),
+        };
+        common_reason.or_else(&other_reason)
+    });
     let working = memo(move |_| target().is_some_and(|target| reviews.is_in_progress(target)));
 
     view! {
@@ -166,7 +169,7 @@ pub(crate) fn action_button(
     .into_any()
 }
 
-/// Why actions are disabled for a protected recipe.
+/// Returns why actions are disabled, if the lock or queue is protected.
 pub(crate) fn protection_reason(protection: Option<&Statement<Protection>>) -> Option<String> {
     protection.map(|protection| text::plain(&protection.to_string()))
 }
@@ -177,13 +180,18 @@ fn release_button(
     holder: impl Fn() -> Option<Member> + Copy + Send + Sync + 'static,
     disabled_reason: impl Fn() -> Option<String> + Send + Sync + 'static,
 ) -> AnyView {
-    let target = move || lock().and_then(|_| Some(holder()?.path));
-    action_button(button, lock, target, disabled_reason, move |reviews| {
-        if let (Some(lock), Some(holder)) = untrack(|| (lock(), holder())) {
-            let seen = expected_member(&holder);
-            reviews.start(lock, Action::Release(seen.target()), Some(seen));
-        }
-    })
+    action_button(
+        button,
+        lock,
+        move || lock().and_then(|_| Some(holder()?.path)),
+        disabled_reason,
+        move |reviews| {
+            if let (Some(lock), Some(holder)) = untrack(|| (lock(), holder())) {
+                let seen = expected_member(&holder);
+                reviews.start(lock, Action::Release(seen.target()), Some(seen));
+            }
+        },
+    )
 }
 
 pub(crate) fn release_lock(
@@ -191,20 +199,26 @@ pub(crate) fn release_lock(
     lock: Memo<Option<Lock>>,
     holder: Memo<Option<Member>>,
 ) -> AnyView {
-    let disabled_reason = move || {
-        let lock = lock.read();
-        let holder_reason = match lock.as_ref().map_or(0, |lock| lock.held_by) {
-            0 => Some("This lock has no holder.".to_owned()),
-            1 => None,
-            _ => Some("This lock has several holders. Open it to choose one.".to_owned()),
-        };
+    release_button(
+        button,
+        move || lock.read().as_ref().map(|lock| lock.path.clone()),
+        move || holder.get(),
+        move || lock_disabled_reason(lock),
+    )
+}
 
-        let recipe_reason = |lock: &Lock| protection_reason(lock.protection.as_deref());
-        lock.as_ref().and_then(recipe_reason).or(holder_reason)
+/// Returns why a lock cannot be released without choosing a holder. Reactive.
+fn lock_disabled_reason(lock: Memo<Option<Lock>>) -> Option<String> {
+    let lock = lock.read();
+    let holder_reason = match lock.as_ref().map_or(0, |lock| lock.held_by) {
+        0 => Some("This lock has no holder.".to_owned()),
+        1 => None,
+        _ => Some("This lock has several holders. Open it to choose one.".to_owned()),
     };
 
-    let path = move || lock.read().as_ref().map(|lock| lock.path.clone());
-    release_button(button, path, move || holder.get(), disabled_reason)
+    lock.as_ref()
+        .and_then(|lock| protection_reason(lock.protection.as_deref()))
+        .or(holder_reason)
 }
 
 pub(crate) fn release_member(
@@ -212,44 +226,58 @@ pub(crate) fn release_member(
     lock: Memo<Option<Lock>>,
     member: Memo<Option<Member>>,
 ) -> AnyView {
-    let disabled_reason = move || {
-        let state = member.read().as_ref().map(|member| member.state);
-        if state != Some(MemberState::Holding) {
-            return Some(text::NOT_HOLDING.to_owned());
-        }
-
-        match lock.read().as_ref() {
-            None => Some("No lock at this path".to_owned()),
-            Some(lock) => protection_reason(lock.protection.as_deref()),
-        }
-    };
-
-    let path = move || lock.read().as_ref().map(|lock| lock.path.clone());
-    release_button(button, path, move || member.get(), disabled_reason)
+    release_button(
+        button,
+        move || lock.read().as_ref().map(|lock| lock.path.clone()),
+        move || member.get(),
+        move || member_disabled_reason(lock, member),
+    )
 }
 
-/// Does not check whether the recipe allows a release. The plan reports that.
+/// Returns why this member of the lock cannot be released. Reactive.
+fn member_disabled_reason(
+    lock: Memo<Option<Lock>>,
+    member: Memo<Option<Member>>,
+) -> Option<String> {
+    let state = member.read().as_ref().map(|member| member.state);
+    if state != Some(MemberState::Holding) {
+        return Some(text::NOT_HOLDING.to_owned());
+    }
+
+    match lock.read().as_ref() {
+        None => Some("No lock at this path".to_owned()),
+        Some(lock) => protection_reason(lock.protection.as_deref()),
+    }
+}
+
+/// Renders the release button for one lock of a session. It does not check whether the recipe allows a release, because the plan reports that.
 pub(crate) fn release_membership(membership: Memo<Option<LockMembership>>) -> AnyView {
-    let lock = move || Some(membership.read().as_ref()?.lock.clone());
     let member = move || Some(membership.read().as_ref()?.member.clone());
 
-    let disabled_reason = move || {
-        let holds = member().is_some_and(|member| member.state == MemberState::Holding);
-        (!holds).then(|| text::NOT_HOLDING.to_owned())
-    };
-    release_button(RELEASE, lock, member, disabled_reason)
+    release_button(
+        RELEASE,
+        move || Some(membership.read().as_ref()?.lock.clone()),
+        member,
+        move || {
+            let holds = member().is_some_and(|member| member.state == MemberState::Holding);
+            (!holds).then(|| text::NOT_HOLDING.to_owned())
+        },
+    )
 }
 
+/// Renders the release button for the holder whose znode is `member`. It subscribes to the lock itself.
 pub(crate) fn release_at(lock: ZnodePath, member: ZnodePath) -> AnyView {
     let view = use_view(move || views::Lock { path: lock.clone() });
     let lock = view.select(|detail: &LockDetail| detail.lock.as_deref().cloned());
-    let is_member = move |holder: &&Member| holder.path == member;
-    let holder =
-        view.select(move |detail: &LockDetail| detail.holders.iter().find(&is_member).cloned());
+    let holder = view.select(move |detail: &LockDetail| {
+        let mut holders = detail.holders.iter();
+        holders.find(|holder| holder.path == member).cloned()
+    });
+
     release_member(RELEASE_LOCK, lock, holder)
 }
 
-/// The button that requeues an item in this state.
+/// Returns the button that requeues an item in the given state.
 pub(crate) fn requeue_button(state: ItemState) -> ActionButton {
     ActionButton {
         permission: requeue_permission(state),
@@ -272,34 +300,29 @@ pub(crate) fn item_button(
     item: Memo<Option<Item>>,
     action: impl Fn(Target) -> Option<Action> + 'static,
 ) -> AnyView {
-    let disabled_reason = move || {
-        let item_reason = item.read().is_none().then_some(text::ITEM_GONE);
-        queue_disabled_reason
-            .get()
-            .or(item_reason.map(str::to_owned))
-    };
-
     let path = queue.clone();
-    let target = move || item.read().as_ref().map(|item| item.path.clone());
-
-    let review = move |reviews: Reviews| {
-        if let Some(seen) = item.get_untracked().as_ref().map(expected_item)
-            && let Some(action) = action(seen.target())
-        {
-            reviews.start(queue.clone(), action, Some(seen));
-        }
-    };
 
     action_button(
         button,
         move || Some(path.clone()),
-        target,
-        disabled_reason,
-        review,
+        move || item.read().as_ref().map(|item| item.path.clone()),
+        move || {
+            let item_reason = item.read().is_none().then_some(text::ITEM_GONE);
+            queue_disabled_reason
+                .get()
+                .or(item_reason.map(str::to_owned))
+        },
+        move |reviews| {
+            if let Some(seen) = item.get_untracked().as_ref().map(expected_item)
+                && let Some(action) = action(seen.target())
+            {
+                reviews.start(queue.clone(), action, Some(seen));
+            }
+        },
     )
 }
 
-/// `None` for a remedy that the console cannot execute.
+/// Renders the button that reviews a remedy. Returns `None` for a remedy that the console cannot execute.
 pub(crate) fn remedy_button(
     lock: &ZnodePath,
     kind: RemedyKind,
@@ -313,41 +336,36 @@ pub(crate) fn remedy_button(
         RemedyKind::Stop => return None,
     };
 
-    let disabled_reason = move || match remedy.read().as_ref() {
-        None => Some(text::NOT_HOLDING.to_owned()),
-        Some(remedy) => (!remedy.offered).then(|| text::remedy_advice(remedy)),
-    };
-
     let target = move || remedy.read().as_ref()?.target.clone();
-    let target_path = move || target().map(|target| target.path);
     let path = lock.clone();
     let lock = lock.clone();
-
-    let review = move |reviews: Reviews| {
-        let Some(target) = untrack(target) else {
-            return;
-        };
-
-        let seen = member.get_untracked().as_ref().map(expected_member);
-        let action = match (kind, &seen) {
-            (RemedyKind::Revoke, Some(seen)) => Action::Revoke(seen.target()),
-            (RemedyKind::Release, Some(seen)) => Action::Release(seen.target()),
-            (RemedyKind::Fix, _) => Action::Fix(target),
-            (RemedyKind::Revoke | RemedyKind::Release | RemedyKind::Stop, _) => return,
-        };
-        reviews.start(lock.clone(), action, seen);
-    };
 
     Some(action_button(
         button,
         move || Some(path.clone()),
-        target_path,
-        disabled_reason,
-        review,
+        move || target().map(|target| target.path),
+        move || match remedy.read().as_ref() {
+            None => Some(text::NOT_HOLDING.to_owned()),
+            Some(remedy) => (!remedy.offered).then(|| text::remedy_advice(remedy)),
+        },
+        move |reviews| {
+            let Some(target) = untrack(target) else {
+                return;
+            };
+
+            let seen = member.get_untracked().as_ref().map(expected_member);
+            let action = match (kind, &seen) {
+                (RemedyKind::Revoke, Some(seen)) => Action::Revoke(seen.target()),
+                (RemedyKind::Release, Some(seen)) => Action::Release(seen.target()),
+                (RemedyKind::Fix, _) => Action::Fix(target),
+                (RemedyKind::Revoke | RemedyKind::Release | RemedyKind::Stop, _) => return,
+            };
+            reviews.start(lock.clone(), action, seen);
+        },
     ))
 }
 
-/// Empty unless the remedy is to stop a client whose pod or address is known.
+/// Renders a button that copies the command that stops a client, or else the client's address. It renders nothing if the remedy has neither.
 pub(crate) fn copy_stop_button(remedy: Memo<Option<Remedy>>) -> AnyView {
     let copied = memo(move |_| {
         let remedy = remedy.get()?;
@@ -362,19 +380,24 @@ pub(crate) fn copy_stop_button(remedy: Memo<Option<Remedy>>) -> AnyView {
     .into_any()
 }
 
-/// The command that stops the pod of a holder, if that is known.
+/// Renders the command that stops the pod of a holder, if the remedy has one.
 pub(crate) fn stop_command(remedy: Memo<Option<Remedy>>) -> AnyView {
     let command = memo(move |_| remedy.read().as_ref()?.command.clone());
 
     dynamic(move || {
-        let argument = |text: &str| view! { <span>{text.to_owned()}</span> " " }.into_any();
-        let arguments: Vec<AnyView> = command.get()?.split(' ').map(argument).collect();
+        let arguments: Vec<AnyView> = command
+            .get()?
+            .split(' ')
+            .map(|text| view! { <span>{text.to_owned()}</span> " " }.into_any())
+            .collect();
         Some(view! { <code class="stop-command" data-testid="stop-command">{arguments}</code> })
     })
     .into_any()
 }
 
-/// Reviews the fix that the problem has when the button is pressed. `None` if the fix is not an action.
+/// Renders the button that reviews the fix of a problem. Returns `None` if the fix is not an action.
+///
+/// `fix` only chooses the button and its path. The action itself is read from `problem` when the button is pressed, because its target may have changed since the button was drawn.
 pub(crate) fn fix_button(fix: &Fix, problem: Memo<Option<ProblemRow>>) -> Option<AnyView> {
     let router = expect_context::<Router>();
     let toasts = expect_context::<Toasts>();
@@ -390,51 +413,50 @@ pub(crate) fn fix_button(fix: &Fix, problem: Memo<Option<ProblemRow>>) -> Option
 
     let action = move || problem.read().as_ref()?.fix.as_ref()?.action();
     let target = move || action()?.target().cloned();
-    let owner_name = move |target: &Target| {
-        let problem = problem.read_untracked();
-        let mut clients = problem.as_ref()?.clients.iter();
-        let owner =
-            clients.find(|client| client.session.is_some() && client.session == target.session);
-        owner?.name.clone()
-    };
-
     let path = scope.clone();
-    let review = move |reviews: Reviews| {
-        let Some((action, target)) = untrack(|| action().zip(target())) else {
-            return;
-        };
 
-        // An item may have a new znode by now. The plan follows it.
-        let scope = scope.clone();
-        if matches!(action, Action::DeadLetter(_) | Action::GiveBack(_)) {
-            return reviews.start(scope, action, None);
-        }
-
-        let cluster = untrack(|| router.cluster());
-        let identity = owner_name(&target);
-        toasts.run(async move {
-            // If the znode is gone or was replaced, the plan says so.
-            let seen = load_target(&cluster, &target).await;
-            let seen = seen.map(|seen| ExpectedZnode { identity, ..seen });
-
-            if untrack(|| router.cluster()) == cluster {
-                reviews.start(scope, action, seen);
-            }
-            Ok(())
-        });
-    };
-
-    let target_path = move || target().map(|target| target.path);
     Some(action_button(
         button,
         move || Some(path.clone()),
-        target_path,
+        move || target().map(|target| target.path),
         || None,
-        review,
+        move |reviews| {
+            let Some((action, target)) = untrack(|| action().zip(target())) else {
+                return;
+            };
+
+            // An item may have a new znode by now. The plan follows the item, so its znode is not loaded here.
+            let scope = scope.clone();
+            if matches!(action, Action::DeadLetter(_) | Action::GiveBack(_)) {
+                return reviews.start(scope, action, None);
+            }
+
+            let cluster = untrack(|| router.cluster());
+            let identity = owner_name(problem, &target);
+            toasts.run(async move {
+                // If the znode is gone or was replaced, the dialog opens anyway, and the plan reports it.
+                let seen = load_target(&cluster, &target).await;
+                let seen = seen.map(|seen| ExpectedZnode { identity, ..seen });
+
+                // The user may have switched to another cluster while the znode was loading.
+                if untrack(|| router.cluster()) == cluster {
+                    reviews.start(scope, action, seen);
+                }
+                Ok(())
+            });
+        },
     ))
 }
 
-/// `None` if the znode cannot be read, or was replaced.
+/// Returns the name of the problem's client whose session owns the target znode.
+fn owner_name(problem: Memo<Option<ProblemRow>>, target: &Target) -> Option<String> {
+    let problem = problem.read_untracked();
+    let mut clients = problem.as_ref()?.clients.iter();
+    let owner = clients.find(|client| client.session.is_some() && client.session == target.session);
+    owner?.name.clone()
+}
+
+/// Loads the current state of the target znode. Returns `None` if the znode cannot be read or was replaced.
 async fn load_target(cluster: &str, target: &Target) -> Option<ExpectedZnode> {
     let request = NodeRequest {
         path: target.path.clone(),
@@ -446,6 +468,7 @@ async fn load_target(cluster: &str, target: &Target) -> Option<ExpectedZnode> {
     (node.stat.czxid == target.czxid).then(|| expected_node(&node))
 }
 
+/// Renders the button that releases all locks of a session. The alphabetically first of those locks stands for all of them in the permission check and in the review.
 pub(crate) fn evict_button(session: SessionId, holds: Memo<Vec<LockMembership>>) -> AnyView {
     let lock = move || {
         let holds = holds.read();
@@ -453,15 +476,19 @@ pub(crate) fn evict_button(session: SessionId, holds: Memo<Vec<LockMembership>>)
         locks.min_by_key(|lock| lock.as_str()).cloned()
     };
 
-    let disabled_reason = move || {
-        lock()
-            .is_none()
-            .then(|| "This session holds no locks.".to_owned())
-    };
-
-    action_button(EVICT, lock, lock, disabled_reason, move |reviews| {
-        if let Some(lock) = untrack(lock) {
-            reviews.start(lock, Action::Evict(SessionTarget { session }), None);
-        }
-    })
+    action_button(
+        EVICT,
+        lock,
+        lock,
+        move || {
+            lock()
+                .is_none()
+                .then(|| "This session holds no locks.".to_owned())
+        },
+        move |reviews| {
+            if let Some(lock) = untrack(lock) {
+                reviews.start(lock, Action::Evict(SessionTarget { session }), None);
+            }
+        },
+    )
 }

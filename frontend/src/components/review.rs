@@ -1,4 +1,6 @@
-//! The review dialog: shows the plan of an action or a job, and executes it. It shows the result only if that is no complete success.
+//! The review dialog, which shows the plan of an action or a job and executes it.
+//!
+//! The result of an action is shown here only if it is not a complete success. A complete success closes the dialog and becomes a toast.
 
 mod action;
 mod approval;
@@ -43,35 +45,39 @@ struct Dialog {
     stage: RwSignal<Stage>,
     fields: ConfirmFields,
     choice: ReleaseChoice,
+    /// The key that is sent with each execution. A retry uses the same key, so that the server executes the plan only once.
     idempotency_key: StoredValue<String>,
-    /// After a change, this is the new plan.
+    /// The plan that the dialog shows. If the plan has changed since the user read it, this is the new plan.
     shown_plan: Memo<Option<OperationPlanBody>>,
     /// Whether the plan or its target has changed since the user read it.
     has_changed: Memo<bool>,
-    /// The user's request for approval of this plan, reason and ticket.
+    /// The user's request for approval that matches this plan, reason and ticket, if there is one.
     approval: Memo<Option<Operation>>,
-    /// Set if the dialog also has the fields from which its review is made.
+    /// The state of the input fields, if the dialog has its own fields from which the review is built.
     input: Option<InputState>,
     on_close: Callback<()>,
 }
 
-/// Among the ways to free a lock.
+/// The user's choice among the ways to free a lock.
 #[derive(Clone, Copy, Default)]
 struct ReleaseChoice {
     chosen: RwSignal<Option<RemedyKind>>,
-    /// Whether anything but force is available.
+    /// Whether there is any way other than a forced release.
     has_alternative: RwSignal<bool>,
 }
 
 /// The parts of the dialog in which actions and jobs differ.
 struct Content {
     plan: Box<dyn Fn() -> AnyView + Send>,
-    /// Empty until the plan was executed.
+    /// The view of the result. It is empty until the plan has been executed.
     result: AnyView,
     /// The review that replaces this one if its target is gone.
     replacement: Callback<(), Option<Review>>,
 }
 
+/// Renders the dialog for `review`.
+///
+/// It first requests the plan, unless the review is of a job that has already started. A requeue has a dialog of its own. For everything else, the body follows the [`Stage`]: a skeleton while the plan loads, then the plan with its confirmation form, and finally the result.
 pub(crate) fn review_dialog(review: Review) -> AnyView {
     let title = review.title();
     let subject = review.subject();
@@ -91,6 +97,7 @@ pub(crate) fn review_dialog(review: Review) -> AnyView {
     }
 
     let action_kind = review.kind().to_string();
+    // An action needs the content of a job too, because the server may answer it with the plan of a job.
     let job = job::content(dialog);
     let content = match review {
         Review::Action(review) => action::content(dialog, review, job),
@@ -110,7 +117,7 @@ pub(crate) fn review_dialog(review: Review) -> AnyView {
 
     let replacement = content.replacement;
     let body = view! {
-        // Until the form has the focus, an early Enter must not press Close.
+        // The body takes the focus until the form is there, so that an early Enter does not press Close.
         <div class="sheet-body" tabindex="-1" autofocus=true class:changed=dialog.has_changed data-action=action_kind>
             {dialog_head(title, Some(&subject), move || dialog.close())}
             {dynamic(move || stage_banner(dialog, replacement))}
@@ -129,7 +136,7 @@ pub(crate) fn review_dialog(review: Review) -> AnyView {
     modal(kind, move || dialog.dismiss(), body)
 }
 
-/// Ends a dialog in which nothing is left to execute.
+/// Renders the footer of a dialog in which nothing is left to execute.
 fn closing_footer(dialog: Dialog, others: impl IntoView + 'static) -> AnyView {
     let close = button("plan-close", "Close", move || dialog.close());
     form_footer((), others, close)
@@ -162,7 +169,7 @@ impl Dialog {
         }
     }
 
-    /// Requests the first plan, and executes it at once if it needs no review.
+    /// Requests the first plan. An undo or a copy is then executed at once, if the server says that one click is enough.
     fn start(self) {
         let is_copy = matches!(&*self.review.read_value(), Review::Action(review) if review.action.kind() == ActionKind::Copy);
         let may_skip_review = self.reviews.take_is_undo() || is_copy;
@@ -170,9 +177,15 @@ impl Dialog {
         spawn_local(async move {
             request_plan(self.stage, self.review).await;
 
-            let is_one_click =
-                |stage: &Stage| matches!(stage, Stage::Ready(body) if body.requirements.one_click);
-            if may_skip_review && self.stage.try_with_untracked(is_one_click) == Some(true) {
+            if !may_skip_review {
+                return;
+            }
+
+            // The dialog may have been closed while the plan was loading.
+            let is_one_click = self.stage.try_with_untracked(
+                |stage: &Stage| matches!(stage, Stage::Ready(body) if body.requirements.one_click),
+            );
+            if is_one_click == Some(true) {
                 self.execute();
             }
         });
@@ -196,13 +209,14 @@ impl Dialog {
             .execute(self.review.get_value(), self.stage, request, self.on_close);
     }
 
+    /// Returns to the plan after a refusal or a change. The next execution is a new request, so it gets a new idempotency key.
     fn review_again(self) {
         self.idempotency_key.set_value(api::new_idempotency_key());
 
         let next = match self.stage.get_untracked() {
             // Only the input was refused, so the typed confirmation stays.
             Stage::NotExecuted(plan, _) => return self.stage.set(Stage::Ready(plan)),
-            // A refusal has the new plan, but not its requirements.
+            // A refusal includes the new plan but not its requirements, so the plan is requested again.
             Stage::Changed(_, Ok(new)) => {
                 self.plan();
                 Stage::Ready(new)
@@ -230,7 +244,7 @@ impl Dialog {
         }
     }
 
-    /// Escape and the backdrop don't close the dialog while the result is unknown.
+    /// Handles Escape and a click on the backdrop. They don't close the dialog while the action is running or its result is unknown.
     fn dismiss(self) {
         let is_pending = matches!(
             *self.stage.read_untracked(),
@@ -243,10 +257,9 @@ impl Dialog {
     }
 }
 
-/// Says why the plan cannot be executed now, and offers the next step. Reactive.
+/// Renders the banner that says why the plan cannot be executed now, and offers the next step. Reactive.
 fn stage_banner(dialog: Dialog, replacement: Callback<(), Option<Review>>) -> Option<AnyView> {
     let again = |label| button("plan-look-again", label, move || dialog.review_again());
-    let replace = move || dialog.replace(replacement.run(()));
 
     let changed = |body: &str, button| {
         let title = "This has changed since you opened it.";
@@ -265,7 +278,9 @@ fn stage_banner(dialog: Dialog, replacement: Callback<(), Option<Review>>) -> Op
         | Stage::Finished(_)
         | Stage::Started(_) => return None,
         Stage::Gone(_) => {
-            let successor = button("plan-look-again", "Review again", replace);
+            let successor = button("plan-look-again", "Review again", move || {
+                dialog.replace(replacement.run(()));
+            });
             changed(text::GONE_BODY, successor)
         }
         Stage::Changed(_, Ok(_)) => changed(text::CHANGED_BODY, again("Accept new plan")),
@@ -315,7 +330,7 @@ fn stage_banner(dialog: Dialog, replacement: Callback<(), Option<Review>>) -> Op
     })
 }
 
-/// `None` unless the dialog was opened for the request of a job, and the console no longer has it.
+/// Renders the banner for a job whose request for approval the console no longer has. Returns `None` in any other case.
 fn expired_request(dialog: Dialog, error: &ApiError) -> Option<AnyView> {
     let Review::Job(JobReview {
         source: JobSource::Requested { digest, .. },

@@ -1,4 +1,6 @@
-//! Single actions and jobs, from their first plan to their result.
+//! Takes single actions and jobs from their first plan to their result.
+//!
+//! A [`Review`] says what the user wants to do, and a [`Stage`] says how far that has got. [`request_plan`] loads the plan, and [`Reviews::execute`] executes it and reports the result.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -41,11 +43,11 @@ pub(crate) enum Review {
 pub(crate) struct ActionReview {
     pub(crate) cluster: String,
     pub(crate) action: Action,
-    /// The lock or queue.
+    /// The path of the lock or queue that the action is about.
     pub(crate) scope: ZnodePath,
-    /// The target when the dialog was opened; `None` if the action has no existing target.
+    /// The state of the target znode when the dialog was opened. It is `None` if the action has no existing target.
     pub(crate) seen: Option<ExpectedZnode>,
-    /// In which the user has edited the data.
+    /// The character set in which the user has edited the data.
     pub(crate) charset: Charset,
 }
 
@@ -53,7 +55,7 @@ pub(crate) struct ActionReview {
 pub(crate) struct JobReview {
     pub(crate) cluster: String,
     pub(crate) kind: ActionKind,
-    /// The queue or subtree.
+    /// The path of the queue or subtree that the job works on.
     pub(crate) scope: ZnodePath,
     pub(crate) source: JobSource,
 }
@@ -61,7 +63,7 @@ pub(crate) struct JobReview {
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum JobSource {
     New(JobRequest),
-    /// A request for approval. A new plan might select other items, which nobody has approved.
+    /// A job for which approval was requested. Its stored plan is used, because a new plan might select other items, which nobody has approved.
     Requested {
         id: String,
         digest: String,
@@ -123,7 +125,7 @@ impl Review {
         })
     }
 
-    /// Continues the review after a request for approval.
+    /// Builds the review that continues an action or a job for which approval was requested.
     pub(crate) fn of_request(request: &Operation, plan: &OperationPlan) -> Self {
         let Some(work) = plan.transaction() else {
             return Self::of_job(request);
@@ -178,7 +180,7 @@ impl Review {
         }
     }
 
-    /// The path or session that completes the title.
+    /// Returns the path or session that follows the title of the dialog.
     pub(crate) fn subject(&self) -> String {
         match self {
             Self::Action(review) => review.subject(),
@@ -216,7 +218,7 @@ impl Review {
 }
 
 impl ActionReview {
-    /// The state of the target when the plan was made.
+    /// Returns the state that the target znode had when `plan` was made.
     pub(crate) fn current_identity<'a>(&self, plan: &'a Transaction) -> Option<&'a ExpectedZnode> {
         let seen = self.seen.as_ref()?;
         let same = plan
@@ -246,7 +248,7 @@ impl ActionReview {
         }
     }
 
-    /// Says what an action that is done has achieved.
+    /// Returns the message that reports what a completed action has achieved.
     pub(crate) fn result_message(
         &self,
         plan: Option<&OperationPlan>,
@@ -256,7 +258,7 @@ impl ActionReview {
             return format!("Undid the creation of {innermost}");
         }
 
-        // The console follows such an item to its newest znode, whose name this page may never have seen.
+        // The console follows a poison item to its newest znode. This page may never have seen the name of that znode, so the message names the queue.
         let follows_data = plan
             .and_then(OperationPlan::transaction)
             .is_some_and(Transaction::follows_item_data);
@@ -273,7 +275,7 @@ impl ActionReview {
         text::result_message(self.action.kind(), &subject)
     }
 
-    /// The client that the action takes a lock or an item from, without stopping it.
+    /// Returns the client that loses a lock or an item through this action. The action does not stop that client.
     pub(crate) fn displaced_client(&self, plan: &OperationPlan) -> Option<DisplacedClient> {
         let identities = &plan.transaction()?.identities;
         let planned = identities.iter().find(|znode| znode.session.is_some());
@@ -300,7 +302,7 @@ impl ActionReview {
     }
 }
 
-/// The znodes that the undo of a creation deletes, children first. `None` for other plans.
+/// Returns the znodes that `plan` deletes, children first, if it undoes a creation. Returns `None` for any other plan.
 fn undone_creation(plan: &OperationPlan) -> Option<Vec<&ZnodePath>> {
     let work = plan.transaction()?;
     if work.action.kind() != ActionKind::Restore {
@@ -311,11 +313,12 @@ fn undone_creation(plan: &OperationPlan) -> Option<Vec<&ZnodePath>> {
 }
 
 pub(crate) struct DisplacedClient {
-    /// Says that it may still be running.
+    /// The warning that the client may still be running.
     pub(crate) caution: String,
     pub(crate) session: Option<SessionId>,
 }
 
+/// The step that a review has reached, from planning to its result.
 #[derive(Clone, Debug, PartialEq)]
 #[expect(clippy::large_enum_variant, reason = "only the open dialog has one")]
 pub(crate) enum Stage {
@@ -331,11 +334,11 @@ pub(crate) enum Stage {
     Finished(ExecutionResult),
     /// The job with this ID has started. The stream has its progress.
     Started(String),
-    /// The response was lost.
+    /// The response to the execution was lost, so the action may or may not have run.
     ResultUnknown(OperationPlanBody, ApiError),
-    /// Refused because of the input or the user, not because of the plan.
+    /// The server refused the execution because of the input or the user. The plan itself is still valid.
     NotExecuted(OperationPlanBody, ApiError),
-    /// Executed after a successful step-up.
+    /// The user must confirm their identity again. The plan is executed after that step-up.
     StepUpRequired(OperationPlanBody),
 }
 
@@ -363,7 +366,7 @@ impl Stage {
         }
     }
 
-    /// `None` if the new plan, or the failure to get one, changes nothing.
+    /// Returns the stage that follows the response to a plan request, or `None` if the response changes nothing.
     fn after_planning(&self, response: Result<OperationPlanBody, ApiError>) -> Option<Self> {
         let shown = match self {
             Self::Planning => return Some(response.map_or_else(Self::Refused, Self::Ready)),
@@ -380,6 +383,9 @@ impl Stage {
     }
 }
 
+/// Requests the plan of `review`, and moves `stage` on according to the response.
+///
+/// The response is dropped if the review was changed or closed while the request was running.
 pub(crate) async fn request_plan(stage: RwSignal<Stage>, review: StoredValue<Review>) {
     let Some(requested) = review.try_get_value() else {
         return;
@@ -390,7 +396,7 @@ pub(crate) async fn request_plan(stage: RwSignal<Stage>, review: StoredValue<Rev
         return;
     }
 
-    // The dialog may be closed or in another stage now.
+    // While the request was running, the dialog may have been closed or have moved to another stage.
     let next = stage.try_with_untracked(|stage| {
         let next = stage.after_planning(response);
         next.filter(|next| next != stage)
@@ -403,7 +409,7 @@ pub(crate) async fn request_plan(stage: RwSignal<Stage>, review: StoredValue<Rev
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Progress {
     Sent,
-    /// Done. The mirror shows the change from this revision on.
+    /// The action is done. The mirror shows its change from this revision on.
     WaitingForMirror(RevisionId),
 }
 
@@ -428,13 +434,13 @@ pub(crate) struct Reviews {
     pub(crate) open: RwSignal<Option<Review>>,
     /// The ID of the job whose progress the dialog shows.
     pub(crate) shown_job: RwSignal<Option<String>>,
-    /// A job that a form has just started. Toasts take it from here, and report its progress.
+    /// A job that a form has just started. The job toasts take it from here, and report its progress.
     pub(crate) background_job: RwSignal<Option<StartedJob>>,
-    /// The last jobs for which this page has requested approval. The console does not keep their selection.
+    /// The last jobs for which this page has requested approval. They are kept here so that they can be planned again, because the console does not keep their selection.
     requested_jobs: StoredValue<Vec<RequestedJob>>,
     /// Whether the next review comes from an Undo button.
     is_undo_next: StoredValue<bool>,
-    /// Of single actions.
+    /// The progress of each single action that was sent and that the mirror does not show yet, by its target.
     progress: RwSignal<HashMap<ActionTarget, Progress>>,
     router: Router,
     toasts: Toasts,
@@ -442,7 +448,7 @@ pub(crate) struct Reviews {
 }
 
 impl Reviews {
-    /// Runs each time that the result of a job is closed, while the calling component is mounted.
+    /// Calls `run` each time the user closes the result of a job, as long as the calling component is mounted.
     pub(crate) fn after_job(self, run: impl Fn() + 'static) {
         Effect::new(move |had_job: Option<bool>| {
             let has_job = self.shown_job.with(Option::is_some);
@@ -461,6 +467,7 @@ impl Reviews {
             Progress::Sent => false,
         };
 
+        // An action stays in progress until the mirror shows its change. The map is written only if there is something to remove, because each write notifies its readers.
         Effect::new(move || {
             if progress.with(|all| all.iter().any(|(key, state)| is_mirrored(key, state))) {
                 progress
@@ -510,12 +517,12 @@ impl Reviews {
         }
     }
 
-    /// Waits until the current dialog has closed.
+    /// Opens `review` as soon as the current dialog has closed.
     pub(crate) fn open_next(self, review: Review) {
         after_dialog_closes(move || self.open.set(Some(review)));
     }
 
-    /// Runs an undo, without a review if the server allows that.
+    /// Starts an undo. The dialog executes it without a review if the server allows that.
     pub(crate) fn undo(self, review: Review) {
         after_dialog_closes(move || {
             self.is_undo_next.set_value(true);
@@ -523,7 +530,7 @@ impl Reviews {
         });
     }
 
-    /// Restores what an action has saved, or puts its dead letter back.
+    /// Undoes a completed action. An item that was moved to the dead-letter queue is requeued. For any other action, the znodes that it saved are restored.
     pub(crate) fn undo_action(self, done: ActionReview, result: &ExecutionResult) {
         let (Action::DeadLetter(_), Some(path)) = (&done.action, result.created.clone()) else {
             let audit_id = result.audit_id.clone();
@@ -553,12 +560,12 @@ impl Reviews {
         });
     }
 
-    /// Whether the review that is being opened comes from [`Self::undo`].
+    /// Returns whether the review that is being opened comes from [`Self::undo`], and clears that flag.
     pub(crate) fn take_is_undo(self) -> bool {
         std::mem::take(&mut *self.is_undo_next.write_value())
     }
 
-    /// For an action that is done. `shortfall` says what it has not achieved.
+    /// Shows the toast for a completed action. `shortfall` describes what the action has not achieved, if anything.
     fn show_result(
         self,
         review: &ActionReview,
@@ -583,6 +590,8 @@ impl Reviews {
                 Page::Session(id.to_string()),
             )
         });
+
+        // A link to a new znode is offered only if the page does not show that znode already.
         let created = result.created.as_ref().map(ToString::to_string);
         let created =
             created.filter(|path| !self.shows_znode(&review.cluster, |shown| shown == path));
@@ -602,13 +611,14 @@ impl Reviews {
         });
     }
 
-    /// Selects a new znode, and leaves it again after its undo.
+    /// Opens a newly created znode in the tree. If an undo has deleted the znode that is open, it opens the parent of the deleted znodes instead.
     fn select_result(self, review: &ActionReview, plan: &OperationPlan, result: &ExecutionResult) {
         let selected = match (&review.action, undone_creation(plan)) {
             (Action::Create(_), _) => result.created.clone(),
             (_, Some(deleted)) => {
-                let is_deleted = |shown: &str| deleted.iter().any(|path| path.as_str() == shown);
-                let is_shown = self.shows_znode(&review.cluster, is_deleted);
+                let is_shown = self.shows_znode(&review.cluster, |shown| {
+                    deleted.iter().any(|path| path.as_str() == shown)
+                });
                 deleted
                     .last()
                     .filter(|_| is_shown)
@@ -621,6 +631,7 @@ impl Reviews {
             let page = Page::Tree(Some(path.to_string()));
             let route = Route::new(&review.cluster, page);
 
+            // If the tree is already open, it keeps its sort order.
             let in_tree = self
                 .router
                 .route_untracked()
@@ -648,7 +659,9 @@ impl Reviews {
         Some(Review::new_action(cluster, scope, action, seen))
     }
 
-    /// Executes the plan of `stage`. A complete success closes the dialog and becomes a toast, as does any result if it was closed.
+    /// Executes the plan of `stage`, and reports the result.
+    ///
+    /// It marks the action as in progress, sends the request, and turns the response into the next stage. A complete success closes the dialog and becomes a toast. Any other result stays in the dialog, or also becomes a toast if the user has closed the dialog in the meantime.
     pub(crate) fn execute(
         self,
         review: Review,
@@ -669,7 +682,7 @@ impl Reviews {
             let next = match api::execute(review.cluster(), &plan.plan, &request).await {
                 Ok(Execution::Finished(result)) => Stage::Finished(result),
                 Ok(Execution::Started(id)) => Stage::Started(id),
-                // The stream brings the request for approval.
+                // The new request for approval arrives through the stream.
                 Ok(Execution::AwaitsApproval) => {
                     self.remember_job(&plan.plan, &review);
                     Stage::Ready(plan)
@@ -678,6 +691,7 @@ impl Reviews {
                 Err(error) => Stage::ResultUnknown(plan, error),
             };
 
+            // After a success, the action stays in progress until the mirror shows the change.
             let progress = match &next {
                 Stage::Finished(result) if result.outcome == Outcome::Done => {
                     Some(Progress::WaitingForMirror(result.revision))
@@ -694,6 +708,7 @@ impl Reviews {
                         .remove_saved(&review.cluster, target.path.as_str(), &data.0);
                 }
 
+                // If the user has closed the dialog, only a toast can report the result. An open dialog closes itself only after a complete success.
                 let shortfall = text::shortfall(result, executed.plan.excluded_count());
                 if stage.is_disposed() {
                     return self.show_result(review, &executed, result, shortfall);
@@ -705,12 +720,14 @@ impl Reviews {
                 }
             }
 
+            // `try_set` hands the stage back if the dialog has been closed.
             if let Some(unseen) = stage.try_set(next) {
                 self.show_toast(&review, unseen);
             }
         });
     }
 
+    /// Keeps the review of a job that awaits approval, so that the job can be planned again if the request expires.
     fn remember_job(self, plan: &OperationPlan, review: &Review) {
         let can_plan_again = match review {
             Review::Action(_) => plan.is_job(),
@@ -729,7 +746,7 @@ impl Reviews {
         }
     }
 
-    /// The review that plans a requested job again. `None` if it was requested elsewhere, or before the page was loaded.
+    /// Returns the review that can plan a requested job again. Returns `None` if approval was requested elsewhere, or before this page was loaded.
     pub(crate) fn original_job(self, digest: &str) -> Option<Review> {
         self.requested_jobs.with_value(|jobs| {
             let job = jobs.iter().find(|job| job.digest == digest)?;
@@ -753,6 +770,7 @@ impl Reviews {
         };
     }
 
+    /// Reports a started job or a failure as a toast, because its dialog has been closed.
     fn show_toast(self, review: &Review, stage: Stage) {
         let heading = format!("{} {}", review.title(), review.subject());
 
@@ -781,7 +799,7 @@ impl Reviews {
             .show(level, message, Some(self.opener("Show", review)))
     }
 
-    /// The button of a toast that opens a review.
+    /// Returns a toast button that opens `review`.
     pub(crate) fn opener(self, label: &'static str, review: Review) -> ToastAction {
         ToastAction {
             label,
@@ -800,7 +818,7 @@ impl Reviews {
     }
 }
 
-/// `None` unless the stage follows a failed execution.
+/// Returns the message for a stage that follows a failed execution, and `None` for any other stage.
 fn failure_message(stage: Stage) -> Option<String> {
     let unchanged = |reason: &str| Some(format!("Nothing was changed. {reason}"));
     let unknown = |reason: &str| Some(format!("Result unknown. {reason}"));
@@ -828,12 +846,13 @@ fn failure_message(stage: Stage) -> Option<String> {
     }
 }
 
-/// `is_retry` is set if an earlier response was lost.
+/// Returns the stage that follows a refused execution. `is_retry` is set if the request was repeated because an earlier response was lost.
 fn stage_after_refusal(
     plan: OperationPlanBody,
     mut response: Box<ErrorResponse>,
     is_retry: bool,
 ) -> Stage {
+    // A refusal that includes a plan means that the plan has changed. The old requirements are kept, because the refusal has none.
     if let Some(new) = response.plan.take() {
         let new = OperationPlanBody {
             plan: (*new).into(),
@@ -848,7 +867,7 @@ fn stage_after_refusal(
 
     match code {
         RefusalCode::StepUp => Stage::StepUpRequired(plan),
-        // The first request is still running. Only its idempotency key is safe to use.
+        // The first request is still running, so a retry is safe only with the same idempotency key.
         RefusalCode::Running => Stage::ResultUnknown(plan, error),
         // The console was restarted and does not know the plan or its result.
         RefusalCode::UnknownPlan if is_retry => {

@@ -1,8 +1,13 @@
-//! Connects the WebSocket to the signals of the page, and reconnects after its loss.
+//! Connects the WebSocket to the signals of the page, and reconnects when the connection is lost.
 //!
-//! Frames are applied to the replica immediately. Signals only say that a subscription has changed, at most once per
-//! animation frame, and components then read the replica. Deltas never pass through a signal, which would drop all
-//! but the last. The server sends the next changes only after the page has reported that it has drawn these.
+//! An update reaches the screen in four steps:
+//!
+//! 1. Each frame from the server is applied to the replica immediately.
+//! 2. At the next animation frame, each changed subscription notifies its readers once.
+//! 3. The components read the new content from the replica.
+//! 4. When the browser has drawn the result, the page acknowledges the frames. Only then does the server send the next changes.
+//!
+//! Deltas never pass through a signal, because a signal keeps only its last value.
 
 use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::{HashMap, HashSet};
@@ -31,9 +36,9 @@ use crate::state::{Clock, browser_time_ms};
 use crate::text;
 
 const SUBPROTOCOL: &str = "zooscope.v1";
-/// The server sends a heartbeat every second. After this silence the connection is considered dead.
+/// The time without any event after which the connection is considered dead. The server sends a heartbeat every second.
 const SILENCE_TIMEOUT_MS: f64 = 6_000.0;
-/// With more bytes of deltas between two heartbeats, which is about 50 rows, the page counts as busy.
+/// The page counts as busy if it receives more bytes of deltas than this between two heartbeats. That is about 50 rows.
 const BUSY_BYTES: usize = 20_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -52,14 +57,14 @@ pub(crate) struct Stream {
     pub(crate) connection: RwSignal<ConnectionState>,
     pub(crate) server: RwSignal<Option<ServerInfo>>,
     heartbeat: RwSignal<Heartbeat>,
-    /// Changes when the permissions of the user may have changed.
+    /// A number that changes whenever the permissions of the user may have changed.
     pub(crate) permissions_version: RwSignal<u64>,
     /// Counts lost connections and failed attempts.
     pub(crate) connection_losses: RwSignal<u32>,
-    /// The number of views that still show another moment than the page has asked for.
+    /// The number of views whose content is still from a different moment than the one the page has asked for.
     pub(crate) outdated_views: RwSignal<u32>,
     pub(crate) clock: Clock,
-    /// Those of ZooKeeper until the status of a cluster has arrived.
+    /// The capabilities of the cluster's source. Until the cluster's status has arrived, ZooKeeper's capabilities are assumed.
     pub(crate) capabilities: RwSignal<Capabilities>,
 }
 
@@ -72,9 +77,9 @@ pub(crate) struct ServerInfo {
 }
 
 struct Heartbeat {
-    /// In the order of [`ServerInfo::clusters`].
+    /// The heartbeat of each cluster, in the order of [`ServerInfo::clusters`].
     clusters: Vec<ClusterHeartbeat>,
-    /// By the browser's clock.
+    /// The time at which the heartbeat arrived, by the browser's clock.
     received_at: i64,
 }
 
@@ -98,14 +103,16 @@ struct StreamInner {
     last_event_at: Cell<f64>,
     retry: Cell<Option<TimeoutHandle>>,
     subscriptions: RefCell<HashMap<SubscriptionId, SubscriptionSignals>>,
+    /// The subscriptions whose readers are notified at the next animation frame.
     changed: RefCell<HashSet<SubscriptionId>>,
     frame_requested: Cell<bool>,
-    /// Snapshots and deltas of the current socket.
+    /// The number of snapshots and deltas that the current socket has received.
     received_frames: Cell<u64>,
+    /// The number of received frames that the page has drawn. The acknowledgement reports it to the server.
     drawn_frames: Cell<u64>,
-    /// Since the last heartbeat.
+    /// The bytes of deltas received since the last heartbeat.
     delta_bytes: Cell<usize>,
-    /// Between the last two heartbeats.
+    /// The bytes of deltas received between the last two heartbeats.
     previous_delta_bytes: Cell<usize>,
 }
 
@@ -131,7 +138,9 @@ impl Stream {
         }
     }
 
-    /// One connection serves all clusters. `cluster` only completes the URL of the next connection, but it must exist then.
+    /// Opens the connection on the first call. Later calls only change the URL for the next reconnect.
+    ///
+    /// One connection serves all clusters. `cluster` is only needed to complete the URL, but it must exist when the connection is made.
     pub(crate) fn connect(self, cluster: &str) {
         let location = window().location();
         let scheme = if location.protocol().is_ok_and(|scheme| scheme == "https:") {
@@ -153,7 +162,7 @@ impl Stream {
         }
     }
 
-    /// `at` is a moment in the past.
+    /// Subscribes to a view of a cluster. `at` selects a moment in the past, and `None` selects the present.
     pub(crate) fn subscribe(
         self,
         cluster: &str,
@@ -172,7 +181,7 @@ impl Stream {
     }
 
     pub(crate) fn unsubscribe(self, id: SubscriptionId) {
-        // The signals may be gone already when the page is closed.
+        // The stream may already be disposed when the page is being closed.
         let _ = self.inner.try_with_value(|inner| {
             let frame = inner.replica.borrow_mut().unsubscribe(id);
             inner.subscriptions.borrow_mut().remove(&id);
@@ -202,23 +211,23 @@ impl Stream {
         self.with(id, |content| content.is_some())
     }
 
-    /// Whether the content or a refusal has arrived.
+    /// Whether the server has answered the subscription, with content or with a refusal.
     pub(crate) fn is_answered(self, id: SubscriptionId) -> bool {
         self.has_content(id) || self.refusal(id).is_some()
     }
 
-    /// Whether the console was started without actions. Reactive.
+    /// Whether the console was started in read-only mode. Reactive.
     pub(crate) fn is_read_only(self) -> bool {
         let server = self.server.read();
         server.as_ref().is_some_and(|server| server.read_only)
     }
 
-    /// `None` until the server has greeted. Reactive.
+    /// Returns the names of all clusters, or `None` until the server's `Hello` has arrived. Reactive.
     pub(crate) fn cluster_names(self) -> Option<Vec<String>> {
         Some(self.server.read().as_ref()?.clusters.clone())
     }
 
-    /// `None` until the server has greeted. Reactive.
+    /// Returns the server's version, or `None` until its `Hello` has arrived. Reactive.
     pub(crate) fn server_version(self) -> Option<String> {
         Some(self.server.read().as_ref()?.version.clone())
     }
@@ -233,14 +242,14 @@ impl Stream {
 
     /// Milliseconds since the last heartbeat. Reactive.
     pub(crate) fn ms_since_heartbeat(self) -> u64 {
-        // Notify once a second.
+        // Reading the clock makes the caller run again once a second.
         self.clock.present();
 
         let received_at = self.heartbeat.read().received_at;
         u64::try_from(browser_time_ms() - received_at).unwrap_or(0)
     }
 
-    /// By the server's clock. Reactive.
+    /// Returns the time of the last heartbeat, by the server's clock. Reactive.
     pub(crate) fn last_heartbeat(self) -> Timestamp {
         Timestamp(self.heartbeat.read().received_at + self.clock.skew())
     }
@@ -251,7 +260,7 @@ impl Stream {
             .unwrap_or_default()
     }
 
-    /// Whether so much changes that animations would never end.
+    /// Whether the page receives so many changes that its animations would never end.
     pub(crate) fn is_busy(self) -> bool {
         self.inner.with_value(|inner| {
             inner
@@ -262,6 +271,7 @@ impl Stream {
         })
     }
 
+    /// Replaces the current socket with a new one. The frame counters start again, because they count the frames of one socket.
     fn open_socket(self) {
         let opened = self.inner.with_value(|inner| {
             inner.close_socket();
@@ -305,11 +315,12 @@ impl Stream {
                 self.schedule_drawing(&frame);
                 self.receive(frame);
             }
-            // The server has another version. Reloading the page helps.
+            // A frame that cannot be decoded means that the server has another version. Reloading the page fixes that.
             Err(_) => self.handle_loss(),
         }
     }
 
+    /// Closes the socket, tells the page that the connection is lost, and schedules the next attempt with a backoff.
     fn handle_loss(self) {
         let attempt = self.inner.with_value(|inner| {
             inner.close_socket();
@@ -333,6 +344,7 @@ impl Stream {
             .maybe_update(|current| std::mem::replace(current, state) != state);
     }
 
+    /// Schedules the next connection attempt, and cancels an attempt that is already scheduled.
     fn retry_after(self, millis: u32) {
         let timer = set_timeout_with_handle(
             move || self.open_socket(),
@@ -347,32 +359,40 @@ impl Stream {
         }
     }
 
-    /// Reconnects when the network or the page comes back, and detects silence.
+    /// Installs the listeners that reconnect when the browser is online again or the tab becomes visible, and a timer that detects a silent connection.
     fn watch_network(self) {
-        let ready_state = move || {
-            self.inner
-                .with_value(|inner| inner.socket.borrow().as_ref().map(WebSocket::ready_state))
-        };
-
         let _ = window_event_listener(leptos::ev::online, move |_| self.retry_after(0));
         let _ = window_event_listener(leptos::ev::offline, move |_| self.handle_loss());
 
         let _ = window_event_listener(leptos::ev::visibilitychange, move |_| {
-            if !document().hidden() && ready_state().is_none_or(|state| state > WebSocket::OPEN) {
+            // The states after `OPEN` are `CLOSING` and `CLOSED`.
+            if !document().hidden()
+                && self
+                    .ready_state()
+                    .is_none_or(|state| state > WebSocket::OPEN)
+            {
                 self.retry_after(0);
             }
         });
 
-        let detect_silence = move || {
-            let silence =
-                js_sys::Date::now() - self.inner.with_value(|inner| inner.last_event_at.get());
-            // Browsers throttle timers of hidden pages.
-            if silence > SILENCE_TIMEOUT_MS && !document().hidden() && ready_state().is_some() {
-                self.handle_loss();
-            }
-        };
+        set_interval(move || self.detect_silence(), Duration::from_secs(1));
+    }
 
-        set_interval(detect_silence, Duration::from_secs(1));
+    /// Treats the connection as lost if its socket has had no event for too long.
+    fn detect_silence(self) {
+        let silence =
+            js_sys::Date::now() - self.inner.with_value(|inner| inner.last_event_at.get());
+
+        // A hidden page is not checked, because browsers throttle its timers.
+        if silence > SILENCE_TIMEOUT_MS && !document().hidden() && self.ready_state().is_some() {
+            self.handle_loss();
+        }
+    }
+
+    /// Returns the `readyState` of the current socket, or `None` if there is no socket.
+    fn ready_state(self) -> Option<u16> {
+        self.inner
+            .with_value(|inner| inner.socket.borrow().as_ref().map(WebSocket::ready_state))
     }
 
     fn count_bytes(self, frame: &ServerFrame, bytes: usize) {
@@ -385,7 +405,9 @@ impl Stream {
         });
     }
 
-    /// Also for frames of subscriptions that have ended, because the server waits for their acknowledgement too.
+    /// Counts a snapshot or a delta, and requests an animation frame in which to draw it.
+    ///
+    /// Frames of subscriptions that have ended count too, because the server also waits for their acknowledgement.
     fn schedule_drawing(self, frame: &ServerFrame) {
         if !matches!(
             frame,
@@ -404,6 +426,9 @@ impl Stream {
         }
     }
 
+    /// Applies a frame to the replica, and handles the frames that the replica passes on.
+    ///
+    /// A subscription with new content is only marked here. [`Self::notify_changed`] notifies its readers at the next animation frame, so that several frames cause only one redraw.
     fn receive(self, frame: ServerFrame) {
         self.set_state(ConnectionState::Open);
         let received = self
@@ -444,7 +469,7 @@ impl Stream {
                 clusters,
                 notice,
             }) => {
-                // Only a heartbeat proves that the connection works.
+                // The backoff is reset only here, because only a heartbeat proves that the connection works.
                 self.inner.with_value(|inner| inner.failed_attempts.set(0));
                 self.send(&ClientFrame::Pong { at });
                 self.clock.synchronize(at);
@@ -465,7 +490,7 @@ impl Stream {
             FrameOutcome::Other(
                 ServerFrame::Bye { .. } | ServerFrame::Refused { id: None, .. },
             ) => {}
-            // The replica handles frames with content.
+            // The replica has already handled the frames that carry content.
             FrameOutcome::Other(ServerFrame::Snapshot { .. } | ServerFrame::Delta { .. }) => {}
             FrameOutcome::Ignored => {}
         }
@@ -480,6 +505,7 @@ impl Stream {
             .with_value(|inner| inner.changed.borrow_mut().insert(id));
     }
 
+    /// Notifies the readers of all changed subscriptions, and then schedules the acknowledgement. It runs in an animation frame.
     fn notify_changed(self) {
         let changed: Vec<SubscriptionSignals> = self.inner.with_value(|inner| {
             inner.frame_requested.set(false);
@@ -495,12 +521,13 @@ impl Stream {
 
         for signals in changed {
             signals.changed.notify();
+            // New content replaces an earlier refusal.
             if signals.refusal.with_untracked(Option::is_some) {
                 signals.refusal.set(None);
             }
         }
 
-        // A timer that is set in an animation frame runs after that frame was drawn.
+        // A timer that is set during an animation frame runs after the browser has drawn that frame. Only then may the page acknowledge the server's frames.
         set_timeout(
             move || self.inner.with_value(StreamInner::acknowledge),
             Duration::ZERO,
@@ -509,7 +536,7 @@ impl Stream {
 }
 
 impl StreamInner {
-    /// Frames are dropped while disconnected. Subscriptions are sent again after connecting.
+    /// Sends a frame, or drops it if the socket is not open. Subscriptions are not lost that way, because they are sent again after each connect.
     fn send(&self, frame: &ClientFrame) {
         if let Some(socket) = &*self.socket.borrow()
             && socket.ready_state() == WebSocket::OPEN
@@ -536,7 +563,7 @@ impl StreamInner {
 
     fn close_socket(&self) {
         if let Some(socket) = self.socket.take() {
-            // Its `close` event must not end the next socket.
+            // The listener is removed first, so that the `close` event of this socket does not end the next socket.
             set_listener(&socket, None);
             let _ = socket.close();
         }
@@ -549,8 +576,9 @@ fn set_listener(socket: &WebSocket, listener: Option<&js_sys::Function>) {
     socket.set_onclose(listener);
 }
 
-/// A subscription whose content has the type `C`. It only wraps [`Subscription`], because generic code is compiled once for each
-/// type, which the download would show.
+/// A subscription whose content has the type `C`.
+///
+/// This is only a thin wrapper around [`Subscription`]. Generic code is compiled once for each type, which would enlarge the download.
 pub(crate) struct ViewHandle<C> {
     subscription: Subscription,
     content: PhantomData<fn() -> C>,
@@ -568,17 +596,19 @@ impl<C> Copy for ViewHandle<C> {}
 #[derive(Clone, Copy)]
 pub(crate) struct Subscription {
     stream: Stream,
+    /// The subscription whose content the page shows.
     shown_id: RwSignal<Option<SubscriptionId>>,
+    /// The newest subscription. It differs from `shown_id` until the server has answered it.
     requested_id: RwSignal<Option<SubscriptionId>>,
-    /// Whether the cluster has no data yet. `None` for the view that provides this state.
+    /// Whether the cluster has no data yet. The field is `None` for the view from which that flag is itself derived.
     unavailable: Option<Memo<bool>>,
 }
 
-/// Tells views that the first scan has not finished.
+/// The context that tells views whether the cluster's first scan is still unfinished.
 #[derive(Clone, Copy)]
 pub(super) struct ClusterUnavailable(pub(super) Memo<bool>);
 
-/// The recorded past has locks, queues, sessions, servers and problems. Other views always show the present.
+/// Whether the recording can show this view at a past moment. It has locks, queues, sessions, servers and problems.
 fn has_past(view: &View) -> bool {
     !matches!(
         view,
@@ -591,12 +621,12 @@ fn has_past(view: &View) -> bool {
     )
 }
 
-/// These views have a past only if the source has [`Capabilities::past_tree`]. The status then has the certainty of the moment.
+/// Whether this view can show the past only if the source has [`Capabilities::past_tree`]. The status is included because it then says how certain the shown moment is.
 fn needs_past_tree(view: &View) -> bool {
     matches!(view, View::Status | View::Children(_) | View::Node { .. })
 }
 
-/// `None` for the present. Reactive.
+/// Returns the past moment at which to subscribe to `view`, or `None` for the present. Reactive.
 fn shown_moment(stream: Stream, view: &View) -> Option<Timestamp> {
     if has_past(view) {
         stream.clock.moment.get()
@@ -607,12 +637,12 @@ fn shown_moment(stream: Stream, view: &View) -> Option<Timestamp> {
     }
 }
 
-/// What the source of the page's cluster can do. Reactive.
+/// Returns the capabilities of the source behind the page's cluster. Reactive.
 pub(crate) fn capabilities() -> Capabilities {
     expect_context::<Stream>().capabilities.get()
 }
 
-/// Whether the console shows a data directory. Only for wording: other decisions ask for [`capabilities`]. Reactive.
+/// Whether the console shows a data directory. Use this only to choose wording, and [`capabilities`] for all other decisions. Reactive.
 pub(crate) fn shows_files() -> bool {
     expect_context::<Stream>().clock.files().is_some()
 }
@@ -641,7 +671,7 @@ pub(crate) fn use_cluster_view<V: TypedView>(
     ViewHandle::new(follow_view(stream, wanted))
 }
 
-/// The status that the recording has for the shown moment. It has no content in the present, and for a data directory.
+/// Subscribes to the cluster's recorded status at the shown moment. The handle has no content while the page shows the present or a data directory.
 pub(super) fn use_recorded_status() -> ViewHandle<Box<ClusterInfo>> {
     let router = expect_context::<Router>();
     let stream = expect_context::<Stream>();
@@ -655,7 +685,9 @@ pub(super) fn use_recorded_status() -> ViewHandle<Box<ClusterInfo>> {
     ViewHandle::new(follow_view(stream, wanted))
 }
 
-/// `wanted` has the cluster, the view and the moment.
+/// Keeps a subscription in step with `wanted`, which holds the cluster, the view and the moment.
+///
+/// When `wanted` changes, two subscriptions exist for a while: the *shown* one and the *requested* one. The first effect subscribes to the new view. The second effect switches to it once the server has answered, and only then ends the old subscription. So the page is never empty in between.
 fn follow_view(
     stream: Stream,
     wanted: Memo<Option<(String, View, Option<Timestamp>)>>,
@@ -676,7 +708,7 @@ fn follow_view(
         let previous = handle.requested_id.get_untracked();
         handle.requested_id.set(next);
 
-        // End requests that were never shown. The visible one ends when its successor has content.
+        // An earlier request that was never shown ends now. The shown subscription stays until the new one is answered.
         let shown = handle.shown_id.get_untracked();
         if let Some(previous) = previous.filter(|previous| shown != Some(*previous)) {
             stream.unsubscribe(previous);
@@ -687,9 +719,12 @@ fn follow_view(
         let requested = handle.requested_id.get();
         let shown = handle.shown_id.get_untracked();
 
-        // If the request is refused, show the reason instead of the old content.
-        let is_ready = || shown.is_none() || requested.is_none_or(|id| stream.is_answered(id));
-        if requested != shown && is_ready() {
+        if requested == shown {
+            return;
+        }
+
+        // A refusal counts as an answer, so that the page shows its reason instead of the old content.
+        if shown.is_none() || requested.is_none_or(|id| stream.is_answered(id)) {
             handle.shown_id.set(requested);
             if let Some(shown) = shown {
                 stream.unsubscribe(shown);
@@ -714,7 +749,7 @@ fn follow_view(
     handle
 }
 
-/// Counts the view in [`Stream::outdated_views`] while its content is that of another moment.
+/// Counts the view in [`Stream::outdated_views`] while its content is from a different moment than the requested one.
 fn report_outdated_moment(
     handle: Subscription,
     moment: impl Fn() -> Option<Timestamp> + Send + Sync + 'static,
@@ -723,7 +758,7 @@ fn report_outdated_moment(
     let outdated_views = handle.stream.outdated_views;
 
     Effect::new(move || {
-        // A new moment changes the requested subscription, too.
+        // The moment need not be tracked, because a new moment also changes `requested_id`.
         let moment = untrack(&moment);
         if handle.shown_id.get() == handle.requested_id.get() {
             shown_moment.set_value(Some(moment));
@@ -733,6 +768,7 @@ fn report_outdated_moment(
             .get_value()
             .is_some_and(|shown| shown != moment)
         {
+            // The cleanup takes the view out of the count before this effect runs again.
             outdated_views.update(|count| *count += 1);
             on_cleanup(move || _ = outdated_views.try_update(|count| *count -= 1));
         }
@@ -753,7 +789,7 @@ impl<C: ViewContent> ViewHandle<C> {
             .with(|content| content.and_then(C::of).map(read))
     }
 
-    /// Like [`Self::read`], but `None` while the content is that of an earlier request, or the connection is lost. Reactive.
+    /// Like [`Self::read`], but returns `None` while the content belongs to an earlier request or the connection is lost. Reactive.
     pub(crate) fn read_current<T>(self, read: impl FnOnce(&C) -> T) -> Option<T> {
         if self.is_current() {
             self.read(read)
@@ -762,7 +798,7 @@ impl<C: ViewContent> ViewHandle<C> {
         }
     }
 
-    /// A part of the content that notifies only when it changes. The default value until the content has arrived.
+    /// Returns a memo of a part of the content, which notifies only when that part changes. The memo holds the default value until the content has arrived.
     pub(crate) fn select<T: Default + PartialEq + Send + Sync + 'static>(
         self,
         part: impl Fn(&C) -> T + Send + Sync + 'static,
@@ -796,12 +832,12 @@ impl Subscription {
         self.is_connected() && self.shown_id.get() == self.requested_id.get()
     }
 
-    /// Reactive.
+    /// Whether the WebSocket is connected. Reactive.
     pub(crate) fn is_connected(self) -> bool {
         self.stream.connection.get() == ConnectionState::Open
     }
 
-    /// Identifies the shown list, ignoring its limit.
+    /// Returns the cluster and the view that the shown content belongs to. The row limit is set to 0, so that loading more rows does not count as another list.
     pub(crate) fn source(self) -> Option<(String, View)> {
         let shown = self.shown_id.get()?;
         self.stream.inner.with_value(|inner| {
