@@ -40,7 +40,7 @@ pub(crate) fn list_files(directory: &Path) -> Result<Vec<PathBuf>> {
     Ok(files)
 }
 
-/// The path below `directory`, with `/` on every system.
+/// Returns `path` relative to `directory`, with `/` as the separator on every system.
 pub(crate) fn relative_name(directory: &Path, path: &Path) -> Result<String> {
     let segments = path.strip_prefix(directory)?.components();
     Ok(segments

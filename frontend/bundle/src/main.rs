@@ -44,7 +44,7 @@ fn main() -> Result<()> {
         return Ok(());
     }
 
-    // Without this file the frontend is rebuilt, so an interrupted run cannot leave a broken one behind.
+    // The stamp file is removed first. Without it the next run rebuilds the frontend, so an interrupted run cannot leave a broken build behind.
     let _ = fs::remove_file(&stamp);
 
     let next = workspace.target.join("frontend.next");
@@ -107,7 +107,7 @@ fn write_frontend(
     assets.add("frontend.js", &files::read(&bindings.join("frontend.js"))?)?;
 
     for path in files::list_files(&bindings.join("snippets"))? {
-        // No hash, because the generated script already contains the name.
+        // This file name gets no hash, because the generated script already refers to the file by its plain name.
         let name = files::relative_name(bindings, &path)?;
         assets.write(&name, &name, &files::read(&path)?)?;
     }

@@ -2,16 +2,16 @@
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Mode {
-    /// For the demo: neither optimised nor compressed.
+    /// The build for the demo, which is neither optimised nor compressed.
     Quick,
-    /// For the tests, and for work on the frontend.
+    /// The build for the tests and for work on the frontend.
     Normal,
-    /// For the packages.
+    /// The build for the released packages.
     Release,
 }
 
 impl Mode {
-    /// Its name in the workspace's `Cargo.toml`.
+    /// Returns the name of this build's Cargo profile in the workspace's `Cargo.toml`.
     pub(crate) fn profile(self) -> &'static str {
         match self {
             Self::Quick => "quick",

@@ -27,8 +27,7 @@ fn cargo() -> Command {
     command
 }
 
-/// `erase_components` makes the program a quarter smaller. The remapped prefixes keep paths of this machine out of panic
-/// messages.
+/// Returns the compiler flags. `erase_components` makes the program a quarter smaller, and the remapped prefixes keep the paths of this machine out of panic messages.
 fn rustflags(root: &Path) -> String {
     let mut flags = vec!["--cfg".to_owned(), "erase_components".to_owned()];
     let home = std::env::var_os("CARGO_HOME").map(PathBuf::from);
