@@ -8,7 +8,7 @@ use crate::memo::memo;
 use crate::router::{CLUSTERS_PANEL, Page, Route, Router};
 use crate::state::{CurrentUser, Stream, capabilities};
 
-/// The same page in another cluster. Reactive.
+/// Returns the route of the current page in another cluster. Reactive.
 pub(super) fn route_in(router: Router, cluster: &str) -> Route {
     let page = router.route().map(|route| route.page.in_other_cluster());
     Route::new(cluster, page.unwrap_or(Page::Overview))

@@ -26,10 +26,10 @@ use crate::text;
 
 const MAX_LOCKS: u32 = 6;
 const MAX_PROBLEMS: usize = 6;
-/// Shorter words would list commands in almost every search.
+/// The shortest word that matches a command. Shorter words would list commands in almost every search.
 const MIN_WORD_LENGTH: usize = 2;
 
-/// A subject that users search for, and that is not in the name of its page.
+/// A topic that users search for, but that the name of its page does not mention.
 struct Topic {
     words: &'static str,
     label: &'static str,
@@ -48,10 +48,10 @@ static TOPICS: [Topic; 5] = [
 #[derive(Clone, PartialEq)]
 pub(super) enum Command {
     Open(Page),
-    /// By this many milliseconds.
+    /// Rewinds the page by this many milliseconds.
     Rewind(i64),
     GoLive,
-    /// Of the problem with this key.
+    /// Copies the report of the problem with this key.
     CopyReport(String),
     CopyLink,
     SwitchCluster(String),
@@ -130,7 +130,7 @@ impl Commands {
         }
     }
 
-    /// The places of the sidebar, and Help. Reactive.
+    /// Returns a search result for each entry of the sidebar, and one for Help. Reactive.
     pub(super) fn places(self) -> Vec<Offer> {
         let audience = self.audience.get();
         let place_offer = |place: Place| {
@@ -142,7 +142,7 @@ impl Commands {
         places.chain([Offer::new("Help", Command::Help)]).collect()
     }
 
-    /// The worst first. Reactive.
+    /// Returns an entry for each of the worst open problems, the worst first. Reactive.
     pub(super) fn open_problems(self) -> Vec<Offer> {
         let offer = |problem: &ProblemRow| {
             let page = Page::Problem(problem.key.to_string());
@@ -155,7 +155,7 @@ impl Commands {
         offers.unwrap_or_default()
     }
 
-    /// The pages and commands that match and that the user may run. Reactive.
+    /// Returns the pages and commands that match the query and that the user may run. Reactive.
     pub(super) fn offers(self, query: &str) -> Vec<Offer> {
         let mut offers = self.places();
 
@@ -278,7 +278,7 @@ impl Commands {
             .collect()
     }
 
-    /// Without an argument, the znode that is open, or the root.
+    /// Returns the path that a command applies to: its argument, or else the znode that is open, or else the root.
     fn tree_path(self, argument: &str) -> Option<ZnodePath> {
         match self.router.route()?.page {
             _ if !argument.is_empty() => ZnodePath::parse(argument).ok(),
@@ -311,7 +311,7 @@ impl Commands {
             Some(Offer::new(format!("Release {}…", lock.path), command))
         };
 
-        // The rows of an earlier query would offer the wrong lock.
+        // Only current rows are used, because the rows of an earlier query would offer the wrong lock.
         let offers = self
             .locks
             .read_current(|list: &LockList| list.rows.iter().filter_map(offer).collect());
@@ -391,14 +391,14 @@ fn rewind_offer(query: &str) -> Option<Offer> {
     }
 }
 
-/// The rest of the query, if its first word is `verb` or its beginning.
+/// Returns the rest of the query if its first word is `verb` or a prefix of `verb`.
 fn argument<'a>(query: &'a str, verb: &str) -> Option<&'a str> {
     let query = query.trim();
     let (word, rest) = query.split_once(' ').unwrap_or((query, ""));
     (word.len() >= MIN_WORD_LENGTH && verb.starts_with(&word.to_lowercase())).then(|| rest.trim())
 }
 
-/// Whether each word of the query begins a word of the label. A path matches nothing: it searches for its znode.
+/// Whether each word of the query is a prefix of a word in the label. A query that is a path matches no label, because it is a search for a znode.
 fn matches(label: &str, query: &str) -> bool {
     let label = label.to_lowercase();
     let query = query.trim().to_lowercase();

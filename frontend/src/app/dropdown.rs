@@ -9,9 +9,9 @@ use crate::components::when;
 const ITEM: &str = ".dropdown-item:not(:disabled)";
 
 pub(super) struct Dropdown {
-    /// The test ID of the button. That of the menu ends in `-menu`.
+    /// The test ID of the button. The menu has the same ID with the suffix `-menu`.
     pub(super) testid: &'static str,
-    /// For screen readers.
+    /// The label of the button for screen readers.
     pub(super) label: Signal<Option<String>>,
     pub(super) is_open: RwSignal<bool>,
 }
@@ -87,7 +87,7 @@ pub(super) fn dropdown(
     .into_any()
 }
 
-/// Wraps around at both ends.
+/// Moves the focus to the next or previous menu item, and wraps around at both ends.
 fn move_focus(container: NodeRef<Div>, is_forward: bool) {
     let container = container.get_untracked();
     let Some(items) = container.and_then(|container| container.query_selector_all(ITEM).ok())

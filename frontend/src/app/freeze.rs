@@ -1,4 +1,4 @@
-//! Stopping all actions, and resuming them.
+//! The dialog and the banners for stopping all actions and resuming them.
 
 use leptos::prelude::*;
 use zooscope_protocol::Permission;
@@ -19,7 +19,7 @@ pub(crate) enum FreezeChange {
     Resume,
 }
 
-/// `None` while the dialog is closed.
+/// The change that the freeze dialog asks to confirm, or `None` while the dialog is closed.
 pub(crate) type FreezeDialogState = RwSignal<Option<FreezeChange>>;
 
 pub(crate) fn freeze_disabled_reason(
@@ -56,7 +56,7 @@ pub(crate) fn FreezeBanner(freeze_dialog_state: FreezeDialogState) -> impl IntoV
     })
 }
 
-/// A damaged audit log stops all actions, too.
+/// Renders the banner for a damaged audit log, which stops all actions just like a freeze.
 pub(crate) fn audit_damage_banner() -> impl IntoView {
     let user = expect_context::<CurrentUser>();
     let reason = memo(move |_| user.audit_damage());

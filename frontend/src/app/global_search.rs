@@ -30,9 +30,9 @@ struct SearchResult {
     command: Command,
     label: String,
     is_path: bool,
-    /// Replaces the kind that the command implies.
+    /// The kind of result to show, if it differs from the kind that the command implies.
     kind: Option<&'static str>,
-    /// The match in the data of a znode.
+    /// An excerpt around the match, if the query was found in the data of a znode.
     data: Option<Excerpt>,
 }
 
@@ -99,13 +99,13 @@ impl SearchResult {
         }
     }
 
-    /// `text` is in lower case.
+    /// Whether the label contains `text`, which must be in lower case.
     fn contains(&self, text: &str) -> bool {
         self.label.to_lowercase().contains(text)
     }
 }
 
-/// Keeps the match visible in a narrow row.
+/// Cuts off the start of a long excerpt, so that the match stays visible in a narrow row.
 fn shorten_start(mut excerpt: Excerpt) -> Excerpt {
     if let Some((cut, last_dropped)) = excerpt
         .before
@@ -263,7 +263,7 @@ pub(crate) fn GlobalSearch() -> impl IntoView {
     }
 }
 
-/// The trimmed query as of the last pause in typing. It is emptied immediately.
+/// Returns a memo of the trimmed query that is updated only after a pause in typing. An empty query takes effect immediately.
 fn settled(query: RwSignal<String>) -> Memo<String> {
     let settled = RwSignal::new(String::new());
 
@@ -310,7 +310,7 @@ fn follow_results(
         })
     });
 
-    // The search for znodes finds only whole paths.
+    // The znode search finds only complete paths, so a partly typed path is completed separately.
     let partial_path = Signal::derive(move || {
         Some(settled_query.get()).filter(|text| !text.is_empty() && !text.ends_with('/'))
     });
@@ -336,7 +336,7 @@ fn follow_results(
             results.extend(paths.map(|path| SearchResult::of_path(Page::Queue, path)));
         });
 
-        // The lists of an earlier query stay until the new ones arrive.
+        // The lists still hold the results of an earlier query until the new ones arrive, so they must be checked first.
         let are_current = locks.read_current(|_: &LockList| ()).is_some()
             && queues.read_current(|_: &QueueList| ()).is_some();
         if !are_current || text.starts_with('/') {
@@ -378,7 +378,7 @@ fn follow_results(
     })
 }
 
-/// The results of an empty query. Reactive.
+/// Returns the results that are shown while the query is empty. Reactive.
 fn first_results(saved: SavedPaths, commands: Commands) -> Vec<SearchResult> {
     let bookmarks = saved.bookmarks().into_iter();
     let bookmarks = bookmarks.map(|path| SearchResult::of_saved_path("Bookmark", &path));
@@ -430,7 +430,7 @@ fn result_list(finder: Finder) -> impl IntoView {
 }
 
 fn result_row(finder: Finder, index: usize, result: &SearchResult) -> impl IntoView + use<> {
-    // The field closes the list when it loses the focus, before a click would arrive.
+    // A result opens when the mouse button is pressed. A click would come too late, because the list closes as soon as the field loses the focus.
     let press = move |event: web_sys::MouseEvent| {
         event.prevent_default();
         finder.open_result(index);

@@ -13,7 +13,7 @@ use crate::components::{
 use crate::format::format_duration;
 use crate::state::{Fetch, Load, Stream, use_fetch};
 
-/// In minutes.
+/// The lifetimes that an invitation can have, in minutes, each with its label.
 const LIFETIMES: [(u32, &str); 3] = [(60, "1 hour"), (1_440, "1 day"), (10_080, "7 days")];
 
 #[derive(Clone, Copy)]

@@ -1,4 +1,4 @@
-//! What "Invite…" opens: the form if the user can invite in the browser, or else what is needed.
+//! The dialog behind "Invite…". It shows the form if the user can invite in the browser, and otherwise explains what is needed.
 
 use leptos::prelude::*;
 use zooscope_protocol::{AuthMode, Role};

@@ -1,4 +1,4 @@
-//! The sidebar with the places, and the tabs of the open place.
+//! The sidebar, whose entries are called places, and the tabs of the open place.
 
 use leptos::prelude::*;
 use zooscope_protocol::history::problem::ProblemList;
@@ -12,7 +12,7 @@ use crate::router::{Audience, ListPage, Page, Place, Router};
 use crate::state::{ClusterState, OpenProblems, Operations, Setup, capabilities, use_view, views};
 use crate::text;
 
-/// Phones show these in their bar, and the others under "More".
+/// The places that phones show in their navigation bar. The other places are under "More".
 const MAIN_PLACES: [Place; 4] = [
     Place::Overview,
     Place::Problems,
@@ -20,7 +20,7 @@ const MAIN_PLACES: [Place; 4] = [
     Place::Queues,
 ];
 
-/// The number beside a place.
+/// The number beside an entry of the sidebar.
 #[derive(Clone, PartialEq)]
 struct Badge {
     label: String,
@@ -29,7 +29,7 @@ struct Badge {
 }
 
 impl Badge {
-    /// Has the colour of the worst problem.
+    /// Returns the badge with the number of open problems, in the colour of the worst one.
     fn problems(list: &ProblemList) -> Option<Self> {
         let worst = list.items.first()?;
 
@@ -80,14 +80,14 @@ pub(super) fn brand() -> impl IntoView {
     view! { {sized_icon(Icon::LOGO, "20")} <span>"Zooscope"</span> }
 }
 
-/// On narrow screens a bar with four places and a "More" button.
+/// The sidebar. On narrow screens it becomes a bar with four places and a "More" button.
 #[component]
 pub(crate) fn Sidebar() -> impl IntoView {
     let router = expect_context::<Router>();
     let setup = expect_context::<Memo<Setup>>();
     let current = memo(move |_| router.route().map(|route| route.page.place()));
 
-    // The first start leads to Settings. The places must not flash up there.
+    // The first start redirects to Settings. The entries of the sidebar must not flash up there.
     let has_places = move || match router.route() {
         None => false,
         Some(route) => route.page != Page::Settings || setup.get() == Setup::Done,
@@ -234,7 +234,7 @@ pub(crate) fn Tabs() -> impl IntoView {
     let cluster = expect_context::<ClusterState>();
     let audience = expect_context::<Memo<Audience>>();
 
-    // On every page, this view also makes the console ask the servers for the addresses of their clients.
+    // This subscription exists on every page. As a side effect, it makes the console ask the servers for the addresses of their clients.
     let overview = use_view(|| views::Overview);
     let deadlocks = memo(move |_| {
         let count = overview.read(|overview: &Overview| overview.deadlocks.len() as u64)?;

@@ -1,5 +1,4 @@
-//! The banners that every page shows while there is no live data, at an uncertain moment of a data directory,
-//! after ZooKeeper has lost transactions, and on a standby.
+//! The banners that appear on every page in four cases: there is no live data, the shown moment of a data directory is uncertain, ZooKeeper has lost transactions, or the console is a standby.
 
 use leptos::prelude::*;
 use zooscope_protocol::cluster::files::Certainty;
@@ -14,9 +13,9 @@ use crate::router::{CLUSTERS_PANEL, Route, Router};
 use crate::state::{ClusterState, ConnectionState, CurrentUser, Stream};
 use crate::text;
 
-/// A connection that is made within this time is no outage.
+/// If the connection is made within this time, no outage is reported.
 const GRACE_PERIOD_MS: u64 = 2_000;
-/// Only the top bar shows a shorter delay, because a banner moves the page.
+/// A delay shorter than this is shown only in the top bar, because a banner would shift the page.
 const SHORT_DELAY_MS: u64 = 10_000;
 
 #[derive(Clone, Debug, PartialEq)]
@@ -45,7 +44,7 @@ pub(crate) fn OutageBanner() -> impl IntoView {
         }
     });
 
-    // Screen readers announce the title again whenever it is redrawn.
+    // The title has its own memo, because screen readers announce it again whenever it is redrawn.
     let title = memo(move |_| outage.read().as_ref().map(|outage| outage.title));
 
     let details = move || {
@@ -151,7 +150,7 @@ pub(crate) fn CertaintyBanner() -> impl IntoView {
                 text::LAST_GOOD_MOMENT
             }
             Certainty::Exact => return None,
-            // Nearly all files end like this. The Overview says so.
+            // Nearly all data directories end in an unconfirmed state, so that gets no banner. The Overview mentions it.
             Certainty::NotConfirmed if is_end => return None,
             _ => certainty.explanation(),
         };

@@ -20,7 +20,7 @@ pub(crate) fn listen(help_open: RwSignal<bool>) {
         let after_g = g_pressed.get_value();
         g_pressed.set_value(false);
 
-        // Many keyboards need AltGr for brackets.
+        // AltGr does not count as a modifier, because many keyboards need it for brackets.
         let with_modifier = has_modifier(&event) && !event.get_modifier_state("AltGraph");
         let is_typing = is_on(
             &event,
@@ -92,14 +92,14 @@ fn click_shortcut_target(key: &str) -> bool {
     true
 }
 
-/// The innermost first: an open item, the page beside a list, and the whole screen.
+/// Returns the open panes, the innermost first: an open item, the page beside a list, and the whole screen.
 fn open_panes() -> impl Iterator<Item = Element> {
     [".item-panel", ".split.open > .page + .page", "body"]
         .into_iter()
         .filter_map(find_element)
 }
 
-/// The button of the focused row, or else the marked or the only one of the innermost pane. It is never that of a row that the user has not chosen.
+/// Returns the button that the main-action shortcut presses. That is the button of the focused row. Without a focused row, it is the marked or the only button of the innermost pane. It is never the button of a row that the user has not chosen.
 fn main_action() -> Option<Element> {
     if let Some(row) = focused_row() {
         return row.query_selector("[data-key='.']").ok()?;

@@ -44,7 +44,7 @@ struct Jump {
 #[derive(Clone, Copy, PartialEq)]
 enum Bar {
     Hidden,
-    /// The URL has a moment, but the page has no past.
+    /// Only a note is shown, because the URL has a past moment but this page can only show the present.
     Note,
     Scrubber,
 }
@@ -54,7 +54,7 @@ pub(crate) fn TimeBar() -> impl IntoView {
     let router = expect_context::<Router>();
     let clock = expect_context::<Stream>().clock;
 
-    // Keep the scrubber while it moves.
+    // The memo keeps the scrubber from being redrawn while the user drags it.
     let bar = memo(move |_| match clock.moment.get() {
         _ if !router.is_rewound() => Bar::Hidden,
         None => Bar::Note,
@@ -68,7 +68,7 @@ pub(crate) fn TimeBar() -> impl IntoView {
     })
 }
 
-/// For pages that cannot be rewound.
+/// Renders the note for pages that cannot be rewound.
 fn live_page_note() -> AnyView {
     let router = expect_context::<Router>();
     let moment = move || {
@@ -212,7 +212,7 @@ fn time_entry(rewind: Rewind) -> AnyView {
     .into_any()
 }
 
-/// The error is a sentence for the user.
+/// Parses the time that the user has typed. An error is a sentence to show to the user.
 fn typed_moment(typed: &str, clock: Clock) -> Result<Timestamp, &'static str> {
     let now = clock.present();
     let at = parse_moment(typed, now, utc_offset_minutes).map_err(|_| text::TIME_FORMATS)?;
@@ -226,7 +226,7 @@ fn typed_moment(typed: &str, clock: Clock) -> Result<Timestamp, &'static str> {
     Ok(at)
 }
 
-/// The waiters of all locks, with a slider over it.
+/// Renders a chart of the waiters at all locks, with a slider over it that selects the moment.
 fn scrubber(
     rewind: Rewind,
     dragged: RwSignal<Option<Timestamp>>,
@@ -280,7 +280,7 @@ fn scrubber(
     .into_any()
 }
 
-/// One path with a frame for each incident on the axis.
+/// Returns one SVG path that has a frame for each incident on the axis.
 fn incident_frames(axis: TimeRange, incidents: &[Incident]) -> String {
     const MIN_WIDTH: f64 = 2.0;
 
@@ -301,7 +301,7 @@ fn incident_frames(axis: TimeRange, incidents: &[Incident]) -> String {
         .collect()
 }
 
-/// How far the full detail reaches, if the shown moment or a part of the chart was thinned out.
+/// Renders a note that says since when the recording has full detail, if the shown moment or a part of the chart was thinned out.
 fn detail_note(rewind: Rewind, cluster: ClusterState) -> Option<AnyView> {
     let full_since = rewind.thinned().iter().map(|period| period.until).max();
     let reach = full_since.map(|since| text::full_detail_since(&local_time(since)));
@@ -316,7 +316,7 @@ fn detail_note(rewind: Rewind, cluster: ClusterState) -> Option<AnyView> {
     Some(view! { <span class="detail-note" data-testid="detail-note">{note}</span> }.into_any())
 }
 
-/// The gap or the worst problem at the shown moment.
+/// Renders a note about the recording gap or the worst problem at the shown moment.
 fn moment_note(rewind: Rewind, at: Timestamp) -> Option<AnyView> {
     let router = expect_context::<Router>();
     let problems = expect_context::<OpenProblems>();
@@ -327,7 +327,7 @@ fn moment_note(rewind: Rewind, at: Timestamp) -> Option<AnyView> {
         return Some(note.into_any());
     }
 
-    // While the scrubber is dragged, the list is that of another moment.
+    // While the scrubber is being dragged, the list of problems still belongs to another moment.
     let is_loaded = expect_context::<Stream>().clock.moment.get() == Some(at);
     let worst = problems.current(|list| list.items.first().cloned())??;
     if !is_loaded || worst.harm.level <= HarmLevel::Info {

@@ -16,7 +16,7 @@ use crate::router::Router;
 use crate::state::{ClusterState, Rewind, Stream, capabilities, is_first_start};
 use crate::text;
 
-/// Smaller differences between the clocks are not shown.
+/// The smallest difference between the browser's and the server's clock that is reported.
 const MIN_REPORTED_SKEW_MS: i64 = 2_000;
 
 #[component]
@@ -33,7 +33,7 @@ pub(crate) fn TopBar(freeze_dialog_state: FreezeDialogState) -> impl IntoView {
             return Some("This cluster is set to read-only: actions are disabled.");
         }
 
-        // The files of a data directory need no such note.
+        // Only a live source without actions gets this note. A data directory does not need it.
         (capabilities().servers && !capabilities().actions).then_some(notice::KEEPER_ACTIONS)
     });
 
@@ -54,7 +54,7 @@ pub(crate) fn TopBar(freeze_dialog_state: FreezeDialogState) -> impl IntoView {
         }
     };
 
-    // Narrow screens have only the entry in the user menu.
+    // On narrow screens this button is hidden, and the entry in the user menu remains.
     let invite_button = move || {
         view! {
             <button type="button" class="bar-button invite-button" data-testid="invite-button" on:click=move |_| dialogs.invite.set(true)>
@@ -75,7 +75,7 @@ pub(crate) fn TopBar(freeze_dialog_state: FreezeDialogState) -> impl IntoView {
     }
 }
 
-/// The age of the last scan, on a server without recursive watches.
+/// Shows the age of the last scan, if the server has no recursive watches.
 #[component]
 fn FallbackButton() -> impl IntoView {
     let cluster = expect_context::<ClusterState>();
@@ -220,7 +220,7 @@ fn ConnectionIndicator() -> impl IntoView {
         description
     };
 
-    // Screen readers announce only changes of the state, not of its age.
+    // Screen readers should announce only changes of the connection state, not each change of its age.
     let announcement = memo(move |_| match cluster.status.get() {
         status @ ConnectionStatus::Live(_) => text::capitalized(status.name()),
         ConnectionStatus::Scanning { .. } => "Loading all znodes".to_owned(),

@@ -246,7 +246,7 @@ fn sessions_dialog(open: RwSignal<bool>) -> AnyView {
 }
 
 impl UserSessions {
-    /// `None` ends all other sessions.
+    /// Ends the sign-in session with this ID, or all other sessions if `id` is `None`.
     fn end(self, id: Option<String>) {
         self.toasts.run_exclusive(self.working, async move {
             let (result, message) = match &id {
