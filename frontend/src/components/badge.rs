@@ -39,7 +39,7 @@ pub(crate) fn finding_item(finding: &Finding, details: impl IntoView + 'static) 
     .into_any()
 }
 
-/// Leads from a finding about needless watches to the count of all watches. That has no past.
+/// Renders the link from a finding about needless watches to the count of all watches. That count is not available for the past.
 pub(crate) fn watches_link(finding: &Finding) -> Option<AnyView> {
     let code = finding.code();
     if !matches!(code, FindingCode::Herd | FindingCode::PhantomWaiter) {
@@ -55,7 +55,7 @@ pub(crate) fn finding_note(finding: &Finding) -> Option<AnyView> {
     finding.note.as_deref().map(team_note)
 }
 
-/// The server accepts only `http` and `https` runbooks.
+/// Renders a team's note with its runbook link. The server accepts only `http` and `https` URLs for runbooks.
 pub(crate) fn team_note(note: &TeamNote) -> AnyView {
     let text = note.text.clone().unwrap_or_default();
     let link = note.runbook.clone().map(|url| {
@@ -132,7 +132,7 @@ pub(crate) fn detection_note(explanation: String) -> impl IntoView {
     }
 }
 
-/// `None` if the environment has no label.
+/// Renders the label of an environment, or returns `None` if it has no label.
 pub(crate) fn environment_label(environment: &Environment) -> Option<AnyView> {
     let label = text::capitalized(&text::environment(environment)?);
     let class = format!("environment env-{}", environment.colour);
@@ -160,7 +160,7 @@ pub(crate) fn EnvironmentLabel() -> impl IntoView {
     dynamic(move || environment.read().as_ref().and_then(environment_label))
 }
 
-/// Classes of the outermost element: environment colour, and whether the data may be outdated. Reactive.
+/// Returns the CSS classes of the page's outermost element. They give the colour of the environment, and say whether the data may be outdated. Reactive.
 pub(crate) fn frame_class(cluster: ClusterState) -> String {
     let mut class = "app".to_owned();
     if cluster.is_stale() {
@@ -184,7 +184,7 @@ pub(crate) fn frame_class(cluster: ClusterState) -> String {
     class
 }
 
-/// Says when a hold, a claim or a pause would be a problem, and why.
+/// Renders a note that says after how long a hold, a claim or a pause would be a problem, and why.
 pub(crate) fn limit_note(subject: &'static str, limit: Memo<Option<TimeLimit>>) -> AnyView {
     let note = move || {
         let sentences = limit.get()?.explanation(subject);

@@ -7,7 +7,7 @@ use crate::components::{Icon, icon, is_too_long};
 use crate::memo::memo;
 use crate::state::SavedPaths;
 
-/// Empty for a path that cannot be opened.
+/// Renders the star button for `path`. It renders nothing for a path that cannot be opened.
 pub(crate) fn bookmark_button(path: &str) -> AnyView {
     let Some(path) = ZnodePath::parse(path).ok().filter(|_| !is_too_long(path)) else {
         return ().into_any();

@@ -15,7 +15,7 @@ use crate::timeline::{CHART_WIDTH, Shape, Steps, TimeRange, label_lines, scale_t
 const KEY_STEPS: usize = 100;
 const MARK_LINES: usize = 3;
 const MARK_LINE_HEIGHT: usize = 22;
-/// A generous estimate, in pixels.
+/// A generous estimate of the width of one character in a mark's label, in pixels.
 const MARK_CHARACTER_WIDTH: f64 = 7.0;
 
 #[derive(Clone, Copy, PartialEq)]
@@ -26,7 +26,7 @@ pub(crate) enum Unit {
 }
 
 impl Unit {
-    /// The upper end of a scale, round in the unit of its label.
+    /// Returns the upper end of a scale for values up to `highest`. It is a round number in the unit that its label uses.
     fn top(self, highest: f64) -> f64 {
         let step = match self {
             Self::Microseconds if highest > 60e6 => 60e6,
@@ -50,15 +50,15 @@ impl Unit {
 #[derive(Clone, PartialEq)]
 pub(crate) struct Series {
     pub(crate) name: String,
-    /// `series-1` to `series-4`, and `dashed` for further ones.
+    /// The CSS class of the series: `series-1` to `series-4`, with `dashed` for further series.
     pub(crate) class: &'static str,
     pub(crate) steps: Steps,
 }
 
-/// Its series share one scale, which starts at zero. A single series is drawn as an area.
+/// One panel of a chart. All its series share one scale, which starts at zero. A single series is drawn as an area.
 #[derive(Clone, PartialEq)]
 pub(crate) struct Panel {
-    /// The quantity, unless the series are named after it. With it, the panel shows only values, and the page has the legend.
+    /// The name of the measured quantity, unless the series are already named after it. A panel with a title shows only values, and leaves the legend to the page.
     pub(crate) title: Option<&'static str>,
     pub(crate) unit: Unit,
     pub(crate) series: Vec<Series>,
@@ -66,22 +66,22 @@ pub(crate) struct Panel {
     pub(crate) note: Option<String>,
 }
 
-/// A labelled line.
+/// A labelled vertical line at one moment of a chart.
 #[derive(Clone, PartialEq)]
 pub(crate) struct ChartMark {
     pub(crate) at: Timestamp,
-    /// The chart adds the time.
+    /// The text of the label. The chart adds the time to it.
     pub(crate) label: String,
-    /// `ok`, `warn`, `critical`, or empty.
+    /// The CSS class of the mark: `ok`, `warn`, `critical`, or empty.
     pub(crate) class: &'static str,
 }
 
 #[derive(Clone, Default, PartialEq)]
 pub(crate) struct ChartData {
     pub(crate) panels: Vec<Panel>,
-    /// The edges of the times without data.
+    /// The left and right edge of each period without data.
     pub(crate) gaps: Vec<(f64, f64)>,
-    /// The most important first, because labels that have no room are left out.
+    /// The marks, the most important first, because labels that have no room are left out.
     pub(crate) marks: Vec<ChartMark>,
 }
 
@@ -109,13 +109,13 @@ impl Panel {
             .steps
             .value_at(at)
             .map(|value| self.unit.format(value));
-        // With a title, the names are addresses, which end in digits.
+        // In a panel with a title, the series are named by addresses. Those end in digits, so they need a clear separator from the value.
         let separator = if self.title.is_some() { " · " } else { " " };
         format!("{}{separator}{}", series.name, or_unknown(value))
     }
 }
 
-/// The legends show the values at the cursor, or else at the moment that the page shows.
+/// Renders a chart. Its legends show the values at the cursor, or else at the moment that the page shows.
 pub(crate) fn chart(label: String, range: Memo<TimeRange>, data: Memo<ChartData>) -> AnyView {
     let rewind = expect_context::<Rewind>();
 
@@ -218,7 +218,7 @@ fn panel_legend(panel: Panel, highest: Option<f64>) -> AnyView {
     .into_any()
 }
 
-/// Without a cursor or a moment, the values are the highest ones.
+/// Renders the title of a panel with one value for each series. Without a cursor or a past moment, it shows the highest values.
 fn title_and_values(title: &'static str, panel: Panel) -> AnyView {
     let rewind = expect_context::<Rewind>();
     let note = panel.note.clone();
@@ -242,7 +242,7 @@ fn title_and_values(title: &'static str, panel: Panel) -> AnyView {
     .into_any()
 }
 
-/// Each mark has a line through all panels. Its label is above them.
+/// Renders each mark as a line through all panels, with its label above the panels.
 pub(crate) fn mark_labels(range: Memo<TimeRange>, marks: Signal<Vec<ChartMark>>) -> AnyView {
     let element = NodeRef::<Div>::new();
     let width = measured_width(element);

@@ -14,7 +14,7 @@ const NOT_LOADED: &str =
 
 #[wasm_bindgen]
 extern "C" {
-    /// From `assets/js/boot.js`. Resolves to a [`Script`].
+    /// Loads the editor's script, and resolves to a [`Script`]. The function is defined in `assets/js/boot.js`.
     #[wasm_bindgen(js_name = loadEditor)]
     fn load_script() -> js_sys::Promise;
 
@@ -49,18 +49,18 @@ extern "C" {
 
 #[derive(Clone, Copy)]
 pub(crate) struct CodeEditor {
-    /// For screen readers.
+    /// The label of the editor for screen readers.
     pub(crate) label: &'static str,
     pub(crate) testid: &'static str,
-    /// Only `\n` ends a line. A text that the user has not typed keeps the cursor, and clears the undo history.
+    /// The text to show, in which only `\n` ends a line. If it changes other than by typing, the editor keeps the cursor and clears the undo history.
     pub(crate) text: Signal<String>,
-    /// Changed lines are marked against it.
+    /// The original text. The editor marks the lines that differ from it.
     pub(crate) original: Signal<Option<String>>,
     pub(crate) language: Signal<Language>,
     pub(crate) read_only: Signal<bool>,
-    /// Gets the whole text after each change by the user.
+    /// Called with the whole text after each change by the user.
     pub(crate) on_input: Callback<String>,
-    /// Ctrl S.
+    /// Called when the user presses Ctrl S.
     pub(crate) on_save: Callback<()>,
     pub(crate) status: EditorStatus,
 }
@@ -70,12 +70,12 @@ pub(crate) enum Syntax {
     /// The editor is not loaded, the text is empty, or its language has no parser.
     #[default]
     Unchecked,
-    /// Too large or too deeply nested for the parser.
+    /// The text is too large or too deeply nested for the parser.
     TooLarge,
     Valid,
     Invalid {
         message: String,
-        /// From 1.
+        /// The line of the error, counted from 1.
         line: usize,
     },
 }
@@ -89,10 +89,10 @@ enum Command {
 /// Connects an editor with the controls around it.
 #[derive(Clone, Copy)]
 pub(crate) struct EditorStatus {
-    /// The line and the column, both from 1.
+    /// The line and the column of the cursor, both counted from 1.
     pub(crate) cursor: RwSignal<(usize, usize)>,
     pub(crate) syntax: RwSignal<Syntax>,
-    /// Waits here until the editor is loaded.
+    /// A command for the editor, which waits here until the editor is loaded.
     command: RwSignal<Option<Command>>,
 }
 
@@ -137,7 +137,7 @@ struct Instance {
     host: NodeRef<Div>,
     phase: RwSignal<Phase>,
     mounted: StoredValue<Option<Mounted>, LocalStorage>,
-    /// What the script has, so that typed text is not sent back to it.
+    /// The content that the script already has. It is kept so that typed text is not sent back to the script.
     shown: StoredValue<Option<Content>>,
 }
 
@@ -197,7 +197,7 @@ impl Instance {
         )
     }
 
-    /// Reactive. Sends all properties at once, so that a new text is never compared with an old original.
+    /// Sends the content to the script. All properties go at once, so that a new text is never compared with an old original. Reactive.
     fn show_content(self) {
         let content = Content {
             text: self.editor.text.get(),
@@ -220,7 +220,7 @@ impl Instance {
         self.shown.set_value(Some(content));
     }
 
-    /// Reactive.
+    /// Passes the waiting command, if there is one, to the editor. Reactive.
     fn run_command(self) {
         let pending = self.editor.status.command;
         let Some(command) = pending.get() else { return };
@@ -238,7 +238,7 @@ impl Instance {
     }
 }
 
-/// Fills the height that its parent gives it.
+/// Renders the editor, which fills the height of its parent.
 pub(crate) fn code_editor(editor: CodeEditor) -> AnyView {
     let instance = Instance {
         editor,
@@ -280,7 +280,7 @@ pub(crate) fn code_editor(editor: CodeEditor) -> AnyView {
     .into_any()
 }
 
-/// "Valid JSON", or the line of the first error. The editor shows the message at that line.
+/// Renders "Valid JSON", or the line number of the first error. The error message itself appears in the editor, at that line.
 pub(crate) fn syntax_label(status: EditorStatus, language: Signal<Language>) -> AnyView {
     let syntax = memo(move |_| status.syntax.get());
 

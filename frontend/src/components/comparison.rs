@@ -16,7 +16,7 @@ use crate::format::{Charset, format_number};
 use crate::state::{Fetch, Load, use_fetch};
 use crate::text;
 
-/// The totals, and a row for each difference of the page.
+/// Renders the totals of a comparison, and a row for each difference on the current page of results.
 pub(crate) fn comparison_view(trees: ComparedTrees, comparison: &Comparison) -> AnyView {
     let trees = StoredValue::new(trees);
     let rows = comparison.items.iter();
@@ -102,7 +102,7 @@ fn difference_row(trees: StoredValue<ComparedTrees>, difference: &ZnodeDifferenc
     view! { <div class=class>{row}</div> }.into_any()
 }
 
-/// The server names each difference by its path in the target, even if the znode exists only in the source.
+/// Returns a path at which the znode of a difference really exists. The server names each difference by its path in the target, even if the znode exists only in the source.
 fn existing_path(trees: &ComparedTrees, difference: &ZnodeDifference) -> ZnodePath {
     let in_source = match (&trees.source, difference.kind) {
         (TreeSource::Subtree { path, .. }, DifferenceKind::OnlyInSource) => {
@@ -113,7 +113,7 @@ fn existing_path(trees: &ComparedTrees, difference: &ZnodeDifference) -> ZnodePa
     in_source.unwrap_or_else(|| difference.path.clone())
 }
 
-/// `znode` is in the target.
+/// Builds the request that compares one znode. `znode` is its path in the target.
 fn znode_request(trees: ComparedTrees, znode: ZnodePath) -> CompareZnodeRequest {
     let without_source = CompareZnodeRequest {
         path: trees.target,
@@ -136,7 +136,7 @@ fn znode_request(trees: ComparedTrees, znode: ZnodePath) -> CompareZnodeRequest 
     }
 }
 
-/// `content` is called when the row is opened for the first time.
+/// Renders a row that can be expanded. `content` is called when the row is opened for the first time.
 pub(crate) fn znode_row(
     path: &ZnodePath,
     label: String,
@@ -158,7 +158,7 @@ pub(crate) fn znode_row(
     .into_any()
 }
 
-/// A skeleton until the value is there, or the error.
+/// Renders the loaded value, a skeleton while it is loading, or the error.
 pub(crate) fn loaded<T: Send + Sync + 'static>(
     fetch: Fetch<T>,
     show: impl Fn(&T) -> AnyView + Send + Sync + 'static,
@@ -173,7 +173,7 @@ pub(crate) fn loaded<T: Send + Sync + 'static>(
     .into_any()
 }
 
-/// `title` is that of the data if the znode has both sides.
+/// Renders the differences between two versions of a znode. `title` is the heading of the data section if both versions exist.
 pub(crate) fn znode_diff(
     before: Option<&ZnodeContent>,
     after: Option<&ZnodeContent>,
@@ -205,7 +205,7 @@ pub(crate) fn znode_diff(
     view! { {dialog_section(title, data)} {acl} }.into_any()
 }
 
-/// One line for each entry. Empty without the znode.
+/// Returns the ACL with one line for each entry. The text is empty if the znode does not exist on this side.
 fn acl_text(side: Option<&ZnodeContent>) -> String {
     let line = |entry: &AclEntry| {
         let permissions = text::permissions(entry.permissions);

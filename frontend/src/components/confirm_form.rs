@@ -13,12 +13,12 @@ use crate::router::console_url;
 use crate::state::CurrentUser;
 use crate::{api, text};
 
-/// Uses the same minimum length as the server. Reactive.
+/// Whether the reason is too short. The minimum length is the same as on the server. Reactive.
 pub(crate) fn is_reason_missing(reason: RwSignal<String>) -> bool {
     reason.read().trim().chars().count() < 3
 }
 
-/// The request of a form. `is_running` stays set after a success, because the form closes.
+/// The state of the request that a form sends. `is_running` stays set after a success, because the form then closes.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Submission {
     pub(crate) is_running: RwSignal<bool>,
@@ -26,7 +26,7 @@ pub(crate) struct Submission {
 }
 
 impl Submission {
-    /// Does nothing while another request is running.
+    /// Sends `request`, unless another request is still running.
     pub(crate) fn send(self, request: impl Future<Output = Result<(), ApiError>> + 'static) {
         if self.is_running.get_untracked() {
             return;
@@ -41,7 +41,7 @@ impl Submission {
         });
     }
 
-    /// For a form that stays open after a success.
+    /// Clears the running flag and the error. A form that stays open after a success must call this.
     pub(crate) fn reset(self) {
         self.is_running.try_set(false);
         self.error.try_set(None);
@@ -59,7 +59,7 @@ pub(crate) fn reset_password_field(field: NodeRef<Input>) {
     }
 }
 
-/// `done` is called after the password was accepted, or when the user clicks Continue after an OIDC step-up.
+/// Renders the form in which the user confirms their identity. `done` is called after the password was accepted, or when the user clicks Continue after an OIDC step-up.
 pub(crate) fn step_up_form(done: impl Fn() + Copy + 'static) -> AnyView {
     let user = expect_context::<CurrentUser>();
 
@@ -111,7 +111,7 @@ fn password_form(done: impl Fn() + Copy + 'static) -> AnyView {
     Effect::new(move || set_focus(field.get()));
     view! {
         <form class="step-up" on:submit=submit data-testid="prove">
-            // Tells password managers which account it is.
+            // This hidden field tells password managers which account the password belongs to.
             <input class="hidden-label" name="username" autocomplete="username" tabindex="-1" aria-hidden="true" aria-label="User name" readonly=true prop:value=name/>
             <label>
                 <span>"Password"</span>
@@ -133,7 +133,7 @@ fn password_form(done: impl Fn() + Copy + 'static) -> AnyView {
 
 const PROVIDER_URL: &str = "/oidc/start?again=true";
 
-/// The provider opens in a new tab, so that the dialog stays open.
+/// Renders the step-up form for an identity provider. The provider opens in a new tab, so that the dialog stays open.
 fn provider_form(done: impl Fn() + Copy + 'static) -> AnyView {
     let provider = view! {
         <a class="button solid" href=console_url(PROVIDER_URL) target="_blank" rel="noopener">"Open identity provider"</a>

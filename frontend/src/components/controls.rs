@@ -18,23 +18,23 @@ use crate::router::{Router, UrlOption};
 use crate::state::Toasts;
 use crate::{api, text};
 
-/// Bound to a query parameter.
+/// A filter field whose text is kept in a query parameter of the URL.
 #[component]
 pub(crate) fn FilterField(
     hint: &'static str,
     label: &'static str,
     #[prop(default = "q")] key: &'static str,
     #[prop(default = "filter")] testid: &'static str,
-    /// The main filter of a page has the shortcut `/`.
+    /// Whether this is the main filter of the page, which has the shortcut `/`.
     #[prop(default = true)]
     main: bool,
-    /// Whether it gets the focus when the page opens.
+    /// Whether the field gets the focus when the page opens.
     #[prop(optional)]
     focused: bool,
-    /// Whether it has terms such as `path:/a/b`, which it completes.
+    /// Whether the filter accepts terms such as `path:/a/b`. The field then completes their paths.
     #[prop(optional)]
     path_terms: bool,
-    /// Called for a text that begins with a slash, which the field then completes as a path.
+    /// Called to open a text that begins with a slash. If this is set, the field completes such a text as a path.
     #[prop(optional)]
     open_path: Option<Callback<String>>,
 ) -> impl IntoView {
@@ -62,7 +62,7 @@ pub(crate) fn FilterField(
     };
 
     let handle_key = move |event: web_sys::KeyboardEvent| match event.key().as_str() {
-        // An input method uses these keys while it composes a word.
+        // Keys are ignored while an input method is using them to compose a word.
         _ if event.is_composing() => {}
         _ if completion.is_some_and(|completion| completion.handle_key(&event)) => {}
         "Escape" => {
@@ -117,7 +117,7 @@ pub(crate) fn FilterField(
     }
 }
 
-/// The first row of the page of a filter. A tree also shows the ancestors of its matches.
+/// Returns the first row on the page of a filter field. A matching row is preferred, because a tree also shows the ancestors of its matches.
 fn first_row(event: &web_sys::KeyboardEvent) -> Option<web_sys::Element> {
     let page = closest_target(event, ".page")?;
     ["[data-row][data-match]", "[data-row]"]
@@ -125,7 +125,7 @@ fn first_row(event: &web_sys::KeyboardEvent) -> Option<web_sys::Element> {
         .find_map(|selector| page.query_selector(selector).ok()?)
 }
 
-/// A part of a page. `extra` is beside the title.
+/// Renders a section of a page. `extra` is shown beside the title.
 pub(crate) fn section(
     title: &'static str,
     extra: impl IntoView + 'static,
@@ -184,7 +184,7 @@ pub(crate) fn icon_button(
     .into_any()
 }
 
-/// The number of rows that are not shown. If they are loaded, it is a button that shows all.
+/// Renders the number of rows that are not shown. If those rows are already loaded, the number is a button that shows them.
 pub(crate) fn show_more(rest: usize, all: RwSignal<bool>, is_loaded: bool) -> AnyView {
     let label = text::more(rest);
     if !is_loaded {
@@ -206,7 +206,7 @@ pub(crate) fn guarded_button(
     view! { <span class="action" title=move || reason.get()>{button}</span> }.into_any()
 }
 
-/// A disabled entry shows the reason.
+/// Renders an entry of a menu. A disabled entry shows why it is disabled.
 pub(crate) fn menu_choice(
     testid: &'static str,
     label: &'static str,
@@ -257,7 +257,7 @@ pub(crate) fn checkbox(
     }
 }
 
-/// Each option has its value, its name in the configuration, and a label.
+/// Renders a drop-down list. Each option consists of its value, its name in the configuration, and its label.
 pub(crate) fn select_field<T: Clone + PartialEq + Send + Sync + 'static>(
     label: &'static str,
     options: &'static [(T, &'static str, &'static str)],
@@ -309,7 +309,7 @@ pub(crate) fn segmented_control<T: Copy + PartialEq + Send + Sync + 'static>(
     }
 }
 
-/// Chooses the value of a query parameter.
+/// Renders a control that chooses the value of a query parameter.
 pub(crate) fn option_control<T>(
     label: &'static str,
     key: &'static str,
@@ -334,7 +334,7 @@ where
 #[component]
 pub(crate) fn CopyButton(
     #[prop(into)] value: Signal<String>,
-    /// For the label: `Copy path`.
+    /// The noun for the button's label, such as `path` in `Copy path`.
     what: &'static str,
     #[prop(default = "copy")] class: &'static str,
     #[prop(default = Icon::COPY)] symbol: Icon,
@@ -392,7 +392,7 @@ pub(crate) fn command_line_copies(path: &str) -> impl IntoView + use<> {
         format!("curl -s {}", quote_for_shell(&url))
     });
 
-    // zkCli has quotes, but no escapes.
+    // zkCli understands quotes but no escapes, so a path that needs escapes gets no zkCli command.
     let needs_escapes = path.contains(['\'', '\\']);
     let zk_cli = (!needs_escapes).then(|| format!("get -s {}", quote_for_shell(path)));
 
@@ -408,7 +408,7 @@ pub(crate) fn command_line_copies(path: &str) -> impl IntoView + use<> {
     }
 }
 
-/// Shows a toast with the confirmation, or says that the browser has refused.
+/// Copies `text` to the clipboard. A toast then shows `confirmation`, or says that the browser has refused.
 pub(crate) async fn copy_text(toasts: Toasts, text: &str, confirmation: &str) {
     let (level, message) = match write_clipboard(text).await {
         true => (Level::Ok, confirmation),
@@ -417,7 +417,7 @@ pub(crate) async fn copy_text(toasts: Toasts, text: &str, confirmation: &str) {
     toasts.show_message(level, message.to_owned());
 }
 
-/// A page whose URL changes its meaning over time has a better one in `data-permalink`.
+/// Copies a link to the current page. If the page's URL changes its meaning over time, the permanent link in `data-permalink` is copied instead.
 pub(crate) fn copy_page_link(toasts: Toasts) {
     let page = crate::browser::find_element("[data-permalink]");
     copy_link(
@@ -426,7 +426,7 @@ pub(crate) fn copy_page_link(toasts: Toasts) {
     );
 }
 
-/// Copies the URL of a path of the console, or else the current URL.
+/// Copies the full URL for `path`, which is a URL path within the console. Without a path, it copies the current URL.
 pub(crate) fn copy_link(toasts: Toasts, path: Option<String>) {
     let location = window().location();
     let url = match path {
@@ -437,7 +437,7 @@ pub(crate) fn copy_link(toasts: Toasts, path: Option<String>) {
     spawn_local(async move { copy_text(toasts, &url, "Copied the link.").await });
 }
 
-/// On plain HTTP the clipboard API is missing, so a hidden field is selected and copied.
+/// Writes `value` to the clipboard, and returns whether that worked. On plain HTTP the clipboard API is missing, so a hidden field is selected and copied instead.
 pub(crate) async fn write_clipboard(value: &str) -> bool {
     let has_clipboard =
         js_sys::Reflect::has(&window().navigator(), &"clipboard".into()).unwrap_or(false);
@@ -451,7 +451,7 @@ pub(crate) async fn write_clipboard(value: &str) -> bool {
     copy_from_hidden_field(value).is_some()
 }
 
-/// `None` if the browser refuses.
+/// Copies `value` by selecting it in a hidden field. Returns `None` if the browser refuses.
 fn copy_from_hidden_field(value: &str) -> Option<()> {
     let field = document().create_element("textarea").ok()?;
     let field: web_sys::HtmlTextAreaElement = field.unchecked_into();

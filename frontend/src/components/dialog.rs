@@ -14,7 +14,7 @@ use crate::router::Router;
 #[derive(Clone, Copy)]
 pub(crate) struct DialogKind<'a> {
     pub(crate) class: &'static str,
-    /// For screen readers.
+    /// The label of the dialog for screen readers.
     pub(crate) label: &'static str,
     pub(crate) testid: &'a str,
 }
@@ -28,7 +28,7 @@ pub(crate) fn modal(
     dialog_element(kind, inset, close, content.into_any())
 }
 
-/// Opens at the focused element, which is the button or the row that it belongs to.
+/// Renders a menu at the focused element, which is the button or the row that the menu belongs to.
 pub(crate) fn popup_menu(
     label: &'static str,
     testid: &str,
@@ -71,9 +71,9 @@ pub(crate) fn popup_menu_at(
     dialog_element(kind, inset, close, choices)
 }
 
-/// The value of the CSS property. The menu opens towards the larger part of the window.
+/// Returns the CSS `inset` that places a menu. The menu opens towards the larger part of the window.
 fn menu_inset(pointer: Option<Point>) -> Option<String> {
-    /// As in the style sheet, with a margin.
+    /// The width of a menu in the style sheet, plus a margin.
     const MENU_WIDTH: f64 = 288.0;
 
     let anchor = document().active_element()?.get_bounding_client_rect();
@@ -96,7 +96,7 @@ fn menu_inset(pointer: Option<Point>) -> Option<String> {
     })
 }
 
-/// With an empty `inset`, the style sheet places the dialog.
+/// Renders the `dialog` element. If `inset` is empty, the style sheet decides its position.
 fn dialog_element(
     kind: DialogKind<'_>,
     inset: String,
@@ -115,7 +115,7 @@ fn dialog_element(
         dialog.is_some_and(|dialog| is_on_backdrop(&dialog, event))
     };
 
-    // A selection of text that ends outside is reported as a click, too.
+    // The browser also reports a click when a text selection ends outside the dialog, so the press must have begun outside too.
     let began_outside = StoredValue::new(false);
     let handle_click = move |event: web_sys::MouseEvent| {
         if is_outside(&event) && began_outside.get_value() {
@@ -166,7 +166,7 @@ fn open_on_mount() -> NodeRef<DialogElement> {
     dialog
 }
 
-/// Clicks on the backdrop are reported as clicks on the dialog.
+/// Whether a click was on the backdrop. Browsers report such clicks as clicks on the dialog, so the position decides.
 fn is_on_backdrop(dialog: &web_sys::Element, click: &web_sys::MouseEvent) -> bool {
     let bounds = dialog.get_bounding_client_rect();
     let x = f64::from(click.client_x());
@@ -174,7 +174,7 @@ fn is_on_backdrop(dialog: &web_sys::Element, click: &web_sys::MouseEvent) -> boo
     let inside = (bounds.left()..=bounds.right()).contains(&x)
         && (bounds.top()..=bounds.bottom()).contains(&y);
 
-    // Keyboard clicks have the position 0, 0, and the options of a list may lie outside of the dialog.
+    // Two kinds of click outside the dialog's box are not on the backdrop: a keyboard click, which has the position 0, 0, and a click on an option of a drop-down list.
     !inside && click.detail() > 0 && click.target() == click.current_target()
 }
 
@@ -209,8 +209,9 @@ pub(crate) fn path_dialog(
     )
 }
 
-/// The last row of every dialog and form. `note` is on the left, and says why the `main` button is disabled or has failed. That button is
-/// on the far right, after the `others`, of which Cancel is the first.
+/// Renders the last row of every dialog and form.
+///
+/// `note` is on the left, and says why the `main` button is disabled or has failed. The `main` button is on the far right. The `others` come before it, beginning with Cancel.
 pub(crate) fn form_footer(
     note: impl IntoView + 'static,
     others: impl IntoView + 'static,
@@ -278,12 +279,12 @@ pub(crate) fn input_dialog<T: Clone + Send + Sync + 'static>(
     path_dialog(title, Some(&path), &testid, close, content)
 }
 
-/// A part of a plan or its result.
+/// Renders one section of a plan or of its result.
 pub(crate) fn dialog_section(title: &'static str, content: impl IntoView + 'static) -> AnyView {
     view! { <section class="sheet-part"><h3>{title}</h3> {content.into_any()}</section> }.into_any()
 }
 
-/// A dialog about a `path` also names its cluster and environment.
+/// Renders the head of a dialog. If the dialog is about a `path`, the head also names the cluster and its environment.
 pub(crate) fn dialog_head(title: &str, path: Option<&str>, close: impl Fn() + 'static) -> AnyView {
     let subject = path.map(|path| view! { <span class="mono">{path_text(path)}</span> });
     let cluster = path.map(|_| {
@@ -300,14 +301,14 @@ pub(crate) fn dialog_head(title: &str, path: Option<&str>, close: impl Fn() + 's
     .into_any()
 }
 
-/// Not on touch screens, where the keyboard would cover the text.
+/// Focuses the field when it is mounted, except on touch screens, where the keyboard would cover the text.
 pub(crate) fn focus_field_on_mount(field: NodeRef<Input>) {
     if !is_touch_screen() {
         focus_without_scrolling(field);
     }
 }
 
-/// Falls back to the page if the element was removed.
+/// Returns the focus to the element that had it `before`, or to the page if that element has been removed.
 fn restore_focus(before: Option<web_sys::Element>) {
     // Another dialog may have opened in the meantime.
     if open_dialog().is_none() {

@@ -15,7 +15,7 @@ const MAX_PREVIEW_BYTES: usize = 64 * 1024;
 
 #[derive(Clone)]
 struct NumberedLine {
-    /// Removed lines have their old number.
+    /// The line number. A removed line has its number in the old text.
     number: usize,
     line: DiffLine,
     is_json: bool,
@@ -50,13 +50,13 @@ pub(crate) fn diff_line(
     .into_any()
 }
 
-/// The differences of texts, also compressed ones. Other data is compared in hexadecimal.
+/// Renders the differences between two values. Text is compared as text, even if it is compressed. Other data is compared in hexadecimal.
 pub(crate) fn data_diff(before: &[u8], after: &[u8]) -> AnyView {
     data_diff_in(Charset::Utf8, before, after)
 }
 
 pub(crate) fn data_diff_in(charset: Charset, before: &[u8], after: &[u8]) -> AnyView {
-    // If only one is compressed, equal texts would hide the change.
+    // The values are decompressed only if both use the same compression. Otherwise equal texts would hide the change of compression.
     let texts = match (Compression::remove(before), Compression::remove(after)) {
         (Some((old, before)), Some((new, after))) if old == new && before != after => {
             (charset.decode(&before), charset.decode(&after))
@@ -87,7 +87,7 @@ fn binary_diff(before: &[u8], after: &[u8]) -> AnyView {
     (diff, sizes).into_any()
 }
 
-/// The differences of two values, or the only value. Says so if one is null or truncated.
+/// Renders the differences between two values, or the value itself if there is only one. A note says so if a value is null or truncated.
 pub(crate) fn data_change(
     charset: Charset,
     before: Option<&ShownData>,
@@ -109,7 +109,7 @@ pub(crate) fn data_change(
         return footnote("The data is the same.");
     }
 
-    // A cut may have split a character.
+    // Truncation may have split the last character, so an incomplete one is removed.
     let [old, new] = [before, after].map(|data| match data.is_truncated() {
         true => truncated_text(bytes(data)).map_or(bytes(data), str::as_bytes),
         false => bytes(data),
@@ -149,7 +149,7 @@ fn data_preview(shown: &ShownData) -> AnyView {
     view! { <pre class="data" tabindex="0" data-testid="preview">{data_text(&content)}</pre> {note} }.into_any()
 }
 
-/// Long unchanged parts are folded.
+/// Renders a diff by line, in which long unchanged parts are folded.
 fn diff_view(before: &str, after: &str) -> AnyView {
     if before == after {
         return view! { <p class="quiet">"No changes."</p> }.into_any();
@@ -201,7 +201,7 @@ fn number_lines(lines: Vec<DiffLine>, is_json: bool) -> Vec<NumberedLine> {
     lines.into_iter().map(number).collect()
 }
 
-/// The lines are rendered when the fold is opened.
+/// Renders a fold for unchanged lines. The lines themselves are rendered only when the fold is opened.
 fn folded_lines(lines: Vec<NumberedLine>) -> Option<AnyView> {
     let (one, several) = match lines.first()?.line.kind {
         DiffKind::Same => ("unchanged line", "unchanged lines"),

@@ -5,11 +5,12 @@ use std::rc::Rc;
 
 use leptos::prelude::*;
 
-/// Longer pointer movements are a drag instead of a click.
+/// A pointer movement of more pixels than this is a drag instead of a click.
 const THRESHOLD: f64 = 4.0;
 
-/// Calls `moved` with the pixels to the right and down from the start, until the pointer is released. Browsers send a
-/// click after a drag: `dragged` is then true, so that it can be ignored.
+/// Follows a drag until the pointer is released. `moved` gets the distance from the start, in pixels to the right and down.
+///
+/// Browsers send a click after a drag. `dragged` is true at that point, so that the caller can ignore the click.
 pub(crate) fn track_drag(
     event: &web_sys::PointerEvent,
     dragged: StoredValue<bool>,

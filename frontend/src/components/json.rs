@@ -6,10 +6,10 @@ use crate::components::dynamic;
 use crate::format::{JsonToken, json_tokens, looks_like_json};
 use crate::memo::memo;
 
-/// More elements would slow down the page, so the rest has no colours.
+/// The most tokens that are coloured. More elements would slow down the page, so the rest stays plain.
 const MAX_TOKENS: usize = 4_000;
 
-/// Any part of JSON, such as a line of a diff.
+/// Renders JSON in colours. The text may be any fragment of JSON, such as one line of a diff.
 pub(crate) fn json_text(text: &str) -> AnyView {
     let part = |(token, part): (Option<JsonToken>, &str)| {
         let part = part.to_owned();

@@ -22,7 +22,7 @@ pub(crate) fn follow_has_left_out() -> Memo<bool> {
     })
 }
 
-/// Stands in for the children of the top.
+/// Renders the placeholder for the children of a subtree that the console leaves out.
 pub(crate) fn left_out_children(left_out: &LeftOut) -> AnyView {
     let title = text::left_out_title(left_out.children);
     left_out_state(title, text::LEFT_OUT_BODY, ().into_any())
@@ -49,7 +49,7 @@ pub(crate) fn unless_left_out(
     .into_any()
 }
 
-/// Like [`unless_left_out`], but a recorded moment is judged by the patterns of its time.
+/// Like [`unless_left_out`], but for a recorded moment it goes by what was left out at that time.
 pub(crate) fn unless_lock_left_out(path: ZnodePath, absence: fn() -> AnyView) -> AnyView {
     let clock = expect_context::<Stream>().clock;
     let is_recorded =
@@ -62,7 +62,7 @@ pub(crate) fn unless_lock_left_out(path: ZnodePath, absence: fn() -> AnyView) ->
     .into_any()
 }
 
-/// The recording has no tree, so only the refusal of the lock can tell.
+/// Handles a recorded moment. The recording has no tree, so only the server's refusal of the lock view tells that the path was left out.
 fn unless_left_out_then(path: ZnodePath, absence: fn() -> AnyView) -> AnyView {
     let moment = expect_context::<Stream>().clock.moment;
     let lock = use_request(move || {

@@ -24,7 +24,7 @@ pub(crate) fn worst_level(findings: &[Finding]) -> Level {
         .unwrap_or(Level::Ok)
 }
 
-/// The command line, alerts and reports show the same severity.
+/// Returns the severity of a problem. The command line, alerts and reports show the same severity.
 pub(crate) fn problem_level(problem: &ProblemRow) -> Level {
     level_of(problem.finding.severity)
 }
@@ -81,7 +81,7 @@ pub(crate) fn level_icon(level: Level) -> Option<Icon> {
     }
 }
 
-/// Empty for `Level::Ok`.
+/// Renders the icon of a severity. It renders nothing for `Level::Ok`.
 pub(crate) fn level_mark(level: Level) -> impl IntoView + use<> {
     let class = level_class(level);
     let name = level_name(level);
@@ -96,7 +96,7 @@ pub(crate) fn level_mark(level: Level) -> impl IntoView + use<> {
     })
 }
 
-/// For something that the console could not check. `reason` is the tooltip, such as "not checked".
+/// Renders the icon for something that the console could not check. `reason` is the tooltip, such as "not checked".
 pub(crate) fn unknown_mark(reason: &'static str) -> AnyView {
     view! {
         <span class="mark unknown" title=reason>

@@ -1,4 +1,4 @@
-//! The links of the configuration, such as the one to the logs of a holder.
+//! Shows the links that the configuration defines, such as a link to the logs of a holder.
 
 use leptos::prelude::*;
 use zooscope_protocol::Timestamp;
@@ -9,15 +9,15 @@ use crate::memo::memo;
 use crate::router::Router;
 use crate::state::{CurrentUser, Stream};
 
-/// What the links of a page are about.
+/// The clients and the period that the configured links of a page refer to.
 pub(crate) struct LinkSubject {
     pub(crate) clients: Vec<LinkClient>,
     pub(crate) since: Option<Timestamp>,
-    /// `None` for the time that the page shows.
+    /// The end of the period. `None` stands for the time that the page shows.
     pub(crate) until: Option<Timestamp>,
 }
 
-/// Empty if no link applies. `subject` is reactive.
+/// Renders the configured links for `subject`, which may read signals. It renders nothing if no link applies.
 pub(crate) fn configured_links(
     subject: impl Fn() -> Option<LinkSubject> + Send + Sync + 'static,
 ) -> AnyView {
@@ -43,7 +43,7 @@ pub(crate) fn configured_links(
     link_buttons(memo(move |_| current().unwrap_or_default()))
 }
 
-/// A button keeps the focus while its period moves.
+/// Renders a button for each link. The buttons are keyed by their label, so that one keeps the focus while the period in its URL changes.
 fn link_buttons(links: Memo<Vec<Link>>) -> AnyView {
     let labels = move || -> Vec<(usize, String)> {
         links.read().iter().map(Link::label).enumerate().collect()

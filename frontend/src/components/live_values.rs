@@ -24,7 +24,7 @@ pub(crate) fn age(moment: Timestamp) -> impl IntoView {
     elapsed(move || Some(moment))
 }
 
-/// Replaces the last `{age}` of a sentence by the live age. Names before it may contain any text.
+/// Renders a sentence in which the last `{age}` is replaced by the live age. Only the last one counts, because a name earlier in the sentence may contain any text.
 pub(crate) fn with_age(sentence: &str, moment: Timestamp) -> AnyView {
     let (before, after) = sentence.rsplit_once("{age}").unwrap_or((sentence, ""));
     let before = before.to_owned();
@@ -33,7 +33,7 @@ pub(crate) fn with_age(sentence: &str, moment: Timestamp) -> AnyView {
     view! { {before} {age(moment)} {after} }.into_any()
 }
 
-/// The server decides which durations are too long.
+/// Renders the time since a moment in the colour of a level. The server decides which durations are too long.
 pub(crate) fn elapsed_with_level(
     moment: impl Fn() -> Option<Timestamp> + Send + Sync + 'static,
     level: impl Fn() -> Level + Send + Sync + 'static,
@@ -44,7 +44,7 @@ pub(crate) fn elapsed_with_level(
     )
 }
 
-/// Every duration that runs is shown by this function, so that one moment gives one text on the whole screen.
+/// Renders a running duration. All running durations go through this function, so that the same duration has the same text everywhere on the screen.
 pub(crate) fn duration(
     elapsed: impl Fn() -> Option<Elapsed> + Send + Sync + 'static,
     level: impl Fn() -> Level + Send + Sync + 'static,
@@ -56,7 +56,7 @@ pub(crate) fn duration(
     )
 }
 
-/// The tooltip shows the start, and why the duration is only a bound.
+/// Renders a time that counts up. Its tooltip shows the start and, if the duration is only a bound, the reason.
 fn live_time(
     elapsed: Memo<Option<Elapsed>>,
     level: Memo<Level>,
@@ -116,12 +116,12 @@ pub(crate) fn countdown(moment: Timestamp) -> impl IntoView + use<> {
     live_time(end, level, |end, now| format_countdown(end.since.0 - now.0))
 }
 
-/// `2026-01-31 03:12:40.089`
+/// Formats a moment in local time, such as `2026-01-31 03:12:40.089`.
 pub(crate) fn local_time(moment: Timestamp) -> String {
     format_timestamp(moment.0, utc_offset_minutes(moment))
 }
 
-/// `2026-01-31 03:12:40`
+/// Formats a moment in local time without milliseconds, such as `2026-01-31 03:12:40`.
 pub(crate) fn local_seconds(moment: Timestamp) -> String {
     local_time(moment)
         .chars()
@@ -129,7 +129,7 @@ pub(crate) fn local_seconds(moment: Timestamp) -> String {
         .collect()
 }
 
-/// For tooltips. Has only one line if the browser uses UTC.
+/// Formats a moment for a tooltip, with one line for local time and one for UTC. If the browser uses UTC, there is only one line.
 pub(crate) fn local_and_utc(moment: Timestamp) -> String {
     match utc_offset_minutes(moment) {
         0 => utc_time(moment),
@@ -146,7 +146,7 @@ pub(crate) fn date_and_time(moment: Timestamp) -> impl IntoView + use<> {
     view! { <time class="num" title=utc_time(moment)>{local_time(moment)}</time> }
 }
 
-/// `03:12:40`
+/// Formats the local time of day, such as `03:12:40`.
 pub(crate) fn short_time(moment: Timestamp) -> String {
     format_time(moment.0, utc_offset_minutes(moment))
         .chars()
@@ -159,7 +159,7 @@ pub(crate) fn time_of_day(moment: Timestamp) -> impl IntoView + use<> {
     view! { <time class="num" title=local_and_utc(moment)>{text}</time> }
 }
 
-/// A sentence of the server. Text between backticks becomes code, and timestamps become local times.
+/// Renders a sentence from the server. Text between backticks becomes code, and timestamps become local times.
 pub(crate) fn prose(sentence: &str) -> impl IntoView + use<> {
     let part = |(index, part): (usize, &str)| {
         if index % 2 == 1 {
@@ -182,9 +182,9 @@ fn with_local_times(text: &str) -> AnyView {
     parts.collect_view().into_any()
 }
 
-/// Leaves out the day if it is that of the page.
+/// Renders a time and how long ago it was. The date is left out if it is the day that the page shows.
 fn time_and_age(timestamp: Timestamp) -> AnyView {
-    // Don't redraw the sentence every second.
+    // The clock is read untracked, so that the sentence is not redrawn every second.
     let now = untrack(|| expect_context::<Stream>().clock.now());
     let elapsed_text = (now > timestamp.0).then(|| view! { " (" {age(timestamp)} " ago)" });
 
@@ -220,7 +220,7 @@ fn highlight_class(value: Memo<String>) -> impl Fn() -> &'static str + Copy + Se
         )
     });
 
-    // Notify only for new highlights.
+    // This memo notifies only when a new highlight begins.
     let count = memo(move |_| highlight.read().count);
 
     // Two classes with the same animation alternate, so that each change restarts it.
@@ -234,7 +234,7 @@ fn highlight_class(value: Memo<String>) -> impl Fn() -> &'static str + Copy + Se
 const SPARKLINE_WIDTH: f64 = 72.0;
 const SPARKLINE_HEIGHT: f64 = 18.0;
 
-/// The chart has no room for a scale, so `describe` names the quantity and the scale in its tooltip.
+/// Renders a tiny line chart. It has no room for a scale, so `describe` must name the quantity and the scale for the tooltip.
 pub(crate) fn sparkline(
     values: impl Fn() -> Vec<u32> + Send + Sync + 'static,
     describe: impl Fn(&[u32]) -> String + Send + Sync + 'static,

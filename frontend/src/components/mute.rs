@@ -8,7 +8,7 @@ use crate::components::{dynamic, local_seconds};
 use crate::memo::memo;
 use crate::state::OpenProblems;
 
-/// Empty unless the problem is muted.
+/// Renders the "Muted" label, or nothing if the problem is not muted.
 pub(crate) fn mute_pill(problem: Memo<Option<ProblemRow>>) -> AnyView {
     let until = memo(move |_| problem.read().as_ref()?.muted_until);
     let pill = move || {
@@ -18,7 +18,7 @@ pub(crate) fn mute_pill(problem: Memo<Option<ProblemRow>>) -> AnyView {
     dynamic(pill).into_any()
 }
 
-/// For the open problem that a lock belongs to.
+/// Renders the "Muted" label if the lock belongs to an open problem that is muted.
 pub(crate) fn lock_mute_pill(lock: ZnodePath) -> AnyView {
     let problems = expect_context::<OpenProblems>();
 

@@ -1,4 +1,4 @@
-//! The way on from a path that the open cluster does not have, for example after a switch of the cluster.
+//! Offers a way forward from a path that does not exist in the open cluster, for example after the user has switched clusters.
 
 use leptos::prelude::*;
 use zooscope_protocol::{Node, View, ZnodePath};

@@ -1,4 +1,4 @@
-//! Paths of znodes.
+//! Renders the paths of znodes.
 
 use leptos::prelude::*;
 use zooscope_protocol::ZnodePath;
@@ -8,7 +8,7 @@ use crate::format::{format_number, split_name, split_path, visible_name};
 use crate::lists::ancestors;
 use crate::router::{Page, Router};
 
-/// Long paths are truncated in the middle.
+/// Renders a path. A long path is truncated in the middle.
 pub(crate) fn path_text(path: &str) -> impl IntoView + use<> {
     let path = visible_name(path);
     let (head, tail, end) = split_path(&path);
@@ -33,7 +33,7 @@ pub(crate) fn wrapping_code(path: &str) -> AnyView {
     segments.collect::<Vec<_>>().into_any()
 }
 
-/// The console lists such a znode, but refuses requests that name it.
+/// Whether a path is too long to open. The console lists such a znode, but refuses requests that name it.
 pub(crate) fn is_too_long(path: &str) -> bool {
     path.len() > ZnodePath::MAX_OPEN_BYTES
 }
@@ -48,7 +48,7 @@ pub(crate) fn too_long_state(path: &str) -> AnyView {
     error_state("This path is too long to open", body)
 }
 
-/// The last segment, truncated at the start.
+/// Returns the last segment of a path. A long segment is truncated at its start.
 pub(crate) fn path_suffix(path: &str) -> String {
     const MAX_CHARS: usize = 40;
 
@@ -81,7 +81,7 @@ pub(crate) fn path_links(path: &str) -> AnyView {
     breadcrumbs(path, path == "/")
 }
 
-/// Like [`path_links`], and its first slash opens the root, which has no row in the tree.
+/// Like [`path_links`], but the first slash is a link to the root.
 pub(crate) fn path_links_from_root(path: &str) -> AnyView {
     breadcrumbs(path, true)
 }

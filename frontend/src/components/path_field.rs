@@ -11,7 +11,7 @@ use crate::memo::memo;
 use crate::router::Router;
 use crate::state::{use_cluster_view, views};
 
-/// The server also returns names that have the text in their middle.
+/// The number of names to request. It is larger than the number of suggestions, because the server also returns names that have the text in their middle.
 const MAX_NAMES: u32 = 200;
 const MAX_SUGGESTIONS: usize = 6;
 
@@ -19,13 +19,13 @@ const MAX_SUGGESTIONS: usize = 6;
 struct TypedPath {
     cluster: String,
     directory: ZnodePath,
-    /// The text up to the last slash, including it.
+    /// The typed text up to and including its last slash.
     head: String,
     name: String,
 }
 
 impl TypedPath {
-    /// `None` for a relative path without a `base`.
+    /// Splits the typed text into a directory and the start of a name. Returns `None` for a relative path without a `base`.
     fn parse(cluster: String, base: Option<&str>, text: &str) -> Option<Self> {
         let (head, name) = text.split_at(text.rfind('/').map_or(0, |slash| slash + 1));
         let directory = match head.strip_suffix('/') {
@@ -59,7 +59,7 @@ impl TypedPath {
         (self.cluster, views::Children(range))
     }
 
-    /// Empty for the name of an existing znode, so that the list does not cover the form after a whole path.
+    /// Returns the completions of the typed name. There are none if a znode has exactly that name, so that the list does not cover the form once the path is complete.
     fn suggestions(&self, children: &ChildList) -> Vec<String> {
         let names = children.rows.iter().map(|child| &child.name);
         if names.clone().any(|name| *name == self.name) {
@@ -75,15 +75,15 @@ impl TypedPath {
     }
 }
 
-/// Where a field has its path.
+/// The part of a field's text that is a path.
 pub(crate) enum PathSyntax {
-    /// The whole text, which may be relative to `base`.
+    /// The whole text is a path, which may be relative to `base`.
     Whole { base: Option<String> },
-    /// A last term `path:/a/b`.
+    /// The path is in the last term of a filter, which has the form `path:/a/b`.
     FilterTerm,
 }
 
-/// The completed texts, from `cluster` or else from the cluster of the page.
+/// Returns the completions for the text of a field. The paths come from `cluster`, or else from the cluster of the page.
 pub(crate) fn follow_suggestions(
     syntax: PathSyntax,
     cluster: Option<RwSignal<String>>,
@@ -101,7 +101,7 @@ pub(crate) fn follow_suggestions(
     });
     let children = use_cluster_view(move || typed.get().map(TypedPath::children_view));
 
-    // The children of the same directory stay while the next ones load.
+    // While the next children are loading, the previous ones are still used if they are from the same directory.
     let suggestions = move || {
         let typed = typed.get()?;
         let (cluster, View::Children(range)) = children.source()? else {
@@ -115,12 +115,12 @@ pub(crate) fn follow_suggestions(
     memo(move |_| suggestions().unwrap_or_default())
 }
 
-/// The suggestions of a combobox. None is selected at first, so Enter keeps its meaning until an arrow key is pressed.
+/// The suggestions of a combobox. No suggestion is selected at first, so Enter keeps its usual meaning until an arrow key is pressed.
 #[derive(Clone, Copy)]
 pub(super) struct PathCompletion {
     testid: &'static str,
     is_typing: RwSignal<bool>,
-    /// Each is the new text of the field.
+    /// The suggestions. Each one is a complete new text for the field.
     suggestions: Memo<Vec<String>>,
     selected: RwSignal<Option<usize>>,
     set_text: Callback<String>,
@@ -147,13 +147,13 @@ impl PathCompletion {
         }
     }
 
-    /// A field also loses the focus when it is removed, after its signals.
+    /// Records whether the user is typing. The signals may be disposed already, because a field also loses the focus when it is removed.
     pub(super) fn set_typing(self, is_typing: bool) {
         self.is_typing.try_set(is_typing);
         self.selected.try_set(None);
     }
 
-    /// Reactive.
+    /// Whether the list of suggestions is shown. Reactive.
     pub(super) fn is_open(self) -> bool {
         !self.suggestions.read().is_empty()
     }
@@ -162,7 +162,7 @@ impl PathCompletion {
         format!("{}-paths", self.testid)
     }
 
-    /// Reactive.
+    /// Returns the element ID of the selected suggestion. Reactive.
     pub(super) fn selected_id(self) -> Option<String> {
         let index = self.selected.get()?;
         if !self.is_open() {
@@ -172,7 +172,7 @@ impl PathCompletion {
         Some(self.option_id(index))
     }
 
-    /// Returns whether the open list has used the key.
+    /// Handles a key press, and returns whether the open list of suggestions has consumed it.
     pub(super) fn handle_key(self, event: &web_sys::KeyboardEvent) -> bool {
         let Some(last) = self.suggestions.read_untracked().len().checked_sub(1) else {
             return false;
@@ -208,7 +208,7 @@ impl PathCompletion {
     }
 
     fn option(self, index: usize, text: &str) -> impl IntoView + use<> {
-        // The list closes when the field loses the focus, before a click would arrive.
+        // A suggestion is chosen when the mouse button is pressed. A click would come too late, because the list closes as soon as the field loses the focus.
         let press = move |event: web_sys::MouseEvent| {
             event.prevent_default();
             self.accept(index);
@@ -237,10 +237,10 @@ pub(crate) fn PathField(
     label: &'static str,
     testid: &'static str,
     value: RwSignal<String>,
-    /// By default the cluster of the page.
+    /// The cluster whose paths are suggested. The default is the cluster of the page.
     #[prop(optional)]
     cluster: Option<RwSignal<String>>,
-    /// The directory of relative paths.
+    /// The directory that relative paths start from.
     #[prop(optional)]
     base: Option<String>,
     #[prop(optional)] hint: Option<&'static str>,

@@ -11,18 +11,18 @@ use crate::router::{RECIPES_PANEL, Route, Router};
 use crate::state::{ClusterState, Subscription, shows_files};
 use crate::text;
 
-/// What a list shows. Keep it in a memo, so that the list is not redrawn for each row.
+/// The state of a list: loading, empty, or with rows. Keep it in a memo, so that the list is not redrawn whenever a row changes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ListState {
     Loading,
     Empty,
-    /// Empty because of the filter.
+    /// The list is empty because nothing matches the filter.
     NoMatch,
     Rows,
 }
 
 impl ListState {
-    /// Reactive.
+    /// Returns the state of a list that has `row_count` rows from `view`. Reactive.
     pub(crate) fn of(view: Subscription, row_count: usize) -> Self {
         match row_count {
             _ if !view.is_ready() => Self::Loading,
@@ -39,7 +39,7 @@ impl ListState {
     }
 }
 
-/// What the page of one lock, queue, session or znode shows.
+/// The state of the page of one lock, queue, session or znode.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum DetailState {
     Loading,
@@ -92,7 +92,7 @@ pub(crate) fn absence_note(text: &'static str) -> AnyView {
     .into_any()
 }
 
-/// The parts of the cluster that a live mirror does not show.
+/// Renders a note about the parts of the cluster that the live mirror cannot show.
 pub(crate) fn blind_spots() -> AnyView {
     let cluster = expect_context::<ClusterState>();
     let notes = memo(move |_| {
@@ -136,7 +136,7 @@ fn with_evidence(claim: impl Fn() -> AnyView + Send + 'static) -> AnyView {
     .into_any()
 }
 
-/// `next_step` is a link or button below the text.
+/// Renders the placeholder for empty content. `next_step` is a link or a button below the text.
 pub(super) fn empty_state_with(
     icon: Icon,
     title: impl Into<String>,
@@ -169,7 +169,7 @@ pub(crate) fn no_matches(key: &'static str) -> AnyView {
     })
 }
 
-/// For an empty list of locks or queues.
+/// Renders the placeholder for an empty list of locks or queues.
 pub(crate) fn nothing_detected(icon: Icon, title: &'static str, body: &'static str) -> AnyView {
     let router = expect_context::<Router>();
     with_evidence(move || {

@@ -108,7 +108,7 @@ pub(crate) fn plan_changes(plan: &Plan, charset: Charset) -> AnyView {
     });
 
     let znodes = matches!(plan.work.action, Action::DeleteTree(_)).then(|| {
-        // The steps delete children first.
+        // The steps delete children first, so they are reversed to list parents first.
         let steps = plan.work.steps.iter().rev();
         let deleted = steps.filter_map(|step| match step {
             Step::Delete { path, .. } if path.is_within(&plan.scope) => Some(path.clone()),
@@ -122,7 +122,7 @@ pub(crate) fn plan_changes(plan: &Plan, charset: Charset) -> AnyView {
     view! { {data} {znodes} }.into_any()
 }
 
-/// `paths` are the first of `count`.
+/// Renders a list of `count` paths, of which `paths` are the first ones.
 pub(crate) fn path_list(title: &'static str, paths: &[ZnodePath], count: u32) -> AnyView {
     let item = |path: &ZnodePath| view! { <li class="mono">{visible_name(path.as_str())}</li> };
     let more = count.saturating_sub(paths.len() as u32);
@@ -182,7 +182,7 @@ pub(crate) fn warning_list(
     (notes.iter().map(team_note).collect_view(), risks)
 }
 
-/// The team's notes, and the risks in short. The details of the dialog need the whole [`warning_list`].
+/// Renders the team's notes and a short form of the risks. The dialog must also show the full [`warning_list`] in its details.
 pub(crate) fn risk_summary(warnings: &[Statement<Warning>], notes: &[TeamNote]) -> AnyView {
     let risks = risk_sentences(warnings);
     let risks = (!risks.is_empty()).then(|| {
@@ -192,7 +192,7 @@ pub(crate) fn risk_summary(warnings: &[Statement<Warning>], notes: &[TeamNote]) 
     (risks, notes.iter().map(team_note).collect_view()).into_any()
 }
 
-/// Plans list their main risk first.
+/// Renders one sentence for each risk. The first is emphasised, because plans list their main risk first.
 pub(crate) fn risk_sentences(warnings: &[Statement<Warning>]) -> Vec<AnyView> {
     let risks = warnings.iter().filter_map(|warning| {
         let risk = prose(text::risk(warning.code(), &warning.to_string())?);
@@ -205,7 +205,7 @@ pub(crate) fn risk_sentences(warnings: &[Statement<Warning>]) -> Vec<AnyView> {
     risks.enumerate().map(sentence).collect()
 }
 
-/// For an action that has failed, or is incomplete. `done` says what it has achieved.
+/// Renders the result of an action that has failed or is incomplete. `done` says what the action has achieved.
 pub(crate) fn result_panel(result: &ExecutionResult, done: String, excluded: u32) -> AnyView {
     let router = expect_context::<Router>();
     let (level, title) = match result.outcome {
@@ -257,7 +257,7 @@ struct ZnodeRow {
     change: Option<&'static str>,
 }
 
-/// The differences come first.
+/// Returns a row for each znode of the old and the new plan. The znodes that differ come first.
 fn znode_rows(old: &[ExpectedZnode], now: &[ExpectedZnode]) -> Vec<ZnodeRow> {
     let key = |znode: &ExpectedZnode| (znode.path.clone(), znode.czxid, znode.version);
     let old_keys: HashSet<_> = old.iter().map(key).collect();
@@ -279,7 +279,7 @@ fn znode_rows(old: &[ExpectedZnode], now: &[ExpectedZnode]) -> Vec<ZnodeRow> {
     rows
 }
 
-/// `now` is the new plan, if it differs.
+/// Renders the table of a plan's znodes. `now` holds the znodes of the new plan, if the plan has changed.
 pub(crate) fn znode_table(
     old: &[ExpectedZnode],
     now: Option<&[ExpectedZnode]>,
@@ -341,7 +341,7 @@ pub(crate) fn excluded_znodes(excluded: &[ExcludedZnode]) -> impl IntoView + use
 }
 
 struct CollapsibleRows {
-    /// Only the first ones, until the button is pressed.
+    /// The rows. Only the first few are shown until the button is pressed.
     rows: AnyView,
     show_all: AnyView,
 }

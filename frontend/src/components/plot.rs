@@ -23,7 +23,7 @@ use crate::timeline::{CHART_WIDTH, Shape, TimeRange, mark_class};
 const ZOOM_FACTOR: f64 = 1.5;
 /// How far Page Up and Page Down move a chart, as a share of its width.
 const PAN_SHARE: f64 = 0.5;
-/// The pixels that a label of the axis needs.
+/// The width that a label of the axis needs, in pixels.
 const AXIS_LABEL_WIDTH: f64 = 84.0;
 const HATCH: &str = "hatch";
 
@@ -43,7 +43,7 @@ pub(crate) fn hatch_pattern() -> AnyView {
     .into_any()
 }
 
-/// Times without data are hatched. `marks` are drawn above the other shapes.
+/// Renders the shapes of a chart, and hatches the periods without data. `marks` are drawn on top of the other shapes.
 pub(crate) fn time_shapes(
     gaps: impl Fn() -> Vec<(f64, f64)> + Send + 'static,
     shapes: impl Fn() -> Vec<Shape> + Send + 'static,
@@ -79,14 +79,14 @@ fn pointer_position(element: NodeRef<Div>, event: &web_sys::MouseEvent) -> Optio
     Some(share.clamp(0.0, 1.0) * CHART_WIDTH)
 }
 
-/// The width of an element in pixels. 0 until it is measured.
+/// Returns the width of an element in pixels, which is 0 until it has been measured.
 pub(crate) fn measured_width(element: NodeRef<Div>) -> Memo<f64> {
     let size = RwSignal::new(Size::default());
     observe_size(element, size);
     memo(move |_| size.read().width)
 }
 
-/// As many times as fit, above or below a chart.
+/// Renders the time axis above or below a chart, with as many labels as fit.
 pub(crate) fn time_axis(range: impl Fn() -> TimeRange + Send + 'static) -> AnyView {
     let element = NodeRef::<Div>::new();
     let width = measured_width(element);
@@ -109,7 +109,7 @@ pub(crate) fn time_axis(range: impl Fn() -> TimeRange + Send + 'static) -> AnyVi
     view! { <div node_ref=element><svg class="time-axis" aria-hidden="true">{dynamic(labels)}</svg></div> }.into_any()
 }
 
-/// Chooses the span of the page's charts, or ends their zoom.
+/// Renders the control that chooses the time span of the page's charts, or resets their zoom.
 pub(crate) fn span_control() -> AnyView {
     let rewind = expect_context::<Rewind>();
     let is_zoomed = memo(move |_| rewind.zoom.read().is_some());
@@ -140,19 +140,19 @@ pub(crate) struct Plot {
     pub(crate) range: Memo<TimeRange>,
     /// How often an arrow key must be pressed to cross the chart.
     pub(crate) key_steps: Signal<usize>,
-    /// The values at a time, for screen readers. Reactive.
+    /// Describes the values at a given time for screen readers. The function may read signals.
     pub(crate) describe: Arc<dyn Fn(Timestamp) -> String + Send + Sync>,
-    /// Rewinds the page.
+    /// Called to rewind the page to the time that the user has chosen.
     pub(crate) open: Callback<Timestamp>,
 }
 
 impl Plot {
-    /// A drag zooms.
+    /// Renders the plot around `content`. Dragging over it zooms in.
     pub(crate) fn view(self, content: AnyView) -> AnyView {
         self.selecting_view(content, None)
     }
 
-    /// With `select`, a drag or Shift and an arrow key select a time instead, and Escape calls it with `None`.
+    /// Like [`Self::view`]. If `select` is given, a drag or Shift with an arrow key selects a period instead of zooming, and Escape calls `select` with `None`.
     pub(crate) fn selecting_view(
         self,
         content: AnyView,
@@ -179,7 +179,7 @@ impl Plot {
             )
         };
 
-        // A drag covers the time between its start and the cursor. A finger sends no click at its end, but a mouse does.
+        // A drag covers the time between its start and the cursor. At the end of a drag the browser sends a click for a mouse, but not for a finger.
         let anchor = RwSignal::new(None::<Timestamp>);
         let dragged = StoredValue::new(false);
         let start_drag = move |event: web_sys::PointerEvent| {
@@ -296,7 +296,7 @@ impl Plot {
                 on:pointerup=end_drag
                 on:pointermove=move |event| pointed.set(time(&event))
                 on:pointerleave=move |event| {
-                    // A finger leaves before its click.
+                    // Only a mouse clears the cursor here. For a finger, the browser sends this event before the click.
                     if event.pointer_type() == "mouse" {
                         leave();
                     }
@@ -315,7 +315,7 @@ impl Plot {
     }
 }
 
-/// The cursor of the page's charts, and the moment that the page shows.
+/// Renders two vertical lines: the cursor that the page's charts share, and the moment that the page shows.
 fn cursor_lines(range: Memo<TimeRange>) -> AnyView {
     let rewind = expect_context::<Rewind>();
 

@@ -8,14 +8,14 @@ use leptos::prelude::*;
 use crate::browser::keep_focus;
 use crate::memo::memo;
 
-/// All parts have one type, to keep the program small. Closures would each add their own rendering code.
+/// A part of the page that updates itself. All such parts have this one type to keep the program small, because each closure type would add its own rendering code.
 pub(crate) type Dynamic = Arc<Mutex<dyn FnMut() -> AnyView + Send>>;
 
 pub(crate) fn dynamic<V: IntoView + 'static>(render: impl Fn() -> V + Send + 'static) -> Dynamic {
     Arc::new(Mutex::new(move || render().into_any()))
 }
 
-/// Renders the content each time the condition becomes true. Other changes keep it, with its focus and its input.
+/// Renders the content each time the condition becomes true. While the condition stays true, the content is not rendered again, so it keeps its focus and its input.
 pub(crate) fn when<V: IntoView + 'static>(
     condition: impl Fn() -> bool + Send + Sync + 'static,
     content: impl Fn() -> V + Send + 'static,
@@ -23,7 +23,7 @@ pub(crate) fn when<V: IntoView + 'static>(
     conditional(Box::new(condition), Box::new(move || content().into_any()))
 }
 
-/// Not generic, to keep the program small.
+/// Implements [`when`]. This function is not generic, to keep the program small.
 fn conditional(
     condition: Box<dyn Fn() -> bool + Send + Sync>,
     content: Box<dyn Fn() -> AnyView + Send>,
@@ -32,7 +32,7 @@ fn conditional(
     dynamic(move || is_shown.get().then(|| untrack(&content)))
 }
 
-/// Not generic over the row type, to keep the program small.
+/// Renders one row for each key. The rows are converted to `AnyView`, so that the rendering code is not compiled again for each row type.
 pub(crate) fn keyed_rows<K, V>(
     keys: impl Fn() -> Vec<K> + Send + Sync + 'static,
     render: impl Fn(K, ReadSignal<usize>) -> V + Send + Sync + 'static,
@@ -51,7 +51,7 @@ type Keys<K> = Box<dyn Fn() -> Vec<K> + Send + Sync>;
 type Render<K> = Arc<dyn Fn(K, ReadSignal<usize>) -> AnyView + Send + Sync>;
 
 fn rows<K: Clone + Eq + Hash + Send + Sync + 'static>(keys: Keys<K>, render: Render<K>) -> AnyView {
-    // Leptos removes a row from the DOM to move it.
+    // Leptos moves a row by removing it from the DOM, which would drop its focus.
     let keys = move || {
         keep_focus();
         keys()
@@ -60,14 +60,14 @@ fn rows<K: Clone + Eq + Hash + Send + Sync + 'static>(keys: Keys<K>, render: Ren
         .into_any()
 }
 
-/// The current value, or the last one while a deleted row is still shown.
+/// Returns a memo that keeps its last value when `current` returns `None`, for example while a deleted row is still shown.
 pub(crate) fn latest<T: Clone + PartialEq + Send + Sync + 'static>(
     current: impl Fn() -> Option<T> + Send + Sync + 'static,
 ) -> Memo<Option<T>> {
     memo(move |before: Option<&Option<T>>| current().or_else(|| before.cloned().flatten()))
 }
 
-/// A reactive text of a row. Empty without the row.
+/// Returns a signal with a text made from the data of a row. The text is empty while there is no data.
 pub(crate) fn text_of<T: Send + Sync + 'static>(
     value: Memo<Option<T>>,
     text: fn(&T) -> String,
@@ -75,7 +75,7 @@ pub(crate) fn text_of<T: Send + Sync + 'static>(
     Signal::derive(move || value.read().as_ref().map(text).unwrap_or_default())
 }
 
-/// Increases whenever a signal that `track` reads changes.
+/// Returns a counter that increases whenever a signal that `track` reads changes.
 pub(crate) fn change_count(track: impl Fn() + Send + Sync + 'static) -> Memo<u32> {
     memo(move |before: Option<&u32>| {
         track();

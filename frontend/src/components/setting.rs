@@ -8,12 +8,12 @@ use zooscope_protocol::{Permission, ZnodePath};
 use crate::components::guarded_button;
 use crate::state::Permissions;
 
-/// How the form of a setting starts.
+/// The initial values of the form for a setting.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct SettingStart {
-    /// Empty if the user has to enter it.
+    /// The path of the setting. It is empty if the user has to enter it.
     pub(crate) path: String,
-    /// The limit that is prefilled with twice the highest value seen.
+    /// The limit whose field is prefilled with a proposal: twice the highest value seen so far.
     pub(crate) proposes: Option<Limit>,
     pub(crate) kind: Option<DeclaredKind>,
 }
@@ -27,7 +27,7 @@ impl SettingStart {
     }
 }
 
-/// The open dialog. It belongs to the frame, because the problem that it was opened from may end meanwhile.
+/// The state of the open setting dialog. It lives in the frame around the page, because the problem from which it was opened may end while it is open.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct SettingDialog(pub(crate) RwSignal<Option<SettingStart>>);
 
@@ -53,7 +53,7 @@ pub(crate) fn settings_button(path: &impl ToString) -> AnyView {
     setting_button("open-setting", "Settings…", SettingStart::at(path))
 }
 
-/// Confirms or denies a guess.
+/// Renders the buttons that confirm or deny the console's guess about the kind of a path.
 pub(crate) fn guess_buttons(path: &ZnodePath, guess: DeclaredKind) -> AnyView {
     let start = |kind| SettingStart {
         kind: Some(kind),
@@ -74,7 +74,7 @@ pub(crate) fn guess_buttons(path: &ZnodePath, guess: DeclaredKind) -> AnyView {
         .into_any()
 }
 
-/// For the locks of a deadlock that may be elections.
+/// Renders a button for each lock of a deadlock that may really be an election. The button declares it as one.
 pub(crate) fn election_buttons(locks: &[ZnodePath]) -> Vec<AnyView> {
     let button = |lock: &ZnodePath| {
         let start = SettingStart {

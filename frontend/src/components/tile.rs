@@ -48,7 +48,7 @@ impl Trend {
         scale_top(self.steps.highest().unwrap_or_default())
     }
 
-    /// Both axes. It names no peak, because the live figure beside the chart can exceed that of the columns.
+    /// Describes the ranges of both axes. The text names no peak, because the live figure beside the chart can exceed the highest column.
     fn scale(&self) -> String {
         let top = self.quantity.format(self.top());
         format!("0–{top} · {}", text::chart_span(self.range.span_ms()))
@@ -63,7 +63,7 @@ impl Trend {
     }
 }
 
-/// An area that starts at zero. Unknown times are hatched.
+/// Renders a trend as an area whose scale starts at zero. Periods without data are hatched.
 pub(crate) fn trend_shapes(trend: Signal<Trend>) -> AnyView {
     let gaps = move || {
         let trend = trend.read();
@@ -98,12 +98,12 @@ pub(crate) fn trend_chart(trend: Signal<Trend>) -> AnyView {
     .into_any()
 }
 
-/// A key figure. Its level colours the figure and the chart. It is left out while its figure is unknown.
+/// A tile with a key figure. Its level colours the figure and the chart. The tile is left out while its figure is unknown.
 #[derive(Clone, Copy)]
 pub(crate) struct Tile {
     pub(crate) label: &'static str,
     pub(crate) figure: Signal<String>,
-    /// Follows the figure, so it must not begin with a digit.
+    /// The text that directly follows the figure, so it must not begin with a digit.
     pub(crate) note: Signal<String>,
     pub(crate) level: Signal<Level>,
     pub(crate) trend: Option<Signal<Trend>>,

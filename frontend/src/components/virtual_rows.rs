@@ -16,9 +16,9 @@ use crate::lists::{OrderInput, StableOrder, scroll_to, visible};
 use crate::memo::memo;
 use crate::state::{Stream, browser_time_ms};
 
-/// Narrower lists have two lines per row.
+/// A list that is narrower than this many pixels has two lines per row.
 const NARROW_WIDTH: f64 = 620.0;
-/// The heights of rows are the same as in the style sheet.
+/// The row heights here must match those in the style sheet.
 const ONE_LINE_HEIGHT: f64 = 32.0;
 const DENSE_LINE_HEIGHT: f64 = 24.0;
 const DENSE_LINE_HEIGHT_ON_PHONES: f64 = 40.0;
@@ -28,7 +28,7 @@ const TWO_LINE_HEIGHT: f64 = 56.0;
 const LANE_HEIGHT: f64 = 38.0;
 const SELECTED_ROW: &str = "[data-row][aria-selected=true]";
 
-/// In pixels.
+/// The size of an element, in pixels.
 #[derive(Clone, Copy, Default, PartialEq)]
 pub(super) struct Size {
     pub(super) width: f64,
@@ -56,7 +56,7 @@ impl ListHandle {
         }
     }
 
-    /// For a list in which some rows are headings.
+    /// Creates the handle for a list in which some rows are headings.
     pub(crate) fn with_groups() -> Self {
         Self {
             has_groups: true,
@@ -97,7 +97,7 @@ impl ListHandle {
         });
 
         Effect::new(move || {
-            // Run again even if the order did not change.
+            // Tracking the ticks makes this effect run again even if the order has not changed.
             ticks.track();
             let tick = move || {
                 let _ = ticks.try_update(|ticks| *ticks = ticks.wrapping_add(1));
@@ -117,7 +117,7 @@ impl ListHandle {
         order
     }
 
-    /// For the container. [`Self::stable_order`] pauses while the pointer or the focus is inside it.
+    /// Returns the attributes for the list's container. They pause [`Self::stable_order`] while the pointer or the focus is inside it.
     pub(crate) fn attributes(self) -> impl Attribute {
         let focus_left = move |event: web_sys::FocusEvent| {
             // The list may lose the focus after it was removed.
@@ -173,20 +173,20 @@ pub(crate) struct ListKind {
 /// How many lines a row has.
 #[derive(Clone, Copy)]
 pub(crate) enum Lines {
-    /// One low line, except on phones.
+    /// A row has one line of reduced height, except on phones.
     Dense,
-    /// Two on a narrow screen.
+    /// A row has one line, or two on a narrow screen.
     ByWidth,
     /// Like `ByWidth`, with room for a chart.
     WithChart,
     /// Like `ByWidth`, with room for a line of small print.
     WithDetail,
     Two,
-    /// A lane of a chart, with room for two short lines.
+    /// A row is a lane of a chart, with room for two short lines.
     Lane,
 }
 
-/// `slice` returns the keys of a range. Rows read their data from signals, so that they are rendered only once.
+/// Renders the visible rows of a long list. `slice` returns the keys of a range of rows. Each row is rendered only once, so it must read its data from signals.
 pub(crate) fn virtual_rows<K: Clone + Eq + Hash + Send + Sync + 'static>(
     handle: ListHandle,
     kind: ListKind,
@@ -206,7 +206,7 @@ pub(crate) fn virtual_rows<K: Clone + Eq + Hash + Send + Sync + 'static>(
     scroll_container(handle, kind, head, count, Box::new(rows))
 }
 
-/// `rows` renders the visible range. Not generic over the rows, to keep the program small.
+/// Renders the scrolling container, in which `rows` renders the visible range. This function is not generic over the rows, to keep the program small.
 fn scroll_container(
     handle: ListHandle,
     kind: ListKind,
@@ -246,9 +246,9 @@ fn scroll_container(
     };
 
     let tabindex = match kind.role {
-        // The keyboard must be able to scroll rows that take no focus.
+        // If the rows take no focus, the container must take it, so that the keyboard can scroll it.
         "group" => Some("0"),
-        // A tree keeps the focus while it scrolls to another row.
+        // The container of a tree holds the focus while the tree scrolls to another row.
         "tree" => Some("-1"),
         _ => None,
     };
@@ -282,7 +282,7 @@ fn scroll_container(
     }
 }
 
-/// For a list on a scrolling page. It grows with its rows, up to a limit in the style sheet.
+/// Wraps a list that is on a scrolling page. The box grows with its rows, up to a limit in the style sheet.
 pub(crate) fn rows_box(
     class: &'static str,
     count: Memo<usize>,
@@ -312,7 +312,7 @@ pub(super) fn observe_size(element: NodeRef<Div>, size: RwSignal<Size>) {
                 height: f64::from(measured.client_height()),
             };
 
-            // Hidden lists keep their last size.
+            // A hidden list has a width of 0. It keeps its last size instead.
             if now.width > 0.0 {
                 let _ = size.try_maybe_update(|size| (std::mem::replace(size, now) != now, ()));
             }
@@ -346,7 +346,7 @@ pub(crate) fn focused_row() -> Option<web_sys::Element> {
         .flatten()
 }
 
-/// If no row has the focus, starts with the selected one, or else with the first.
+/// Moves the focus to the next or previous row. If no row has the focus, it focuses the selected row, or else the first.
 pub(crate) fn focus_next_row(forward: bool) -> bool {
     let current = focused_row();
     let next = match &current {
@@ -361,7 +361,7 @@ pub(crate) fn focus_next_row(forward: bool) -> bool {
     has_rows
 }
 
-/// Takes the focus from a row of the list beside the open page, unless that row is the selected one. Shortcuts would act on it.
+/// Moves the focus to the selected row if another row of the list beside the open page has it. Otherwise shortcuts would act on that other row.
 pub(crate) fn focus_selected_row() {
     let is_other = |row: &web_sys::Element| {
         let selector = ".split.open > .page:first-child [aria-selected=false]";
@@ -374,7 +374,7 @@ pub(crate) fn focus_selected_row() {
     }
 }
 
-/// Narrow screens hide the list beside the open page.
+/// Returns the first visible row that matches `selector`. Narrow screens hide the list while a page is open beside it.
 fn visible_row(selector: &str) -> Option<web_sys::Element> {
     let rows = document().query_selector_all(selector).ok()?;
     let mut rows = (0..rows.length()).filter_map(|index| rows.item(index)?.dyn_into().ok());

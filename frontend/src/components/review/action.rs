@@ -19,12 +19,12 @@ use crate::router::{Page, Route};
 use crate::state::{ActionReview, Review, Stage, ViewHandle};
 use crate::text;
 
-/// `job` is shown instead if the console answers with the plan of a job.
+/// Builds the dialog's content for a single action. `job` is shown instead if the console answers with the plan of a job.
 pub(super) fn content(dialog: Dialog, review: ActionReview, job: Content) -> Content {
     let review = StoredValue::new(review);
     let target = replan_on_change(review, dialog.stage, move || dialog.plan()).lock;
 
-    // The last stage has no plan.
+    // The last plan is remembered, because the stage that holds the result has no plan.
     let last_plan = StoredValue::new(None);
     Effect::new(move || {
         if let Some(body) = dialog.stage.read().plan() {
@@ -57,7 +57,7 @@ pub(super) fn content(dialog: Dialog, review: ActionReview, job: Content) -> Con
     Content {
         plan: Box::new(plan),
         result: view! { {dynamic(result)} {job.result} }.into_any(),
-        // The new holder needs a new review.
+        // If the lock has a new holder, releasing that holder needs a new review.
         replacement: Callback::new(move |()| {
             successor(target, review.get_value()).map(Review::Action)
         }),
@@ -114,7 +114,7 @@ fn plan_view(
     .into_any()
 }
 
-/// `done` is the plan, if it was executed in part.
+/// Renders the result of an action. `done` is the plan, if a part of it was executed.
 pub(super) fn result_view(
     dialog: Dialog,
     review: StoredValue<ActionReview>,
@@ -142,7 +142,7 @@ pub(super) fn result_view(
     };
     let can_undo = done.is_some_and(|body| body.requirements.undo);
 
-    // The button that had the focus is gone.
+    // Close gets the focus, because the button that had it is gone.
     request_animation_frame(|| set_focus(find_element("dialog [data-testid=plan-close]")));
 
     view! {

@@ -21,7 +21,7 @@ pub(super) struct ConfirmFields {
     pub(super) reason: RwSignal<String>,
     pub(super) ticket: RwSignal<String>,
     pub(super) confirmation: RwSignal<String>,
-    /// Whether the chosen place of a requeue has no valid value, so that the plan is that of another place.
+    /// Whether the place chosen for a requeued item still lacks a valid value. The shown plan is then for a different place.
     pub(super) lacks_place: RwSignal<bool>,
 }
 
@@ -60,7 +60,7 @@ impl ConfirmFields {
     }
 }
 
-/// All of these are reactive.
+/// All methods of this block read signals.
 impl Dialog {
     fn approval_state(self) -> Option<OperationState> {
         self.approval.read().as_ref().map(|request| request.state)
@@ -79,13 +79,13 @@ impl Dialog {
         is_required && self.approval_state() != Some(OperationState::Approved)
     }
 
-    /// `None` if the plan can be executed. Empty if the dialog shows the reason elsewhere.
+    /// Returns why the plan cannot be executed, or `None` if it can. The text is empty if the dialog shows the reason elsewhere.
     pub(super) fn disabled_reason(self, cluster: ClusterState) -> Option<String> {
         if let Some(input) = self.input {
             if let Some(problem) = input.problem() {
                 return Some(problem);
             }
-            // The plan is on its way. Until then, only an earlier one can tell what is required.
+            // The plan for the current input is still loading. Until it arrives, only an earlier plan can tell which fields are required.
             if input.is_outdated() && !matches!(*self.stage.read(), Stage::Ready(_)) {
                 return cluster.disabled_reason.get();
             }
@@ -152,7 +152,7 @@ fn cancel(dialog: Dialog) -> AnyView {
     button("plan-cancel", "Cancel", move || dialog.close())
 }
 
-/// Leads to the review of the request to release.
+/// Renders the footer that leads to the review for asking the holder to release the lock.
 fn revoke_footer(dialog: Dialog, review: ActionReview) -> AnyView {
     let holder = review.action.target().cloned();
     let request = holder.map(|holder| {
@@ -180,7 +180,7 @@ fn execution_form(dialog: Dialog) -> AnyView {
     let confirmation = memo(move |_| dialog.shown_plan.read().as_ref()?.confirmation().cloned());
     let confirmation = move || Some(confirmation_field(dialog, confirmation.get()?));
 
-    // A requeue changes its action with the state of its item.
+    // The stage is tracked because the action of a requeue changes with the state of its item.
     let is_destructive = move || {
         dialog.stage.track();
         let review = dialog.review.read_value();
@@ -216,8 +216,7 @@ enum Field {
     Confirmation,
 }
 
-/// The field that gets the focus: the first required one, or else the reason. A release begins with its options, and a form with its
-/// own fields.
+/// Returns the field that gets the focus: the first required field, or else the reason. Returns `None` for a release and for a form, which focus their options or their own fields.
 fn first_field(dialog: Dialog) -> Option<Field> {
     if dialog.input.is_some() || dialog.review.read_value().kind() == ActionKind::Release {
         return None;
@@ -239,7 +238,7 @@ fn reason_and_ticket(dialog: Dialog) -> AnyView {
         focus_field_on_mount(reason_field);
     }
 
-    // An approval is valid only for its reason and ticket.
+    // The fields are locked once approval is requested, because an approval is valid only for its reason and ticket.
     let is_read_only = move || {
         matches!(
             dialog.approval_state(),
@@ -334,7 +333,7 @@ fn confirmation_field(dialog: Dialog, confirmation: Confirmation) -> AnyView {
     .into_any()
 }
 
-/// Announces an approval and a step-up.
+/// Renders the notes that tell the user in advance that an approval or a step-up will be needed.
 fn notes(dialog: Dialog) -> AnyView {
     let will_request = move || {
         dialog.needs_approval() && dialog.approval_state().is_none() && !dialog.is_working()

@@ -1,7 +1,6 @@
-//! Plans the input of a review dialog with fields, while the user types.
+//! Requests plans for the input of a review dialog that has its own fields, while the user types.
 //!
-//! These plans are dry runs, which the server neither keeps nor audits. On submit the dialog requests the real plan, and executes it
-//! if it is the one that is shown.
+//! These plans are dry runs, which the server neither keeps nor audits. On submit the dialog requests the real plan, and executes it if it equals the plan that is shown.
 
 use std::time::Duration;
 
@@ -25,17 +24,17 @@ pub(super) struct InputState {
     /// Whether the stage belongs to an earlier input.
     is_outdated: RwSignal<bool>,
     is_submitting: StoredValue<bool>,
-    /// Counts inputs and requests, so that only the newest request gets its response.
+    /// A counter that increases with each input and each request. A response is used only if the counter has not changed since its request.
     turn: StoredValue<u32>,
     dry_run: StoredValue<DryRun>,
 }
 
-/// Only one runs at a time.
+/// The state of the dry runs, of which only one runs at a time.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum DryRun {
     Idle,
     Running,
-    /// The next one, which has this turn, waits for the running one.
+    /// A dry run is running, and the next one waits for it. The value is the `turn` of the waiting one.
     Queued(u32),
 }
 
@@ -51,17 +50,17 @@ impl InputState {
         }
     }
 
-    /// Reactive.
+    /// Returns what is wrong with the current input, if anything. Reactive.
     pub(super) fn problem(self) -> Option<String> {
         self.review.read().as_ref().err().cloned()
     }
 
-    /// Reactive.
+    /// Whether the stage belongs to an earlier input. Reactive.
     pub(super) fn is_outdated(self) -> bool {
         self.is_outdated.get()
     }
 
-    /// Whether a submit only shows the plan. Reactive.
+    /// Whether submitting the form would only show the plan, instead of executing it. Reactive.
     pub(super) fn needs_review(self) -> bool {
         self.is_outdated() && matches!(*self.review.read(), Ok(Review::Job(_)))
     }
@@ -69,7 +68,7 @@ impl InputState {
     pub(super) fn plan_while_typing(self, dialog: Dialog) {
         let was_job = StoredValue::new(false);
 
-        // After a connection loss, only a missing plan is requested again. The user may be typing the confirmation of a shown one.
+        // After a connection loss, the plan is requested again only if there is none. If a plan is shown, the user may be typing its confirmation.
         let retry = Trigger::new();
         Effect::new(move |was_enabled: Option<bool>| {
             let is_enabled = self.cluster.disabled_reason.with(Option::is_none);
@@ -96,7 +95,7 @@ impl InputState {
                 return dialog.stage.set(Stage::Planning);
             }
 
-            // The plan of a job reads its whole subtree. After the first one, the user asks for the next.
+            // Planning a job reads its whole subtree, so only the first plan is requested automatically. The user must ask for further ones.
             let is_next_job = is_job && was_job.get_value();
             was_job.set_value(is_job);
             if is_next_job {
@@ -163,7 +162,7 @@ impl InputState {
                 (Err(error), _) => (Stage::Refused(error), false),
                 (Ok(new), Some(shown)) if is_same_plan(&shown, &new) => (Stage::Ready(new), true),
                 (Ok(new), Some(shown)) => (Stage::Changed(shown, Ok(new)), false),
-                // The user was faster than the dry run.
+                // The user has submitted before the dry run returned, and so has not seen a plan.
                 (Ok(new), None) => {
                     let is_plain = is_shown_by_fields(&new);
                     (Stage::Ready(new), is_plain)
@@ -186,7 +185,7 @@ impl InputState {
         self.is_submitting.set_value(false);
     }
 
-    /// Abandons the running request.
+    /// Starts a new turn, so that the response to the running request is ignored.
     fn next_turn(self) -> u32 {
         let turn = self.turn.get_value().wrapping_add(1);
         self.turn.set_value(turn);
@@ -194,13 +193,13 @@ impl InputState {
         turn
     }
 
-    /// `false` once the dialog is closed.
+    /// Whether `turn` is still the newest one. Returns `false` once the dialog is closed.
     fn is_turn(self, turn: u32) -> bool {
         self.turn.try_get_value() == Some(turn)
     }
 }
 
-/// Whether the plan of this stage may run or have run, so that the input must stay as it is.
+/// Whether the plan of this stage may be running or may have run. The input must then stay as it is.
 pub(super) fn is_executing(stage: &Stage) -> bool {
     match stage {
         Stage::Working(_)

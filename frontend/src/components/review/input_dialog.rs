@@ -20,14 +20,14 @@ pub(crate) struct ReviewForm {
     pub(crate) title: &'static str,
     /// The path that follows the title.
     pub(crate) subject: Signal<String>,
-    /// The review of the empty form. It names the cluster, the znode and the kind of action, and is never planned.
+    /// The review for the empty form. It only supplies the cluster, the znode and the kind of action, and no plan is requested for it.
     pub(crate) blank: Review,
     /// The review of the current input, or what is wrong with it.
     pub(crate) review: Memo<Result<Review, String>>,
     pub(crate) close: Callback<()>,
 }
 
-/// `fields` gets the callback that submits the form.
+/// Renders a review dialog with its own fields. `fields` renders them, and gets the callback that submits the form.
 pub(crate) fn review_form(
     form: ReviewForm,
     fields: impl FnOnce(Callback<()>) -> AnyView,
@@ -60,7 +60,7 @@ pub(crate) fn review_form(
             <div class="sheet-read">
                 <form on:submit=submit>
                     <div class="sheet-form input-fields" prop:inert=move || is_executing(&dialog.stage.read())>{fields}</div>
-                    // Without it, Enter does nothing in a form with several fields.
+                    // Without a submit button, Enter does nothing in a form with several fields.
                     <button type="submit" prop:hidden=true></button>
                 </form>
                 <div class="input-plan" aria-live="polite" aria-busy=move || input.is_outdated().to_string() data-testid="input-plan">
@@ -94,7 +94,7 @@ fn close_when_job_starts(dialog: Dialog) {
     });
 }
 
-/// Reactive.
+/// Renders the plan of the current input below the fields. Reactive.
 fn plan_view(dialog: Dialog) -> Option<AnyView> {
     match &*dialog.stage.read() {
         Stage::Refused(error) => return Some(refusal_note(dialog, error)),
@@ -113,7 +113,7 @@ fn plan_view(dialog: Dialog) -> Option<AnyView> {
     }
 }
 
-/// The cause of a refusal may go away while the input stays the same.
+/// Renders a button that plans the same input again, because the cause of a refusal may have gone away.
 fn retry_button(dialog: Dialog) -> AnyView {
     button("plan-look-again", "Retry", move || dialog.plan())
 }

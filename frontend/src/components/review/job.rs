@@ -57,7 +57,7 @@ pub(super) fn content(dialog: Dialog) -> Content {
     }
 }
 
-/// `id` is that of the operation, or for its owner the digest. `None` for a single action.
+/// Renders the plan of a job, or returns `None` for a single action. `id` is the ID of the operation. The job's owner may pass its digest instead.
 pub(crate) fn job_plan(cluster: &str, id: &str, plan: &OperationPlan) -> Option<AnyView> {
     let work = plan.job()?;
     let unit = match work.action {
@@ -99,7 +99,7 @@ pub(crate) fn job_plan(cluster: &str, id: &str, plan: &OperationPlan) -> Option<
     Some(view.into_any())
 }
 
-/// An approver has not seen the editor in which the ACL was made.
+/// Renders the ACL that a job will set. An approver needs it, because they have not seen the editor in which it was made.
 fn new_acl(action: &JobAction) -> Option<AnyView> {
     let JobAction::SetAcl { acl, .. } = action else {
         return None;
@@ -269,13 +269,13 @@ fn footer(dialog: Dialog, job: Option<Operation>, state: Option<JobState>) -> An
         return form_footer("You can close this dialog. The job continues.", (), stop);
     }
 
-    // The button that had the focus is gone.
+    // Close gets the focus, because the button that had it is gone.
     request_animation_frame(|| set_focus(find_element("dialog [data-testid=plan-close]")));
 
     let has_changes = job.progress.as_ref().is_some_and(|job| job.done > 0);
     let undo = Review::undo_of_job(job.cluster.clone(), job.scope, job.digest);
 
-    // The dialog may have been opened from a toast, without the plan.
+    // The plan is fetched here, because a dialog that was opened from a toast does not have it.
     let plan = use_fetch(
         move || has_changes.then(|| (job.cluster.clone(), job.id.clone())),
         |(cluster, id)| async move { api::stored_plan(&cluster, &id).await },

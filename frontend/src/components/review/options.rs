@@ -17,11 +17,11 @@ use crate::memo::memo;
 use crate::state::{ActionReview, ViewHandle};
 use crate::text;
 
-/// All methods are reactive.
+/// The ways to free a lock that the dialog offers. All methods read signals.
 #[derive(Clone, Copy)]
 struct Options {
     dialog: Dialog,
-    /// `None` until the stream has them. It has those of the first holders only.
+    /// The remedies for the holder, or `None` until the stream has them. The stream has remedies only for the first holders of a lock.
     remedies: Memo<Option<Vec<Remedy>>>,
     has_session: bool,
     plan: Memo<Option<Plan>>,
@@ -36,14 +36,14 @@ impl Options {
 
     fn is_available(self, kind: RemedyKind) -> bool {
         match (kind, self.remedy(kind)) {
-            // The dialog has its plan.
+            // A forced release is always available, because the dialog already has its plan.
             (RemedyKind::Release, _) => true,
             (_, Some(remedy)) => remedy.offered,
             (_, None) => kind == RemedyKind::Stop && self.has_session,
         }
     }
 
-    /// The console cannot stop a client, so that option is only advice.
+    /// Whether the user can select this option. Stopping the client is only advice, because the console cannot do that.
     fn can_choose(self, kind: RemedyKind) -> bool {
         kind != RemedyKind::Stop && self.is_available(kind)
     }
@@ -54,7 +54,7 @@ impl Options {
         kinds.filter(is_known).collect()
     }
 
-    /// `None` if only force is left.
+    /// Returns the safest available option, or `None` if only a forced release is left.
     fn safest(self) -> Option<RemedyKind> {
         let mut kinds = self.listed().into_iter();
         kinds.find(|kind| *kind != RemedyKind::Release && self.is_available(*kind))
@@ -140,7 +140,7 @@ fn option_row(options: Options, kind: RemedyKind) -> AnyView {
     .into_any()
 }
 
-/// Force alone is no choice, so it is then a checkbox.
+/// Renders the radio button of an option. If a forced release is the only option, it gets a checkbox instead.
 fn option_input(options: Options, kind: RemedyKind) -> AnyView {
     let choice = options.dialog.choice;
     let name = match kind {

@@ -16,10 +16,10 @@ use crate::memo::memo;
 use crate::state::{ActionReview, Stage};
 use crate::text;
 
-/// Names the target of `review`, if there is one.
+/// Renders the summary of a plan. If there is a `review`, the summary also names its target.
 pub(super) fn summary(review: Option<&ActionReview>, plan: &Plan) -> AnyView {
     let card = review.and_then(|review| {
-        // The fix of a problem knows its item only from the plan.
+        // A review that comes from the fix of a problem has not seen its item, so the item is taken from the plan.
         let is_on_item = matches!(review.action, Action::DeadLetter(_));
         let planned = plan.work.identities.first().filter(|_| is_on_item);
         let seen = review.seen.as_ref().or(planned)?;
@@ -40,7 +40,7 @@ pub(super) fn summary(review: Option<&ActionReview>, plan: &Plan) -> AnyView {
     .into_any()
 }
 
-/// The plan below the fields of a form, which show its data and its ACL already.
+/// Renders the summary of a plan below the fields of a form. The data and the ACL are left out, because the fields already show them.
 pub(super) fn input_summary(plan: &Plan) -> AnyView {
     let is_shown = |code| !is_folded(code) && code != EffectCode::NewAcl;
     let effects = plan.effects.iter().filter(|effect| is_shown(effect.code()));
@@ -94,7 +94,7 @@ pub(super) fn sentence(effect: &Statement<action::Effect>) -> AnyView {
     view! { <li data-code=effect.code().to_string()>{prose(&effect.to_string())}</li> }.into_any()
 }
 
-/// The technical details open automatically when the plan has changed.
+/// Renders the technical details of a plan. They open automatically when the plan has changed.
 pub(super) fn details(
     stage: RwSignal<Stage>,
     review: StoredValue<ActionReview>,
@@ -167,7 +167,7 @@ fn other_znodes(stage: RwSignal<Stage>, review: StoredValue<ActionReview>) -> Dy
         Some(review.read_value().other_identities(plan))
     };
 
-    // Redraw only if these change, so that a long list keeps its scroll position.
+    // The list is redrawn only if its znodes change, so that a long list keeps its scroll position.
     let others = memo(move |_| match &*stage.read() {
         Stage::Changed(old, Ok(new)) => Some((identities(old)?, identities(new))),
         other => Some((identities(other.plan()?)?, None)),

@@ -28,25 +28,25 @@ use crate::{api, text};
 
 mod places;
 
-/// An item further back is shown without its number.
+/// The highest position in the queue that is shown as a number. An item further back is shown without its position.
 const MAX_POSITION: u32 = 200;
-/// An item that changes hands quickly must not keep the dialog planning.
+/// How often the dialog plans again because the item's state has changed. Without a limit, an item that changes hands quickly would keep it planning forever.
 const MAX_CORRECTIONS: u8 = 3;
 
 #[derive(Clone, Copy)]
 struct Requeue {
     dialog: Dialog,
-    /// As it was opened. The dialog has the present action.
+    /// The review as it was when the dialog opened. The current action is in `dialog`.
     opened: StoredValue<ActionReview>,
     state: RwSignal<ItemState>,
     place: RwSignal<RequeuePlace>,
     queue: ViewHandle<QueueDetail>,
     consumer: Memo<Option<Member>>,
     is_gone: Memo<bool>,
-    /// How often a refusal may still correct `state`. 0 once the user has seen a plan.
+    /// How many more times a refusal may correct `state`. It drops to 0 once the user has seen a plan.
     corrections: StoredValue<u8>,
     reviewed_claim: StoredValue<Option<Zxid>>,
-    /// Stays set until the user asks for a new review.
+    /// Whether the review was interrupted. The flag stays set until the user asks for a new review.
     is_interrupted: RwSignal<bool>,
 }
 
@@ -160,7 +160,7 @@ impl Requeue {
             is_ready
         });
 
-        // The name at the front depends on the first item.
+        // The name that the item would get at the front depends on the queue's first item.
         let first = self.queue.select(move |detail: &QueueDetail| {
             detail
                 .items
@@ -182,7 +182,7 @@ impl Requeue {
     fn react(self, stage: Stage, was_ready: bool, is_gone: bool) {
         let refusal = match stage {
             Stage::Ready(body) => {
-                // The plan for another place must be about the same claim.
+                // If the user chooses another place, its plan must still be about the same claim.
                 let claim = body
                     .plan
                     .transaction()
@@ -199,7 +199,7 @@ impl Requeue {
                 self.reviewed_claim.set_value(claim);
                 return self.corrections.set_value(0);
             }
-            // Only the new name differs, because the queue or the clock has moved on.
+            // The new plan differs only in the item's new name, because the queue or the clock has moved on.
             Stage::Changed(old, Ok(new)) if self.state.get() == ItemState::Waiting => {
                 if was_ready && old.plan.warnings == new.plan.warnings {
                     self.dialog.stage.set(Stage::Ready(new));
@@ -245,7 +245,7 @@ impl Requeue {
         let dialog = self.dialog;
         let plan = memo(move |_| dialog.shown_plan.read().as_ref()?.plan.to_action());
 
-        // The dialog stands still while another place is planned.
+        // The last plan stays on the screen while the plan for another place is loading.
         let last_plan = latest(move || plan.get());
         let preview = memo(move |_| {
             last_plan
@@ -409,8 +409,9 @@ impl Requeue {
     }
 }
 
-/// The risks, and the effects that the chosen place does not state. The reaction of a kazoo consumer is the advice to restart it. If
-/// that `repeats_restart` as the safer way, it is only in the details.
+/// Renders the risks of a plan, and the effects that the chosen place does not already state.
+///
+/// The warning about how a kazoo consumer reacts amounts to the advice to restart it. `repeats_restart` says that the dialog already gives that advice as the safer way, so the warning is left to the details.
 fn consequences(plan: &Plan, repeats_restart: bool) -> AnyView {
     let mut warnings = plan.warnings.clone();
     warnings.retain(|it| !(repeats_restart && it.code() == WarningCode::OldConsumerReaction));

@@ -13,10 +13,10 @@ use crate::state::{
     ActionReview, ClusterState, Stage, ViewHandle, expected_member, use_cluster_view, views,
 };
 
-/// Plans expire after two minutes.
+/// How often the plan is renewed. Plans expire after two minutes.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(60);
 
-/// The views of an action's target. At most one of them has content.
+/// The subscriptions that watch the target of an action. At most one of them has content.
 #[derive(Clone, Copy)]
 pub(super) struct TargetViews {
     pub(super) lock: ViewHandle<LockDetail>,
@@ -70,7 +70,7 @@ pub(super) fn replan_on_change(
 ) -> TargetViews {
     let target = TargetViews::follow(review);
 
-    // Consumers may take an item without changing its znode.
+    // The queue is watched too, because a consumer may take an item without changing its znode.
     let queue = use_cluster_view(move || {
         let ActionReview {
             cluster,
@@ -107,7 +107,7 @@ pub(super) fn replan_on_change(
         is_connected.get();
     });
 
-    // A job skips what has changed, so its plan stays valid.
+    // Only single actions are planned again. A job skips what has changed, so its plan stays valid.
     let is_plan_shown = move || {
         let is_action = |stage: &Stage| match stage {
             Stage::Ready(body) | Stage::Changed(body, _) => !body.plan.is_job(),
@@ -122,7 +122,7 @@ pub(super) fn replan_on_change(
         }
     };
 
-    // Don't wait for a busy lock to become quiet.
+    // Replanning is throttled and not debounced, because a busy lock may never become quiet.
     let replan_soon = throttled(replan);
     Effect::new(move || {
         if changes.get() == 0 || !is_plan_shown() || !is_connected.get_untracked() {

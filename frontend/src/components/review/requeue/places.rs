@@ -1,4 +1,4 @@
-//! The places that a queue has for an item.
+//! The places in a queue at which an item can be requeued.
 
 use leptos::prelude::*;
 use zooscope_protocol::action::{Due, ItemState, RequeuePlace};
@@ -42,7 +42,7 @@ impl Choice {
         }
     }
 
-    /// `None` while its field has no valid value.
+    /// Returns the place for this choice, or `None` while its field has no valid value.
     fn place(self, typed: &str) -> Option<RequeuePlace> {
         Some(match self {
             Self::Old => RequeuePlace::Old,
@@ -69,7 +69,7 @@ impl Choice {
         }
     }
 
-    /// Its test ID, its title and its explanation.
+    /// Returns the test ID, the title and the explanation of this choice.
     fn words(self) -> [&'static str; 3] {
         match self {
             Self::Old => [
@@ -140,7 +140,7 @@ fn option_row(requeue: Requeue, chosen: RwSignal<Choice>, choice: Choice) -> Any
         }
     };
 
-    // A request that may have run must keep its plan and its idempotency key.
+    // The place cannot be changed once a request may have run, because a retry needs the same plan and idempotency key.
     let is_fixed = move || {
         matches!(
             *dialog.stage.read(),
