@@ -24,7 +24,7 @@ pub use self::language::*;
 pub use self::names::*;
 pub use self::timestamps::*;
 
-/// Shown instead of an unknown value. Never show 0 for it.
+/// The text for an unknown value. Never show an unknown value as 0.
 pub const UNKNOWN: &str = "–";
 
 const LAST_MILLIS_OF_9999: i64 = 253_402_300_799_999;
@@ -33,7 +33,7 @@ pub fn or_unknown(text: Option<String>) -> String {
     text.unwrap_or_else(|| UNKNOWN.to_owned())
 }
 
-/// `31 ms`, or like [`format_duration`] from one second on.
+/// Formats a duration below one second as `31 ms`, and a longer one like [`format_duration`].
 pub fn format_latency(millis: u64) -> String {
     if millis < 1_000 {
         format!("{millis} ms")
@@ -42,7 +42,7 @@ pub fn format_latency(millis: u64) -> String {
     }
 }
 
-/// Time left, rounded up to seconds; `now` at the end.
+/// Formats the time that is left, rounded up to seconds. Returns `now` when no time is left.
 pub fn format_countdown(millis: i64) -> String {
     match u64::try_from(millis) {
         Ok(millis) if millis > 0 => format_duration_seconds(millis.div_ceil(1000) * 1000),
@@ -59,7 +59,7 @@ pub enum Level {
     Critical,
 }
 
-/// `0`, `< 0.01`, `0.02`, `3`, `3.1` or `88`. Only zero is shown as `0`, because it says that nothing happened.
+/// Formats an average as `0`, `< 0.01`, `0.02`, `3`, `3.1` or `88`. Only an exact zero is shown as `0`, because that text says that nothing happened.
 pub fn format_average(average: f64) -> String {
     match average {
         ..=0.0 => "0".to_owned(),
@@ -75,7 +75,7 @@ pub fn format_rate(per_second: Option<f64>) -> String {
     or_unknown(per_second.map(format_average))
 }
 
-/// `1,204`.
+/// Formats a number with thousands separators, such as `1,204`.
 pub fn format_number(number: u64) -> String {
     let digits = number.to_string();
     let mut text = String::with_capacity(digits.len() + digits.len() / 3);
@@ -102,7 +102,7 @@ pub fn format_preview(data: &[u8]) -> String {
     }
 }
 
-/// The beginning of a text, without a truncated character at its end. `None` if it is not UTF-8.
+/// Decodes truncated UTF-8 data, and drops an incomplete character at its end. Returns `None` if the data is not UTF-8.
 pub fn truncated_text(data: &[u8]) -> Option<&str> {
     match std::str::from_utf8(data) {
         Err(error) if error.error_len().is_none() => {
@@ -120,7 +120,7 @@ pub fn parse_duration(text: &str) -> Option<u64> {
         .filter(|millis| *millis > 0)
 }
 
-/// `2026-03-04 05:06:07.089`, for times from 1970 to 9999.
+/// Formats a time between 1970 and 9999 as `2026-03-04 05:06:07.089`.
 pub fn format_timestamp(epoch_millis: i64, offset_minutes: i64) -> String {
     let local = epoch_millis
         .saturating_add(offset_minutes * 60_000)

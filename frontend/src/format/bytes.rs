@@ -18,15 +18,15 @@ use crate::format::{Language, escape_invisible, truncated_text};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DataFormat {
     Text(Language),
-    /// Numbered fields, because the schema is unknown.
+    /// Protocol buffers, shown with numbered fields because the schema is unknown.
     Protobuf,
-    /// Numbered fields, too.
+    /// A Thrift struct, shown with numbered fields because the schema is unknown.
     Thrift,
     /// The classes and strings of serialized objects.
     Java,
-    /// 16 bytes per line, with offset and ASCII characters.
+    /// A hex dump with 16 bytes per line, their offset and their ASCII characters.
     Hex,
-    /// 76 characters per line.
+    /// Base64 with 76 characters per line.
     Base64,
 }
 
@@ -43,15 +43,15 @@ impl DataFormat {
     }
 }
 
-/// Data as it is stored, or without its outer encodings.
+/// The data of a znode, either as it is stored or with its outer encodings removed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ZnodeData {
-    /// The name of the znode, which may tell the language. Empty if it is unknown.
+    /// The name of the znode, whose extension may reveal the language. It is empty if the name is unknown.
     pub name: String,
     pub bytes: Vec<u8>,
-    /// Whether these are only the first bytes.
+    /// Whether `bytes` is only the beginning of the data.
     pub truncated: bool,
-    /// Whether it may have Curator's framing.
+    /// Whether the data is a queue item, which may be wrapped in Curator's framing.
     pub is_queue_item: bool,
     /// The removed encodings, the outermost first: `gzip`, `Java String`.
     pub layers: Vec<String>,
@@ -80,7 +80,7 @@ impl ZnodeData {
         formats.into_iter().flatten().collect()
     }
 
-    /// Short data may be valid in several formats.
+    /// Returns the binary formats in which the data is valid. Short data may be valid in several.
     fn binary_formats(&self) -> Vec<Option<DataFormat>> {
         vec![
             self.bytes
@@ -91,14 +91,14 @@ impl ZnodeData {
         ]
     }
 
-    /// Whether it is UTF-8 without control characters.
+    /// Whether the data is UTF-8 text without control characters.
     pub fn is_printable(&self) -> bool {
         let is_unprintable = |c: char| c.is_control() && !matches!(c, '\n' | '\r' | '\t');
         self.text()
             .is_some_and(|text| !text.contains(is_unprintable))
     }
 
-    /// Stops soon after `max` bytes of text. Formats that are not valid for the data are empty.
+    /// Renders the data in `format`, and stops soon after `max` bytes of text. The result is empty if the data is not valid in that format.
     pub fn render(&self, format: DataFormat, max: usize) -> String {
         let text = self.text().unwrap_or_default();
 
@@ -117,7 +117,7 @@ impl ZnodeData {
         }
     }
 
-    /// `None` if it is not UTF-8.
+    /// Returns the data as text, or `None` if it is not UTF-8.
     fn text(&self) -> Option<&str> {
         if self.truncated {
             truncated_text(&self.bytes)
@@ -132,7 +132,7 @@ pub(super) fn base64_lines(data: &[u8]) -> String {
     lines.collect::<Vec<_>>().join("\n")
 }
 
-/// A value that may be text. Of other bytes, at most `max` are shown.
+/// Formats a value as a quoted string if it is text, and otherwise as at most `max` bytes in hexadecimal.
 fn quoted_or_hex(bytes: &[u8], max: usize) -> String {
     match str::from_utf8(bytes) {
         Ok(string) if !string.contains(char::is_control) => {
@@ -146,7 +146,7 @@ fn quoted_or_hex(bytes: &[u8], max: usize) -> String {
     }
 }
 
-/// Stops soon after `max` bytes of text.
+/// Returns a hex dump, which stops soon after `max` bytes of text.
 fn hex(data: &[u8], max: usize) -> String {
     let mut text = String::new();
 
@@ -220,7 +220,7 @@ mod tests {
         }
     }
 
-    /// From runs of Storm 2.8.2, BookKeeper 4.18.2, HBase 2.6.4 and Flink 2.3.0.
+    /// The samples come from runs of Storm 2.8.2, BookKeeper 4.18.2, HBase 2.6.4 and Flink 2.3.0.
     #[test]
     fn values_of_real_applications_are_readable() {
         let storm = b"\x1f\x8b\x08\0\0\0\0\0\0\xff\xe3f`d``\xe0442\xd73\0BC\x0e\x06&\x06\x86x\x13\x0e\x06\xe6l\x03\x81\"&\x06\x16\x06n\x06V\xa0\n\

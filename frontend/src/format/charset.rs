@@ -1,4 +1,4 @@
-//! Text in other character sets. The browser has their tables, so the frontend need not carry them, but it can only decode.
+//! Decodes and encodes text in other character sets. The browser has their tables, so the frontend need not include them. But the browser can only decode, so the encoding tables are derived from its decoder.
 
 use std::cell::RefCell;
 use std::collections::HashMap;
@@ -7,7 +7,7 @@ use std::collections::HashMap;
 pub enum Charset {
     #[default]
     Utf8,
-    /// It includes GBK.
+    /// GB18030, which includes GBK.
     Gb18030,
     Latin1,
     ShiftJis,
@@ -16,7 +16,7 @@ pub enum Charset {
 }
 
 thread_local! {
-    /// The bytes of each character that takes one or two.
+    /// For each character set, the encoding of every character that takes one or two bytes.
     static CODES: RefCell<HashMap<Charset, HashMap<char, Vec<u8>>>> = RefCell::default();
 }
 
@@ -41,7 +41,7 @@ impl Charset {
         }
     }
 
-    /// Invalid bytes become U+FFFD, except in UTF-8, which gives `None`. A byte order mark stays.
+    /// Decodes `bytes`, and keeps a byte order mark. Invalid bytes become U+FFFD, except that invalid UTF-8 returns `None`.
     pub fn decode(self, bytes: &[u8]) -> Option<String> {
         let units = |unit: fn([u8; 2]) -> u16| {
             let units: Vec<u16> = bytes.as_chunks().0.iter().copied().map(unit).collect();
@@ -58,7 +58,7 @@ impl Charset {
         }
     }
 
-    /// `None` if the character set lacks a character. Of GB18030 it writes only the part that is GBK.
+    /// Encodes `text`, or returns `None` if the character set lacks one of its characters. For GB18030, only the GBK subset can be written.
     pub fn encode(self, text: &str) -> Option<Vec<u8>> {
         match self {
             Self::Utf8 => Some(text.into()),
@@ -76,8 +76,7 @@ impl Charset {
         }
     }
 
-    /// Whether browsers read this code for a character that other applications write differently. Java 17 takes the byte 0x80 for invalid,
-    /// where browsers read the euro sign.
+    /// Whether `code` must never be written, because browsers decode it to a character that other applications encode differently. For example, browsers read the byte 0x80 as the euro sign, but Java 17 treats it as invalid.
     fn is_only_read(self, code: &[u8]) -> bool {
         matches!(
             (self, code),
@@ -85,7 +84,7 @@ impl Charset {
         )
     }
 
-    /// If a character has several codes, the lowest is used.
+    /// Builds the table from characters to their bytes. If a character has several codes, the lowest is used.
     fn codes(self) -> HashMap<char, Vec<u8>> {
         let single = (0..=u8::MAX).map(|byte| vec![byte]);
         let double =
@@ -112,7 +111,7 @@ fn decode_in_browser(label: &str, bytes: &[u8]) -> Option<String> {
     decoder.decode_with_u8_array(bytes).ok()
 }
 
-/// The crate implements the same standard as browsers.
+/// Stands in for the browser's decoder in native tests. The crate that it uses implements the same standard as browsers.
 #[cfg(all(not(target_arch = "wasm32"), test))]
 fn decode_in_browser(label: &str, bytes: &[u8]) -> Option<String> {
     let encoding = encoding_rs::Encoding::for_label(label.as_bytes())?;

@@ -13,11 +13,11 @@ use crate::format::{Charset, Compression, MergeRegion, RegionText, format_size, 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Encoding {
     Text(TextEncoding),
-    /// For data that is not text.
+    /// The data is edited as base64, because it is not text.
     Base64,
 }
 
-/// What turns the text in the editor into the stored bytes.
+/// The settings that turn the text in the editor into the stored bytes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TextEncoding {
     layout: Layout,
@@ -31,9 +31,9 @@ pub struct TextEncoding {
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Layout {
     AsTyped,
-    /// The text is indented, and is saved with the spacing of this JSON.
+    /// The text is shown indented, but is saved on one line with the spacing of this stored JSON.
     OneLine(Arc<str>),
-    /// The text was invalid when it should return to one line. It is saved as typed, until it is edited as JSON again.
+    /// The text could not be put back on one line, because it was invalid JSON. It is saved as typed, until it is edited as JSON again.
     WasOneLine(Arc<str>),
 }
 
@@ -41,7 +41,7 @@ enum Layout {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DraftError {
     InvalidBase64,
-    /// Only valid JSON can be put back on one line.
+    /// The text is invalid JSON, so it cannot be put back on one line.
     InvalidJson,
     MissingCharacter,
 }
@@ -63,12 +63,12 @@ impl Draft {
         Self::in_charset(data, Charset::Utf8)
     }
 
-    /// Compressed text is edited as text, too. JSON on one line is indented.
+    /// Creates a draft from data in `charset`. Compressed text is decompressed for editing, and JSON on one line is indented.
     pub fn in_charset(data: &[u8], charset: Charset) -> Self {
         Self::as_stored(data, charset).with_indentation()
     }
 
-    /// Another version of the data, in the form in which this one is edited.
+    /// Creates a draft from another version of the data, with the same character set and indentation as this draft.
     pub fn of_version(&self, data: &[u8]) -> Self {
         let draft = Self::as_stored(data, self.charset());
         match self.is_indented() {
@@ -106,7 +106,7 @@ impl Draft {
         };
 
         let is_binary = text.contains(|c: char| c.is_control() && !matches!(c, '\n' | '\r' | '\t'));
-        // Invalid bytes would change, and so would the rarer code of a character that has two.
+        // The data is edited as text only if saving it would give the same bytes. That fails for invalid bytes, and for the rarer code of a character that has two.
         (!is_binary && draft.uncompressed_data().ok()? == plain).then_some(draft)
     }
 
@@ -117,7 +117,7 @@ impl Draft {
         }
     }
 
-    /// Indents JSON that has one line. It is still saved on one line.
+    /// Indents JSON that is on one line. It is still saved on one line.
     #[must_use]
     pub fn with_indentation(mut self) -> Self {
         let is_one_line = !self.text.trim().contains('\n');
@@ -137,7 +137,7 @@ impl Draft {
         self
     }
 
-    /// The text as it is saved. Invalid JSON keeps its indentation, and is then saved with it.
+    /// Returns the draft with its text as it would be saved. Invalid JSON keeps its indentation, and is then saved with it.
     #[must_use]
     pub fn without_indentation(mut self) -> Self {
         let saved = self.saved_text();
@@ -165,7 +165,7 @@ impl Draft {
         })
     }
 
-    /// Whether two values are the same to this draft. Another compressor may pack the same content differently.
+    /// Whether two values have the same content. If this draft is compressed, they are compared after decompression, because another compressor may pack the same content differently.
     pub fn has_same_content(&self, data: &[u8], other: &[u8]) -> bool {
         match self.compression() {
             Some(_) => Compression::remove(data) == Compression::remove(other),
@@ -217,7 +217,7 @@ impl Draft {
         self.text_encoding()?.compression
     }
 
-    /// UTF-8 for base64.
+    /// Returns the character set of the text. For base64 it returns UTF-8.
     pub fn charset(&self) -> Charset {
         let charset = self.text_encoding().map(|encoding| encoding.charset);
         charset.unwrap_or_default()
@@ -227,7 +227,7 @@ impl Draft {
         self.text_encoding().is_some()
     }
 
-    /// Whether it is JSON that is edited with indentation, and saved on one line.
+    /// Whether the draft is JSON that is edited with indentation but saved on one line.
     pub fn is_indented(&self) -> bool {
         self.one_line().is_some()
     }
@@ -253,8 +253,7 @@ impl Draft {
         self.text.trim_start().starts_with(['{', '[']) && json::is_valid(&self.text, false)
     }
 
-    /// The JSON with one value on each line. Only white space changes. `None` if the text is no JSON object or array, or would become
-    /// too large to save.
+    /// Returns the JSON with one value on each line, changing only white space. Returns `None` if the text is not a JSON object or array, or would become too large to save.
     pub fn formatted(&self) -> Option<String> {
         if !self.is_json() {
             return None;
@@ -279,7 +278,7 @@ pub struct Merge {
 }
 
 impl Merge {
-    /// `None` if your base64 is not valid.
+    /// Merges `theirs` and `yours`, which both started from `original`. Returns `None` if `yours` is invalid base64.
     pub fn new(original: &Draft, theirs: &Draft, yours: &Draft) -> Option<Self> {
         if original.is_text() && theirs.is_text() && yours.is_text() {
             let is_unchanged = yours.encoding == original.encoding;
@@ -313,7 +312,7 @@ impl Merge {
         })
     }
 
-    /// `choose` returns the version to use for a region that both sides changed. `None` until all are chosen.
+    /// Returns the merged draft. `choose` returns the version to use for a region that both sides have changed. The result is `None` until every such region has a choice.
     pub fn result(&self, choose: impl Fn(&MergeRegion) -> Option<RegionText>) -> Option<Draft> {
         let text =
             |region: &MergeRegion| Some(region.merged().cloned().or_else(|| choose(region))?.text);
@@ -474,7 +473,7 @@ mod tests {
         );
     }
 
-    /// Stands for the value that is changed.
+    /// The placeholder for the value that the test changes.
     const VALUE: &str = "@";
 
     /// Numbers and strings that a parser would write differently.
@@ -499,7 +498,7 @@ mod tests {
         "t: |\n  x\r\n",
     ];
 
-    /// `space` is a pattern for each gap between tokens.
+    /// Generates the members of a JSON object. `space` is the regular expression for each gap between tokens.
     fn json_members(space: &'static str) -> impl Strategy<Value = Vec<String>> {
         let key = prop::sample::select(vec!["b", "a", "a b"]);
         let items = prop::collection::vec(prop::sample::select(JSON_VALUES), 0..3);

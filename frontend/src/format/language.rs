@@ -2,7 +2,7 @@
 
 use crate::format::bytes::json;
 
-/// The first lines of a text decide its language.
+/// The number of lines at the start of a text from which its language is guessed.
 const MAX_LINES_SCANNED: usize = 200;
 
 /// A language that the editor shows in colours.
@@ -27,7 +27,7 @@ impl Language {
         }
     }
 
-    /// The text may be truncated, or have syntax errors. `name` is the name or the path of its znode, and may be empty.
+    /// Guesses the language of `text`, which may be truncated or have syntax errors. `name` is the name or the path of its znode, and may be empty.
     pub fn detect(name: &str, text: &str) -> Self {
         let text = text.trim_start_matches('\u{feff}').trim();
 
@@ -49,7 +49,7 @@ impl Language {
         let lines = text.lines().take(MAX_LINES_SCANNED);
         let entries: Vec<&str> = lines.filter(is_top_level).collect();
 
-        // Single lines such as `host=a` and `note: b` are mostly plain values.
+        // A single line such as `host=a` or `note: b` is usually a plain value, not a file.
         let is_file_of = |is_entry: fn(&str) -> bool| {
             text.contains('\n') && !entries.is_empty() && entries.iter().all(|line| is_entry(line))
         };
@@ -68,7 +68,7 @@ impl Language {
     }
 }
 
-/// A bracket alone is not enough: INI files and templates begin with one too.
+/// Whether the text begins like JSON. An opening bracket alone is not enough, because INI files and templates begin with one too.
 fn begins_like_json(text: &str) -> bool {
     let is_opening = |c: char| c.is_whitespace() || matches!(c, '{' | '[');
 

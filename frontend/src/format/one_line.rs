@@ -6,7 +6,7 @@ use zooscope_protocol::text::diff::common_lines;
 
 use crate::format::bytes::json;
 
-/// Where white space stands.
+/// A position between JSON tokens at which white space can stand.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 enum Gap {
     Start,
@@ -19,7 +19,7 @@ enum Gap {
     AfterColon,
 }
 
-/// JSON without a character lost: each token with the white space before it.
+/// JSON split into its tokens, each with the white space before it, so that no character is lost.
 struct Tokens<'a> {
     tokens: Vec<&'a str>,
     spaces: Vec<&'a str>,
@@ -63,14 +63,14 @@ impl<'a> Tokens<'a> {
         }
     }
 
-    /// The white space that each kind of gap has first.
+    /// Returns the white space that each kind of gap has where it first occurs.
     fn style(&self) -> HashMap<Gap, &'a str> {
         let mut style = HashMap::new();
         for (index, space) in self.spaces.iter().enumerate() {
             style.entry(self.gap_before(index)).or_insert(*space);
         }
 
-        // `{"a": 1}` has no comma, and `[1, 2]` no colon.
+        // `{"a": 1}` has no comma and `[1, 2]` has no colon, so the spacing after one stands in for the other.
         for (known, missing) in [
             (Gap::AfterColon, Gap::AfterComma),
             (Gap::AfterComma, Gap::AfterColon),
@@ -96,7 +96,7 @@ fn token_length(text: &str) -> usize {
     }
 }
 
-/// The tokens of `edited` with the white space of `stored`. New members are spaced like the first ones. Both texts must be valid JSON.
+/// Returns the tokens of `edited` with the white space of `stored`. New members are spaced like the first stored members. Both texts must be valid JSON.
 pub(super) fn with_spacing_of(stored: &str, edited: &str) -> String {
     let stored = Tokens::of(stored);
     let edited = Tokens::of(edited);

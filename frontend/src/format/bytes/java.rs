@@ -1,5 +1,6 @@
-//! Lists the classes and strings of serialized Java objects. It scans for their marks and builds no objects, so it needs no classes, and
-//! may take other bytes for a string. Source: Java Object Serialization Specification, section 6.4.
+//! Lists the classes and strings in serialized Java objects.
+//!
+//! The scanner looks for their marker bytes and builds no objects. So it needs no classes, but may mistake other bytes for a string. Source: Java Object Serialization Specification, section 6.4.
 
 use crate::format::escape_invisible;
 
@@ -9,10 +10,10 @@ const CLASS_DESCRIPTION: u8 = 0x72;
 const STRING: u8 = 0x74;
 const BLOCK_DATA: u8 = 0x77;
 
-/// Bounds the work on bytes that only look like marks.
+/// Limits the work spent on bytes that only look like markers.
 const MAX_WASTED_BYTES: usize = 256 * 1024 * 1024;
 
-/// One class or string per line. Stops soon after `max` bytes.
+/// Returns one class or string per line, and stops soon after `max` bytes.
 pub(super) fn classes_and_strings(data: &[u8], max: usize) -> String {
     let mut text = String::new();
     let mut rest = data.strip_prefix(&STREAM).unwrap_or_default();
@@ -31,7 +32,7 @@ pub(super) fn classes_and_strings(data: &[u8], max: usize) -> String {
                 class(&mut cursor).map(|name| format!("class {}", escape_invisible(name)))
             }
             STRING => string(&mut cursor).map(quoted),
-            // What an object writes with `writeUTF` follows the length of its block.
+            // A string that an object writes with `writeUTF` comes after the length byte of its data block.
             BLOCK_DATA => cursor
                 .split_off(..1)
                 .and_then(|_| string(&mut cursor))
@@ -54,7 +55,7 @@ fn quoted(string: &str) -> String {
     format!("\"{}\"", escape_invisible(string))
 }
 
-/// Skips the fields, whose types would look like strings.
+/// Reads the name of a class and skips its fields, whose type names would look like strings.
 fn class<'a>(data: &mut &'a [u8]) -> Option<&'a str> {
     const VERSION_AND_FLAGS_BYTES: usize = 9;
     const REFERENCE: u8 = 0x71;
@@ -79,7 +80,7 @@ fn class<'a>(data: &mut &'a [u8]) -> Option<&'a str> {
     Some(name)
 }
 
-/// `None` for an empty string, and for one with control characters, which is more likely a number.
+/// Reads a string. Returns `None` if it is empty or has control characters, because it is then more likely a number.
 fn string<'a>(data: &mut &'a [u8]) -> Option<&'a str> {
     let length = length(data)?;
     let bytes = data.split_off(..length)?;

@@ -2,7 +2,7 @@
 
 use serde::de::IgnoredAny;
 
-/// Whether it is JSON, or the beginning of it if the text is truncated. Any depth is possible, because nothing recurses.
+/// Whether the text is valid JSON or, if it is `truncated`, the beginning of valid JSON. Any nesting depth works, because the check does not recurse.
 pub(in crate::format) fn is_valid(text: &str, truncated: bool) -> bool {
     match serde_json::from_str::<IgnoredAny>(text) {
         Ok(_) => true,
@@ -79,7 +79,7 @@ pub fn looks_like_json(text: &str) -> bool {
         .starts_with(|next: char| "\"{[-".contains(next) || next.is_ascii_digit())
 }
 
-/// Splits any part of JSON, such as one line, without losing a character. After `max` parts, the rest is one part.
+/// Splits any fragment of JSON, such as one line, into tokens without losing a character. After `max` parts, the rest becomes one part.
 pub fn json_tokens(text: &str, max: usize) -> Vec<(Option<JsonToken>, &str)> {
     let mut parts = Vec::new();
     let mut rest = text;
@@ -99,7 +99,7 @@ pub fn json_tokens(text: &str, max: usize) -> Vec<(Option<JsonToken>, &str)> {
     parts
 }
 
-/// The length is in bytes, and not 0.
+/// Returns the kind and the length of the first token. The length is in bytes, and is never 0.
 fn first_token(text: &str) -> (Option<JsonToken>, usize) {
     let is_literal = |character: char| character.is_alphanumeric() || "+-.".contains(character);
 
@@ -128,7 +128,7 @@ fn first_token(text: &str) -> (Option<JsonToken>, usize) {
     (token, length)
 }
 
-/// With both quotes, or up to the end of a truncated text.
+/// Returns the length of the JSON string at the start of `text`, including both quotes. If the closing quote is missing, it returns the length of the text.
 pub(in crate::format) fn string_length(text: &str) -> usize {
     let mut escaped = false;
     for (index, byte) in text.bytes().enumerate().skip(1) {

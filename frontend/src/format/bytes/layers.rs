@@ -14,7 +14,7 @@ use zooscope_protocol::tree::queue::MessageCount;
 
 use super::{ZnodeData, java};
 
-/// Protects against decompression bombs.
+/// The most bytes that are decompressed. The limit protects against decompression bombs.
 const MAX_DECOMPRESSED_BYTES: usize = 8 * 1024 * 1024;
 const MAX_LAYERS: usize = 4;
 
@@ -22,7 +22,7 @@ const MAX_LAYERS: usize = 4;
 struct Payload {
     layer: &'static str,
     bytes: Vec<u8>,
-    /// Whether removing the layer has left only the first bytes.
+    /// Whether `bytes` is only the beginning of the layer's content.
     is_cut: bool,
 }
 
@@ -48,7 +48,7 @@ impl Compression {
         }
     }
 
-    /// `None` unless all of the data is one compressed stream.
+    /// Decompresses `data`. Returns `None` unless all of it is one compressed stream.
     pub fn remove(data: &[u8]) -> Option<(Self, Vec<u8>)> {
         let payload = remove_layer(data, false).filter(|payload| !payload.is_cut)?;
         let compression = [Self::Gzip, Self::Zlib]
@@ -73,7 +73,7 @@ impl Compression {
 impl ZnodeData {
     #[must_use]
     pub fn decoded(mut self) -> Self {
-        // Several messages keep their framing, so that all of them are shown.
+        // An item with several messages keeps its framing, so that all messages are shown.
         if self.is_queue_item
             && MessageCount::of(&self.bytes, self.bytes.len()).is_none()
             && let Some(item) = Item::without_curator_frame(&self.bytes)
@@ -96,10 +96,10 @@ impl ZnodeData {
     }
 }
 
-/// `truncated` says whether `data` is only a beginning.
+/// Removes the outermost encoding of `data`. `truncated` says whether `data` is only the beginning of the value.
 fn remove_layer(data: &[u8], truncated: bool) -> Option<Payload> {
     if let Some(deflated) = without_gzip_header(data) {
-        // The checksum and the length follow the compressed data.
+        // The size of the checksum and the length that follow the compressed data.
         const TRAILER_BYTES: usize = 8;
 
         let inflated = inflate(deflated, 0, truncated)?;
@@ -222,18 +222,18 @@ fn java_class(data: &[u8]) -> Option<&str> {
     (!name.contains(char::is_control)).then_some(name)
 }
 
-/// HBase puts the id of the writer before the message.
+/// Extracts the protobuf message from data that HBase has written. HBase puts the ID of the writer before the message.
 fn hbase_message(data: &[u8]) -> Option<&[u8]> {
     let Some(message) = protobuf::strip_hbase_header(data) else {
         return data.strip_prefix(b"PBUF");
     };
 
-    // A namespace lacks the mark (2.6.4).
+    // In HBase 2.6.4, the message of a namespace lacks the `PBUF` marker.
     let unmarked = protobuf::is_message(message).then_some(message);
     message.strip_prefix(b"PBUF").or(unmarked)
 }
 
-/// BookKeeper 4 writes a line with the version of a ledger's metadata, and then the message with its length.
+/// Extracts a protobuf message that follows a line of text. BookKeeper 4 writes a line with the version of a ledger's metadata, and then the length and the message.
 fn message_after_line(data: &[u8]) -> Option<&[u8]> {
     const MAX_LINE_BYTES: usize = 80;
 
@@ -294,7 +294,7 @@ mod tests {
 
         let both = b"\x1f\x8b\x08\x00\x00\x00\x00\x00\x02\x03\xab\x98s\xda\xe3\xec\xc9\x93\xec\x0cl:L\xa2\x00D\xfe\x85\xaa\x0d\x00\x00\x00";
         assert_decodes(both, "gzip, zlib", "hello");
-        // This has a valid header of zlib.
+        // This text happens to begin with a valid zlib header.
         assert_decodes(b"x^2 + 1", "", "x^2 + 1");
     }
 

@@ -6,10 +6,10 @@ use zooscope_protocol::text::protobuf::{Value, is_message, read_field};
 
 use super::quoted_or_hex;
 
-/// Deeper messages are shown as bytes.
+/// Messages that are nested deeper than this are shown as bytes.
 const MAX_DEPTH: usize = 16;
 
-/// One field per line. Stops soon after `max` bytes.
+/// Prints one field per line, and stops soon after `max` bytes.
 pub(super) fn fields(data: &[u8], max: usize) -> String {
     let mut text = String::new();
     // Writing to a string cannot fail.
@@ -55,7 +55,7 @@ mod tests {
 
     #[test]
     fn fields_have_numbers_and_nested_messages() {
-        // An HBase server with host, port and start time, then a fixed-length number, an empty string and bytes.
+        // The sample is an HBase server with host, port and start time, followed by a fixed-length number, an empty string and some bytes.
         let server = b"\x0a\x11\x0a\x05host1\x10\x94}\x18\xe0\xd4\x98\xac\xd31";
         let data = [server.as_slice(), b"\x15\x01\0\0\0\x1a\0\x22\x02\xff\0"].concat();
         assert!(is_message(&data));

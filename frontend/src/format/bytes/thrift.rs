@@ -1,4 +1,4 @@
-//! Thrift structs without their schema: fields have numbers instead of names. The wire format has their types.
+//! Prints Thrift structs without their schema. Fields have numbers instead of names, and their types come from the wire format.
 
 use std::fmt::Write as _;
 
@@ -7,27 +7,27 @@ use thrift::protocol::{TBinaryInputProtocol, TCompactInputProtocol, TInputProtoc
 
 use super::quoted_or_hex;
 
-/// Deeper values make the data invalid.
+/// Data that is nested deeper than this counts as invalid.
 const MAX_DEPTH: usize = 16;
 
-/// Each value takes at least one byte of the data, so the work is linear in its size.
+/// Prints the values of a Thrift struct. Each value takes at least one byte, so the work is linear in the size of the data.
 struct Printer<'a> {
     input: &'a mut dyn TInputProtocol,
     text: String,
-    /// After this many bytes of text, values are only checked.
+    /// The length of text, in bytes, after which further values are only validated and no longer printed.
     max: usize,
 }
 
-/// One field per line. Stops soon after `max` bytes. `None` unless the data is one struct, in the binary or the compact protocol.
+/// Prints one field per line, and stops soon after `max` bytes. Returns `None` unless the data is exactly one struct, in the binary or the compact protocol.
 pub(super) fn fields(data: &[u8], max: usize) -> Option<String> {
-    // Shorter data is a struct too easily, such as a counter.
+    // Shorter data, such as a counter, would too often parse as a struct by accident.
     const MIN_BYTES: usize = 5;
 
     if data.len() < MIN_BYTES || data.last() != Some(&0) {
         return None;
     }
 
-    // The library allocates a string before it reads it.
+    // The library allocates a string before it reads it, so the size of strings must be limited.
     let limits = TConfiguration::builder()
         .max_string_size(Some(data.len()))
         .build()
