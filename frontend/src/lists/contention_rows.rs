@@ -5,7 +5,7 @@ use zooscope_protocol::stream::view::Overview;
 
 use crate::lists::{LockLine, is_in_use};
 
-/// At most `limit` rows, in the order of the list of locks: those with a problem, the `ranked` ones, and others that are in use.
+/// Returns at most `limit` rows, in the same order as the list of locks: first the locks with a problem, then the `ranked` ones, then other locks that are in use.
 pub fn contention_lines(
     overview: &Overview,
     ranked: &[LockLine],
@@ -17,7 +17,7 @@ pub fn contention_lines(
     others.retain(|lock| is_in_use(lock, now));
     others.sort_by_key(|lock| &lock.path);
 
-    // The first place of the ranking is shown however many locks have a problem.
+    // One row is reserved for the top of the ranking, however many locks have a problem.
     let room = limit.saturating_sub(usize::from(!ranked.is_empty()));
     let troubled = troubled.into_iter().take(room);
     let families = overview.top_families.iter();

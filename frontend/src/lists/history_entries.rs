@@ -10,7 +10,7 @@ use zooscope_protocol::cluster::ensemble::EnsembleMark;
 use zooscope_protocol::history::RecordingGap;
 use zooscope_protocol::history::problem::ProblemRow;
 
-/// The actions that change znodes or their settings, each with the words between its user and its path.
+/// The actions that change znodes or their settings, each with the verb that stands between the user and the path in its entry.
 pub const ACTION_VERBS: [(AuditKind, &str); 20] = [
     (AuditKind::Release, "force-released"),
     (AuditKind::Revoke, "asked for the release of"),
@@ -42,7 +42,7 @@ pub enum HistoryEntry {
     Gap(Box<RecordingGap>),
 }
 
-/// Identifies an entry while its content changes.
+/// The identity of an entry, which stays the same when the entry's content changes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum HistoryKey {
     Incident(Option<u64>),
@@ -71,7 +71,7 @@ impl HistoryEntry {
     }
 }
 
-/// The newest first. The server has applied `filter` to incidents and actions. The batches of a job are one entry for each outcome.
+/// Merges the summary and the actions into one list, the newest first. The server has already applied `filter` to incidents and actions. The batches of a job are combined into one entry for each outcome.
 pub fn history_entries(
     summary: HistorySummary,
     mut actions: Vec<AuditEntry>,

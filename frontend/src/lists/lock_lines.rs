@@ -6,14 +6,14 @@ use zooscope_protocol::stream::view::LockList;
 use zooscope_protocol::tree::lock::LockSection;
 use zooscope_protocol::{Lock, LockFamily, Timestamp, ZnodePath};
 
-/// A lock with shorter holds would come and go with each of them.
+/// How long a lock must have been held or waited for to count as in use. Otherwise a lock with short holds would enter and leave the list with each hold.
 const MIN_USE_MS: u64 = 2_000;
 
-/// In the order of the list.
+/// The groups of the list of locks, in the order in which they appear.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum LockGroup {
     Attention,
-    /// The locks and families with waiting, and then the others that are in use.
+    /// The locks and families at which clients have waited, followed by other locks that are in use.
     Ranked,
     Other,
     Elections,
@@ -22,12 +22,12 @@ pub enum LockGroup {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum LockLine {
     Heading(LockGroup),
-    /// Without its group, so that a change of group is a reordering like any other.
+    /// The row of a lock. It does not include the lock's group, so that a change of group is a reordering like any other.
     Lock(ZnodePath),
     Family(ZnodePath),
     /// A hot or contended key of the open family.
     Member(ZnodePath),
-    /// Stands for the other members of the open family.
+    /// The row that stands for the remaining members of the open family.
     OtherMembers(ZnodePath),
 }
 
@@ -39,7 +39,7 @@ pub struct LockLayout {
     groups: HashMap<LockLine, LockGroup>,
 }
 
-/// What the list shows beside the live rows.
+/// The inputs of the list other than the live rows from the stream.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ListParts {
     pub open_groups: Vec<LockGroup>,
@@ -50,12 +50,12 @@ pub struct ListParts {
     pub ranked: Vec<LockLine>,
     /// Locks that are in use, and may be missing from the live rows.
     pub in_use: Vec<ZnodePath>,
-    /// The present, if the locks that are in use belong to [`LockGroup::Ranked`].
+    /// The time at which to judge whether a lock is in use. It is set only if locks in use belong to [`LockGroup::Ranked`].
     pub in_use_at: Option<Timestamp>,
 }
 
 impl LockLine {
-    /// The lock or the family of a row.
+    /// Returns the path of the row's lock, or the pattern of its family.
     pub fn path(&self) -> Option<&ZnodePath> {
         match self {
             Self::Lock(path) | Self::Family(path) | Self::Member(path) => Some(path),
@@ -76,7 +76,7 @@ impl LockGroup {
     }
 }
 
-/// Whether a lock has been held or waited for since a while ago.
+/// Whether a lock has been held or waited for long enough to count as in use.
 pub fn is_in_use(lock: &Lock, now: Timestamp) -> bool {
     let is_old = |since: Timestamp| since.millis_until(now) >= MIN_USE_MS;
     !lock.is_free() && lock.held_since.is_none_or(is_old) || lock.waiting_since.is_some_and(is_old)
@@ -87,7 +87,7 @@ fn is_family_in_use(family: &LockFamily) -> bool {
 }
 
 impl LockLayout {
-    /// A row of the `pinned` layout stays in its group, so that it does not move away under the pointer.
+    /// Lays out the list. A row that is in the earlier layout `pinned` stays in its old group, so that it does not move away from under the pointer.
     pub fn of(list: &LockList, parts: &ListParts, pinned: Option<&Self>) -> Self {
         let ranked: HashSet<&LockLine> = parts.ranked.iter().collect();
         let families = list.families.iter().map(|family| {
@@ -146,7 +146,7 @@ impl LockLayout {
         layout
     }
 
-    /// The keys of one family, without groups: those with a problem, the `ranked` ones, and the others.
+    /// Lays out the keys of one family, without group headings: first the keys with a problem, then the `ranked` ones, then the others.
     pub fn of_keys(list: &LockList, ranked: &[LockLine]) -> Self {
         let (mut troubled, mut others, mut groups) = (Vec::new(), Vec::new(), HashMap::new());
         for lock in &list.rows {
@@ -167,12 +167,12 @@ impl LockLayout {
         }
     }
 
-    /// Whether the list from which it was made has the row.
+    /// Whether the row is in the live list from which this layout was made.
     pub fn is_live(&self, line: &LockLine) -> bool {
         self.groups.contains_key(line)
     }
 
-    /// The ranked locks that the list lacks are taken to be among its unloaded ones.
+    /// Adds the locks that are not loaded to the sizes of their groups. A ranked lock that is missing from the list is assumed to be one of the unloaded locks.
     fn add_unloaded(&mut self, list: &LockList, ranked: &[&LockLine]) {
         for group in LockGroup::ALL {
             self.sizes[group as usize] += unloaded(list, group);
@@ -191,7 +191,7 @@ impl LockLayout {
             return;
         }
 
-        // Keys that are contended for a moment would push the rows below them around.
+        // The hottest keys are preferred. Keys that are contended only for a moment would keep shifting the rows below them.
         let mut keys = parts.keys.clone();
         if keys.is_empty() {
             let family = list.families.iter().filter(|it| it.pattern == *pattern);

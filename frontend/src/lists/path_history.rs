@@ -5,25 +5,25 @@ use zooscope_protocol::{Timestamp, ZnodePath};
 
 pub const MAX_BOOKMARKS: usize = 50;
 const MAX_VISITS: usize = 12;
-/// A directory that was left this soon for a znode below it was only on the way there.
+/// If the user goes from a directory to a znode below it within this time, they were only passing through the directory.
 const PASSING_MS: i64 = 10_000;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Visit {
     pub path: ZnodePath,
-    /// By the browser's clock.
+    /// The time of the visit, by the browser's clock.
     pub at: Timestamp,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct PathHistory {
-    /// In the order in which they were added.
+    /// The bookmarks, in the order in which they were added.
     bookmarks: Vec<ZnodePath>,
-    /// The newest first.
+    /// The visited paths, the newest first.
     visits: Vec<Visit>,
 }
 
-/// There are [`MAX_BOOKMARKS`] already.
+/// The error for adding a bookmark when there are already [`MAX_BOOKMARKS`].
 #[derive(Debug, PartialEq, Eq)]
 pub struct TooManyBookmarks;
 
@@ -56,7 +56,7 @@ impl PathHistory {
         &self.bookmarks
     }
 
-    /// The newest first, without bookmarks and without the znode that is open.
+    /// Returns the recent visits, the newest first. Bookmarked paths and the open znode are left out.
     pub fn recent(&self, open_path: Option<&str>) -> impl Iterator<Item = &Visit> {
         self.visits.iter().filter(move |visit| {
             Some(visit.path.as_str()) != open_path && !self.bookmarks.contains(&visit.path)

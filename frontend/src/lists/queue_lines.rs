@@ -6,7 +6,7 @@ use zooscope_protocol::stream::view::QueueList;
 use zooscope_protocol::tree::queue::QueueSort;
 use zooscope_protocol::{DeadLetterOrigin, Queue, QueueKind, QueueState, ZnodePath};
 
-/// In the order of the list.
+/// The groups of the list of queues, in the order in which they appear.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum QueueGroup {
     WithProblem,
@@ -34,7 +34,7 @@ impl QueueGroup {
         }
     }
 
-    /// `None` if some of its rows may not be loaded.
+    /// Returns the number of rows in this group, or `None` if some of them may not be loaded.
     pub fn size(self, list: &QueueList) -> Option<usize> {
         let is_complete =
             list.rows.len() >= list.total as usize || list.rows.last().map(Self::of) > Some(self);
@@ -43,7 +43,7 @@ impl QueueGroup {
     }
 }
 
-/// The path of the queue whose page has these dead letters in a tab.
+/// For a dead-letter queue, returns the path of the queue that its items came from.
 fn origin_path(queue: &Queue) -> Option<&str> {
     let origin = queue
         .path
@@ -52,7 +52,7 @@ fn origin_path(queue: &Queue) -> Option<&str> {
     origin.filter(|_| queue.kind == QueueKind::DeadLetter)
 }
 
-/// Leaves out dead letters without a problem if their queue is listed, because its row links to them.
+/// Returns the queues that get a row of their own. A dead-letter queue without a problem gets none if its origin is listed, because the origin's row links to it.
 pub fn queues_with_own_row(queues: &[Queue]) -> impl Iterator<Item = &Queue> {
     let listed: HashSet<&str> = queues.iter().map(|queue| queue.path.as_str()).collect();
 
@@ -61,7 +61,7 @@ pub fn queues_with_own_row(queues: &[Queue]) -> impl Iterator<Item = &Queue> {
     })
 }
 
-/// The number of dead letters of the queue at `path`. 0 if they are not among `queues`.
+/// Returns the number of dead letters of the queue at `path`, or 0 if its dead-letter queue is not among `queues`.
 pub fn dead_letter_count(queues: &[Queue], path: &ZnodePath) -> u32 {
     let letters = queues
         .iter()
@@ -69,7 +69,7 @@ pub fn dead_letter_count(queues: &[Queue], path: &ZnodePath) -> u32 {
     letters.map_or(0, |letters| letters.depth)
 }
 
-/// Only the default order has groups. A queue of the `pinned` lines stays in its group, so that it does not move away under the pointer.
+/// Returns the lines of the list, which has groups only in the default order. A queue that is in the earlier lines `pinned` stays in its old group, so that it does not move away from under the pointer.
 pub fn queue_lines(list: &QueueList, pinned: &[QueueLine]) -> Vec<QueueLine> {
     let line = |queue: &Queue| QueueLine::Queue(queue.path.clone());
     if list.sort != QueueSort::Worst {

@@ -3,20 +3,19 @@
 use std::collections::HashMap;
 
 const COLOURS: [&str; 4] = ["series-1", "series-2", "series-3", "series-4"];
-/// The class of everything that has no colour of its own.
+/// The CSS class for all entries that have no colour of their own.
 pub const OTHERS_CLASS: &str = "series-others";
 
-/// Locks or clients, the one with the most waiting first.
+/// A ranking of locks or clients by their waiting time, the highest first.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Ranking {
     pub names: Vec<String>,
-    /// The owner of each of the [`COLOURS`].
+    /// For each of the [`COLOURS`], the name that currently has it.
     owners: [Option<String>; 4],
 }
 
 impl Ranking {
-    /// `weights` is the exact order. With `keeps_order`, a name overtakes another only with clearly more waiting. A name keeps its
-    /// colour while it is among the first four.
+    /// Returns the ranking for new `weights`, which are sorted by their exact value. If `keeps_order` is set, a name overtakes another only if it has clearly more waiting. A name keeps its colour while it is among the first four.
     #[must_use]
     pub fn next(&self, weights: &[(String, u64)], keeps_order: bool) -> Self {
         let mut order = Vec::from_iter(weights);
@@ -31,7 +30,7 @@ impl Ranking {
             }
         }
 
-        // A sliver in the chart needs no colour.
+        // An entry with at most 1% of the waiting is too thin in the chart to need a colour.
         let least = weights.iter().map(|(_, weight)| weight).sum::<u64>() / 100;
         let first = order.iter().take(COLOURS.len()).filter(|it| it.1 > least);
         let first = Vec::from_iter(first.map(|(name, _)| name));
@@ -50,7 +49,7 @@ impl Ranking {
         }
     }
 
-    /// `None` if the name has no colour of its own.
+    /// Returns the CSS class of a name's colour, or `None` if the name has no colour of its own.
     pub fn colour_of(&self, name: &str) -> Option<&'static str> {
         let mut owners = self.owners.iter();
         Some(COLOURS[owners.position(|owner| owner.as_deref() == Some(name))?])

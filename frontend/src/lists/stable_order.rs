@@ -20,15 +20,15 @@ const MAX_ENTERING_ROWS: usize = 4;
 #[derive(Clone, Debug)]
 pub struct OrderInput<'a, K, S> {
     pub keys: &'a [K],
-    /// If the source changes, the rows are reordered immediately.
+    /// Identifies where the rows come from. If it changes, the rows are reordered immediately.
     pub source: S,
     pub paused: bool,
-    /// Whether some keys are headings. A new row then belongs below its own, not at the end.
+    /// Whether some keys are headings. A new row then belongs below its own heading, not at the end of the list.
     pub has_groups: bool,
     pub is_page_busy: bool,
     pub visible: Range<usize>,
     pub now: i64,
-    /// Identifies the scheduled update. Updates in between bring no new rows.
+    /// A number that changes with each scheduled update. Updates between two ticks bring no new rows into view.
     pub tick: u32,
 }
 
@@ -51,7 +51,7 @@ struct Reordering {
 }
 
 impl Reordering {
-    /// `None` if the pause is over, or the clock was set back.
+    /// Returns how much of the pause is left, or `None` if it is over or the clock was set back.
     fn remaining_ms(self, pause_ms: i64, now: i64) -> Option<i64> {
         let elapsed = now - self.at;
         (0..pause_ms).contains(&elapsed).then(|| pause_ms - elapsed)
@@ -156,7 +156,7 @@ impl<K, S> AsRef<[K]> for StableOrder<K, S> {
     }
 }
 
-/// In milliseconds.
+/// Returns the pause, in milliseconds, that follows a reordering from `shown` to `target`.
 fn pause_after<K: Eq>(shown: &[K], target: &[K], visible: &Range<usize>) -> i64 {
     let length = shown.len().min(target.len());
     let visible = visible.start.min(length)..visible.end.min(length);
@@ -166,7 +166,7 @@ fn pause_after<K: Eq>(shown: &[K], target: &[K], visible: &Range<usize>) -> i64 
     REORDER_INTERVAL_MS.max(entering.count() as i64 * PAUSE_PER_ENTERING_ROW_MS)
 }
 
-/// Existing rows keep their position; new rows are added at the end.
+/// Merges two orders. Existing rows keep their position, and new rows are added at the end.
 fn merge_order<K: Clone + Eq + Hash>(old_keys: &[K], new_keys: &[K]) -> Vec<K> {
     if old_keys == new_keys {
         return new_keys.to_vec();
@@ -179,11 +179,11 @@ fn merge_order<K: Clone + Eq + Hash>(old_keys: &[K], new_keys: &[K]) -> Vec<K> {
     remaining.chain(added).cloned().collect()
 }
 
-/// Existing rows keep their order; each new row follows the row that precedes it in `new_keys`.
+/// Merges two orders. Existing rows keep their order, and each new row follows the row that precedes it in `new_keys`.
 fn merge_in_place<K: Clone + Eq + Hash>(old_keys: &[K], new_keys: &[K]) -> Vec<K> {
     let old: HashSet<&K> = old_keys.iter().collect();
 
-    // Each run is a remaining row with the new rows after it. Only the first may begin with a new row.
+    // Each run consists of an existing row and the new rows after it. Only the first run may begin with a new row.
     let runs = new_keys.chunk_by(|_, next| !old.contains(next));
     let runs: HashMap<Option<&K>, &[K]> = runs
         .map(|run| (run.first().filter(|key| old.contains(key)), run))
@@ -213,7 +213,7 @@ fn step_towards<K: Clone + Eq + Hash>(shown: &[K], target: &[K], visible: Range<
         .map(|(index, key)| (key, index))
         .collect();
 
-    // Both are positions in `target`.
+    // `entering` and `leaving` both yield positions in `target`.
     let entering = visible
         .clone()
         .filter(|index| !visible_now.contains(&target[*index]));

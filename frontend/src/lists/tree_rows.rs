@@ -12,9 +12,9 @@ use super::{Absence, Directory, Pinned};
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Row {
-    /// Empty for the root, like its name.
+    /// The path of the parent. The root has an empty parent and an empty name.
     pub parent: String,
-    /// `None` until it is loaded.
+    /// The name of the znode, or `None` until the row is loaded.
     pub name: Option<String>,
     pub index: usize,
     pub siblings: usize,
@@ -165,7 +165,7 @@ impl TreeRows {
                 continue;
             }
 
-            // Open directories outside the loaded part have no position. They return when it is loaded.
+            // An open directory outside the loaded part has no position, so it is skipped. It appears again when that part is loaded.
             if let Some(index) = directory.names.iter().position(|loaded| loaded == name) {
                 open_children.push((directory.start + index, child.clone()));
             }
@@ -223,8 +223,9 @@ impl TreeRows {
         self.rows(index..index.saturating_add(1)).pop()
     }
 
-    /// The next loaded row whose name begins with `typed`, ignoring case. The search wraps around. One letter, also a repeated
-    /// one, moves on from the row `from`. A longer text may stay there.
+    /// Returns the next loaded row whose name begins with `typed`, ignoring case. The search wraps around.
+    ///
+    /// For a single letter, or the same letter typed repeatedly, the search begins after the row `from`. A longer text may match the row `from` itself.
     pub fn find_typed(&self, typed: &str, from: Option<usize>) -> Option<usize> {
         let next_match = |prefix: &str, start: usize| {
             let matches = self
@@ -246,7 +247,7 @@ impl TreeRows {
         }
     }
 
-    /// Each with the index of its row.
+    /// Returns the names of all loaded rows, each with the index of its row.
     fn loaded_names(&self) -> impl Iterator<Item = (usize, &str)> {
         self.runs.iter().flat_map(|run| {
             let directory = self.directories.get(&run.parent);
@@ -281,7 +282,7 @@ impl TreeRows {
         }
     }
 
-    /// `None` if the path is in a closed directory or not loaded.
+    /// Returns the index of the row for `path`, or `None` if it is in a closed directory or not loaded.
     pub fn position(&self, path: &str) -> Option<usize> {
         if path == "/" {
             return Some(0);
@@ -301,7 +302,7 @@ impl TreeRows {
             .map(|run| run.first_row + index - run.from)
     }
 
-    /// The range of children that is visible, by directory.
+    /// Returns, for each directory, the range of its children that lies within the given rows.
     pub fn visible_children(&self, range: Range<usize>) -> BTreeMap<String, Range<usize>> {
         let mut shown: BTreeMap<String, Range<usize>> = BTreeMap::new();
 
@@ -316,7 +317,7 @@ impl TreeRows {
     }
 }
 
-/// The start of a window that includes the visible rows; `None` if the current one does.
+/// Returns the start of a new window that includes the visible rows, or `None` if the current window already includes them.
 pub fn next_window_start(
     shown: &Range<usize>,
     start: usize,

@@ -1,4 +1,4 @@
-//! Which rows of a long list are rendered.
+//! Decides which rows of a long list are rendered.
 
 use std::ops::Range;
 
@@ -22,7 +22,7 @@ pub fn visible(count: usize, row_height: f64, top: f64, height: f64) -> Range<us
     first.saturating_sub(OVERSCAN)..end
 }
 
-/// `None` if the row is visible already.
+/// Returns the scroll position that brings a row into view, or `None` if the row is already visible.
 pub fn scroll_to(index: usize, row_height: f64, top: f64, height: f64) -> Option<f64> {
     let start = index as f64 * row_height;
     let end = (index + 1) as f64 * row_height;
