@@ -1,4 +1,4 @@
-//! The pages, in one module for each place of the sidebar. A place never imports another: what they share is in `panels`.
+//! The pages, with one module for each entry of the sidebar. These modules never import each other: what they share is in `panels`.
 
 pub(crate) mod applications;
 pub(crate) mod approvals;
@@ -11,6 +11,6 @@ pub(crate) mod queues;
 pub(crate) mod settings;
 pub(crate) mod tree;
 
-// These replace the places.
+// These pages have no entry in the sidebar. They are shown instead of the others.
 pub(crate) mod oversize;
 pub(crate) mod sign_in;

@@ -1,4 +1,4 @@
-//! The list of the applications that use ZooKeeper, and of the other subtrees at the top.
+//! The list of the applications that use ZooKeeper, together with the other top-level subtrees.
 
 mod application;
 
@@ -29,7 +29,7 @@ enum Measure {
 
 #[derive(Clone, PartialEq)]
 struct Share {
-    /// `None` for the rest.
+    /// The key of the application, or `None` for the share of all remaining ones.
     key: Option<String>,
     title: String,
     percent: u32,
@@ -117,7 +117,7 @@ pub(crate) fn Applications() -> impl IntoView {
     let content = data.view.select(ApplicationList::clone);
     let shares = memo(move |_| shares(&content.read(), router.option("share", &MEASURES)));
 
-    // By key, so that two applications keep their colours when one overtakes the other.
+    // The keys are sorted, so that two applications keep their colours when one overtakes the other.
     let largest = LargestApplications(memo(move |_| {
         let mut keys: Vec<String> = shares
             .get()
@@ -136,7 +136,7 @@ pub(crate) fn Applications() -> impl IntoView {
     list_page(list, data, head)
 }
 
-/// Empty while the list is filtered.
+/// Renders the sentence that sums up the list. It is hidden while the list is filtered.
 fn summary_line(data: ListData<ApplicationList>) -> AnyView {
     let has_evidence = expect_context::<ClusterState>().has_evidence;
     let sentence = memo(move |_| {
@@ -155,7 +155,7 @@ fn summary_line(data: ListData<ApplicationList>) -> AnyView {
     .into_any()
 }
 
-/// The largest applications by the chosen measure, and the rest.
+/// Renders a bar with the shares of the largest applications, by the chosen measure, and of the rest.
 fn share_bar(shares: Memo<Vec<Share>>, largest: LargestApplications) -> AnyView {
     let segment = move |Share {
                             key,
@@ -180,7 +180,7 @@ fn share_bar(shares: Memo<Vec<Share>>, largest: LargestApplications) -> AnyView 
     .into_any()
 }
 
-/// Empty if the total is zero.
+/// Returns the shares of the largest applications and of the rest. The list is empty if the total is zero.
 fn shares(list: &ApplicationList, measure: Measure) -> Vec<Share> {
     const MAX_NAMED: usize = 4;
 
@@ -206,7 +206,7 @@ fn shares(list: &ApplicationList, measure: Measure) -> Vec<Share> {
     shares.sort_by_key(|share| Reverse(share.percent));
     shares.truncate(MAX_NAMED);
 
-    // Less may be an error of rounding.
+    // A rest of 1% or less is not shown, because it may be a rounding error.
     let rest = 100_u32.saturating_sub(shares.iter().map(|share| share.percent).sum());
     shares.extend((rest > 1).then(|| Share {
         key: None,

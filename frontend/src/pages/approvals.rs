@@ -49,7 +49,7 @@ impl Group {
         }
     }
 
-    /// `None` if the page does not list the operation.
+    /// Returns the group in which the page lists an operation, or `None` if the page does not list it.
     fn of(operations: Operations, operation: &Operation) -> Option<Self> {
         match operation.state {
             OperationState::Running => operation.decided_by.as_ref().map(|_| Self::Running),
@@ -69,12 +69,12 @@ enum ListState {
     Cards,
 }
 
-/// A request on the page. The stream has its state, and the HTTP API its plan.
+/// The card of one request for approval. Its state comes from the stream, and its plan from the HTTP API.
 #[derive(Clone, Copy)]
 struct Card {
-    /// As it was when the card appeared.
+    /// The request as it was when the card appeared.
     original: StoredValue<Operation>,
-    /// `None` while the card is being removed.
+    /// The current state of the request, or `None` while the card is being removed.
     current: Memo<Option<Operation>>,
     state: Memo<Option<OperationState>>,
     stored: Fetch<StoredPlan>,
@@ -158,7 +158,7 @@ impl Card {
         })
     }
 
-    /// Whether the action would have another plan by now. Reactive.
+    /// Whether planning the action again now would give a different plan. Reactive.
     fn has_changed(self) -> bool {
         self.stored
             .last_value(|stored| stored.changed)
@@ -227,7 +227,7 @@ impl Card {
         .into_any()
     }
 
-    /// Reactive.
+    /// Renders the plan of the request. Reactive.
     fn plan_view(self) -> AnyView {
         match &*self.plan.read() {
             Some(plan) => untrack(|| {
@@ -264,7 +264,7 @@ impl Card {
             .into_any();
         }
 
-        // Nobody decides or executes a request without having seen its plan.
+        // The buttons wait for the plan, so that nobody decides on or executes a request without having seen it.
         let has_plan = move || self.plan.with(Option::is_some);
         if expect_context::<Operations>().is_own(&request) {
             return when(has_plan, move || self.own_actions(reviews)).into_any();
@@ -300,7 +300,7 @@ impl Card {
     }
 }
 
-/// The page that shows the scope of a request.
+/// Returns the page of the lock, queue, session or znode that a request is about.
 fn page_of(request: &Operation, plan: Option<&OperationPlan>) -> Page {
     let scope = request.scope.to_string();
     let plan = plan.and_then(OperationPlan::transaction);

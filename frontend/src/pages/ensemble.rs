@@ -62,7 +62,7 @@ pub(crate) fn ensemble_page() -> AnyView {
     .into_any()
 }
 
-/// Only the passed ones are folded.
+/// Renders the health checks. Only the checks that have passed are folded away.
 fn checks(health: Health) -> AnyView {
     let select = move |has_passed: bool| {
         memo(move |_| {
@@ -119,7 +119,7 @@ fn checks(health: Health) -> AnyView {
     .into_any()
 }
 
-/// One item for checks that lack the same evidence.
+/// Renders one list item. Several checks share an item if they lack the same evidence.
 fn check_item(checks: &[HealthCheck]) -> Option<AnyView> {
     let check = *checks.first()?;
     let topics: Vec<_> = checks.iter().map(|check| check.topic.label()).collect();

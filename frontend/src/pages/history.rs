@@ -1,4 +1,4 @@
-//! What happened: incidents, elections and gaps from the recording, and actions from the audit log.
+//! The page "What happened". It shows incidents, elections and gaps from the recording, and actions from the audit log.
 
 pub(crate) mod audit;
 mod audit_entry;
@@ -25,7 +25,7 @@ use crate::timeline::{TimeRange, gap_sides};
 
 const REFRESH_INTERVAL: Duration = Duration::from_secs(4);
 const MAX_ACTIONS: u32 = 200;
-/// The audit log refuses a longer one.
+/// The longest filter that the audit log accepts.
 const MAX_FILTER_CHARS: usize = 200;
 
 #[derive(Clone, PartialEq)]
@@ -41,11 +41,11 @@ struct Query {
 #[derive(PartialEq)]
 struct History {
     cluster: String,
-    /// Without the empty time before the recording.
+    /// The time range to show, without the empty time before the recording began.
     range: TimeRange,
     entries: Vec<HistoryEntry>,
     unrecorded_sides: Vec<(f64, f64)>,
-    /// Why entries may be missing.
+    /// Sentences that say why entries may be missing.
     notes: Vec<String>,
 }
 
@@ -164,7 +164,7 @@ async fn load(query: Query, now: Timestamp) -> Result<Arc<History>, ApiError> {
         notes.push("Some older entries are left out. Filter or rewind to see them.".to_owned());
     }
 
-    // Incidents and actions outlive the recording.
+    // Incidents and actions are kept longer than the recording, so they may lie before its start.
     let start = summary.recorded_since.filter(|start| *start > range.from);
     let detections = summary.incidents.iter().filter_map(|problem| problem.since);
     let elections = summary.elections.iter().map(|mark| mark.since);

@@ -84,7 +84,7 @@ pub(crate) fn Locks() -> impl IntoView {
     }
 }
 
-/// The headline is about the problems, or else about the first lock of the ranking. The sentence below it has the rest.
+/// Renders the headline, which is about the problems or else about the first lock of the ranking. A sentence below it gives the remaining facts.
 fn answer(table: LockTable, problems: Memo<Option<((String, String), Level)>>) -> AnyView {
     let profile = table.profile;
     let first = memo(move |_| {
@@ -138,7 +138,7 @@ fn chart_panel(table: LockTable) -> AnyView {
     let router = expect_context::<Router>();
     let profile = table.profile;
 
-    // A selection that reaches the last bar grows with the present.
+    // A selection that reaches the last bar gets no end, so that it grows as time passes.
     let select = move |range: Option<TimeRange>| {
         let selection = range.map(|range| {
             let is_last = |chart: &_| Some(bar_at(chart, range.to)? + 1 == chart.total.len());

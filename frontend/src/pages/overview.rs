@@ -39,7 +39,7 @@ pub(crate) fn Overview() -> impl IntoView {
     let has_deadlocks = view.select(|summary: &Summary| !summary.deadlocks.is_empty());
 
     let is_used = move || summary.with(|summary| summary.locks > 0 || summary.queues > 0);
-    // The applications of the past are not recorded.
+    // Applications are not recorded, so a rewound page does not show them.
     let router = expect_context::<Router>();
     let shows_applications = move || !summary.read().has_own_locks && !router.is_rewound();
 
@@ -91,7 +91,7 @@ fn verdict(has_deadlocks: bool) -> impl IntoView + use<> {
     let problems = expect_context::<OpenProblems>();
     let cluster = expect_context::<ClusterState>();
 
-    // A deadlock becomes a problem only when it is confirmed.
+    // Deadlocks are checked separately, because a deadlock becomes a problem only once it is confirmed.
     let no_problems = problems.current(|list| list.open == 0 && !list.incomplete) == Some(true)
         && !has_deadlocks
         && !cluster.has_start_problem();

@@ -1,4 +1,4 @@
-//! One row for each cause of problems: the open ones by harm, then those that have ended.
+//! The list of problems, with one row for each cause. Open problems come first, sorted by their harm, followed by those that have ended.
 
 mod problem;
 
@@ -27,7 +27,7 @@ use crate::text;
 
 const FIRST_ROWS: u32 = 50;
 const MAX_ROWS: u32 = 500;
-/// Whether the list has only open problems.
+/// The options of the state filter. The value `true` lists only open problems.
 static STATES: [UrlOption<bool>; 2] = [
     UrlOption {
         value: false,
@@ -100,7 +100,7 @@ fn list_page() -> AnyView {
     .into_any()
 }
 
-/// With the level of the worst. `None` if no row is open.
+/// Counts the open problems in the list, and returns the level of the worst. Returns `None` if no problem is open.
 fn open_count(list: &ProblemList, is_filtered: bool) -> Option<(text::OpenCount, Level)> {
     let open = list
         .items
@@ -109,7 +109,7 @@ fn open_count(list: &ProblemList, is_filtered: bool) -> Option<(text::OpenCount,
     let levels: Vec<Level> = open.map(problem_level).collect();
     let critical = levels.iter().filter(|level| **level == Level::Critical);
 
-    // The open ones come first.
+    // Open problems are sorted first, so some can be missing only if all loaded rows are open.
     let is_cut = levels.len() == list.items.len() && levels.len() < list.total as usize;
     let count = text::OpenCount {
         all: if is_filtered {
@@ -123,7 +123,7 @@ fn open_count(list: &ProblemList, is_filtered: bool) -> Option<(text::OpenCount,
     Some((count, levels.into_iter().max()?))
 }
 
-/// Reactive.
+/// Returns the filter that the URL describes. Reactive.
 fn url_filter(router: Router, limit: u32) -> ProblemFilter {
     ProblemFilter {
         open: router.option("state", &STATES).then_some(true),
@@ -140,7 +140,7 @@ fn problem_list(
 ) -> AnyView {
     let cluster = expect_context::<ClusterState>();
 
-    // Old rows may stay while the next ones load. An old empty list proves nothing.
+    // Old rows may stay while the next ones load. But an old empty list is no proof that there are no problems.
     let error = memo(move |_| list.refusal());
     let state = memo(move |_| {
         let is_complete = list.read_current(|list: &ProblemList| !list.incomplete) == Some(true);
@@ -231,7 +231,7 @@ fn more_rows(list: ViewHandle<ProblemList>, limit: RwSignal<u32>) -> AnyView {
     .into_any()
 }
 
-/// The open problems, or the others.
+/// Renders the table of the open problems if `is_open` is set, and otherwise the table of the ended ones.
 fn problem_table(list: ViewHandle<ProblemList>, is_open: bool) -> AnyView {
     let keys: Memo<Vec<String>> = memo(move |_| {
         let keys = |list: &ProblemList| {

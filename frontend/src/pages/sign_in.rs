@@ -20,9 +20,9 @@ use crate::{api, text};
 
 enum Visitor {
     Anonymous(LoginMethod),
-    /// Signed in, but has an error to read first.
+    /// The visitor is signed in, but must read an error before going on.
     SignedIn,
-    /// Signed in, and on the way to the console.
+    /// The visitor is signed in, and is being redirected to the console.
     Redirected,
 }
 
@@ -35,7 +35,7 @@ pub(crate) fn SignIn() -> impl IntoView {
     let try_again = move || attempt.update(|attempt| *attempt += 1);
     let visitor = use_fetch(move || Some(attempt.get()), |_| load_visitor());
 
-    // A link that differs only in its fragment does not load the page again.
+    // The browser does not reload the page for a link that differs only in its fragment, so that change must be handled here.
     let _ = window_event_listener_untyped("hashchange", move |_| try_again());
 
     let content = move || {
@@ -237,7 +237,7 @@ fn provider_link(start: &str) -> AnyView {
     .into_any()
 }
 
-/// Takes the place of the form if the user cannot sign in here.
+/// The message that replaces the form if the user cannot sign in here.
 struct Notice<'a> {
     title: &'static str,
     body: &'a str,

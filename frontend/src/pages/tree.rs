@@ -83,19 +83,19 @@ const ORDERS: [UrlOption<ChildSort>; 7] = [
 
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum TreeDialog {
-    /// The actions on the znode at a path. A right click opens it at the pointer.
+    /// The menu of actions on the znode at this path. After a right click it opens at the pointer.
     Menu(String, Option<Point>),
-    /// The actions on the selected znodes.
+    /// The menu of actions on the selected znodes.
     SelectionMenu(Option<Point>),
-    /// The order of the rows, and the pages about the whole tree.
+    /// The menu with the sort order and the links to pages about the whole tree.
     PaneMenu,
-    /// A new znode in the directory at a path.
+    /// The dialog that creates a znode in the directory at this path.
     Create(String),
     Export(ZnodePath),
     Transfer(TransferDraft),
 }
 
-/// The open dialog.
+/// The dialog or menu of the tree that is currently open.
 type TreeDialogs = RwSignal<Option<TreeDialog>>;
 
 #[derive(Clone, Copy)]
@@ -103,7 +103,7 @@ struct TreeState {
     directories: OpenDirectories,
     rows: Memo<TreeRows>,
     selected: Memo<Option<String>>,
-    /// The directory whose children a filter selects, while there is a filter.
+    /// The directory whose children are filtered, or `None` while there is no filter.
     filtered: Memo<Option<String>>,
     /// The key of the only row in the tab order.
     tab_stop: Memo<String>,
@@ -145,7 +145,7 @@ pub(crate) fn Tree() -> impl IntoView {
         Page::Tree(path) => path,
         _ => None,
     });
-    // On a narrow screen, the root would replace the tree.
+    // The root is not selected by default on a narrow screen, because its details would replace the tree.
     let is_wide = follow_width();
     let selected = memo(move |_| {
         linked
@@ -257,7 +257,7 @@ pub(crate) fn dialog_view(dialogs: TreeDialogs, dialog: TreeDialog) -> AnyView {
     }
 }
 
-/// Whether the znode is shown beside the tree.
+/// Returns a memo that says whether the window is wide enough to show a znode beside the tree.
 fn follow_width() -> Memo<bool> {
     let resized = Trigger::new();
     let listener = window_event_listener(leptos::ev::resize, move |_| resized.notify());
@@ -269,7 +269,7 @@ fn follow_width() -> Memo<bool> {
     })
 }
 
-/// The filter in the URL. Empty while a path is typed into its field. Reactive.
+/// Returns the name filter from the URL. It is empty while the user types a path into the filter field. Reactive.
 fn name_filter(router: Router) -> String {
     match router.query("q").trim() {
         path if path.starts_with('/') => String::new(),
@@ -277,7 +277,7 @@ fn name_filter(router: Router) -> String {
     }
 }
 
-/// The order in the URL.
+/// Returns the sort order from the URL.
 fn sort_order() -> Memo<ChildSort> {
     let router = expect_context::<Router>();
     memo(move |_| router.option("sort", &ORDERS))
@@ -290,7 +290,7 @@ struct FilterScope {
     directory: Option<String>,
 }
 
-/// The selected znode, or its parent if it has no children. `None` until this is known.
+/// Returns the directory that the filter applies to: the selected znode, or its parent if it has no children. The memo is `None` until that is known.
 fn filtered_directory(
     directories: OpenDirectories,
     selected: Memo<Option<String>>,
@@ -311,7 +311,7 @@ fn filtered_directory(
                 parent_path(path).map(str::to_owned)
             }
             Some(_) => Some(path.to_owned()),
-            // The filter may hide the znode itself.
+            // The filter may hide the selected znode itself. The previous directory is then kept.
             None => before
                 .filter(|before| before.selected == selected)
                 .and_then(|before| before.directory.clone()),
@@ -338,7 +338,7 @@ fn filtered_directory(
     directory
 }
 
-/// Reveals the znode of the URL. If a link has led to a lock or queue, it is also expanded. A click on its row only selects it.
+/// Reveals the znode that the URL names. A lock or queue is also expanded if a link has led to it, but not if its row was clicked.
 fn follow_links(linked: Memo<Option<String>>, cursor: Cursor, directories: OpenDirectories) {
     let to_expand = RwSignal::new(None);
     Effect::new(move || {
@@ -364,7 +364,7 @@ fn load_visible_rows(tree: TreeState, handle: ListHandle) {
     } = tree;
 
     Effect::new(move || {
-        // The list is about to scroll. Loading the rows at its old position would unload the row to focus.
+        // Nothing is loaded while the list is about to scroll. Loading the rows at its old position would unload the row that is to be focused.
         if tree.cursor.is_travelling() {
             return;
         }
@@ -395,7 +395,7 @@ fn row_list(tree: TreeState, handle: ListHandle) -> AnyView {
 
     let stream = expect_context::<Stream>();
     let is_busy = memo(move |_| {
-        // Ask again once a second.
+        // Reading the clock repeats this check once a second.
         stream.clock.present();
         stream.is_busy()
     });

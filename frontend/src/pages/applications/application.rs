@@ -27,7 +27,7 @@ type Detail = Memo<Option<ApplicationDetail>>;
 /// A table on the page. `T` is one row.
 struct Part<T: Send + Sync + 'static> {
     title: &'static str,
-    /// The first one is above the link.
+    /// The column headings. The first one stands above the column with the links.
     headings: &'static [&'static str],
     rows: fn(&ApplicationDetail) -> &[T],
     /// The number of rows, including those that are left out.
@@ -35,7 +35,7 @@ struct Part<T: Send + Sync + 'static> {
     key: fn(&T) -> String,
     page: fn(String) -> Page,
     level: fn(&T) -> Level,
-    /// The text of the link. It gets the root of the application.
+    /// Renders the text of a row's link. The second argument is the root of the application.
     label: fn(Row<T>, &ZnodePath) -> AnyView,
     cells: fn(Row<T>) -> Vec<AnyView>,
 }
@@ -157,7 +157,7 @@ pub(crate) fn application_page(key: String) -> AnyView {
         Some(view! { <a class="button small" href=href>"Open in Tree"</a> })
     });
 
-    // The title of another subtree is its root.
+    // Only a known application shows its root here. Any other subtree already has its root as the title.
     let known_root = memo(move |_| {
         let application = application.read();
         let known = application
@@ -208,7 +208,7 @@ fn contents(detail: Detail, root: &ZnodePath) -> AnyView {
     .into_any()
 }
 
-/// The problems, or else that none were found, with the leader and the number of members.
+/// Renders the application's problems, or says that none were found. It also shows the leader and the number of members.
 fn status(detail: Detail) -> AnyView {
     let has_evidence = expect_context::<ClusterState>().has_evidence;
     let problems = memo(move |_| Some(detail.read().as_ref()?.problems.clone()));
@@ -339,7 +339,7 @@ fn problem_list(causes: &[Finding]) -> Option<AnyView> {
     (!items.is_empty()).then(|| view! { <ul class="findings">{items}</ul> }.into_any())
 }
 
-/// Empty without rows.
+/// Renders one table of the page, or nothing if the table has no rows.
 fn part<T: Clone + PartialEq + Send + Sync>(
     part: &'static Part<T>,
     detail: Detail,
@@ -423,7 +423,7 @@ fn queue_depth(queue: Row<Queue>) -> AnyView {
         .into_any()
 }
 
-/// The whole path below the root, because its middle tells the elections of an application apart.
+/// Renders the whole path below the root without truncating it, because the elections of an application differ in the middle of their paths.
 fn relative_path(path: Option<&ZnodePath>, root: &ZnodePath) -> AnyView {
     let names: Vec<&str> = path
         .iter()
@@ -445,7 +445,7 @@ fn relative_path(path: Option<&ZnodePath>, root: &ZnodePath) -> AnyView {
     .into_any()
 }
 
-/// `select` returns the first members, and the number of all.
+/// Renders the names of some members of a lock. `select` returns the first members and the total number.
 fn names(
     lock: Row<Lock>,
     marker: &'static str,

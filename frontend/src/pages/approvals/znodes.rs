@@ -13,7 +13,7 @@ use crate::memo::memo;
 use crate::state::{expected_node, use_cluster_view, views};
 use crate::text;
 
-/// The server checks the others.
+/// The most znodes that the page compares. The server checks the remaining ones.
 const MAX_ZNODES_COMPARED: usize = 8;
 
 pub(super) fn current_znodes(card: Card, znodes: &[ExpectedZnode]) -> AnyView {
@@ -61,12 +61,12 @@ fn comparison(
     let view =
         use_cluster_view(move || Some((cluster.clone(), views::Node { path: path.clone() })));
 
-    // `Some(None)` if the znode was deleted.
+    // `stat` is `Some(None)` if the znode was deleted.
     let stat =
         memo(move |_| view.read(|node: &Option<Box<Node>>| node.as_ref().map(|node| node.stat)));
     let now = view.select(|node: &Option<Box<Node>>| node.as_deref().map(expected_node));
 
-    // The first content counts too, because the znode may have changed since the plan was loaded.
+    // The first content that arrives also counts as a change, because the znode may have changed since the plan was loaded.
     let changes = change_count(move || stat.with(|_| ()));
     Effect::new(move || {
         if changes.get() > 0 {
@@ -74,7 +74,7 @@ fn comparison(
         }
     });
 
-    // The version identifies the data.
+    // The identity is left out of the comparison, because the version already identifies the data.
     let before = ExpectedZnode {
         identity: None,
         name_sources: NameSources::default(),

@@ -21,7 +21,7 @@ use crate::state::{Load, use_fetch};
 const REFRESH_INTERVAL: Duration = Duration::from_secs(3);
 const FIRST_HOSTS: u32 = 4;
 const MAX_HOSTS: u32 = 500;
-/// More would not fit beside the address.
+/// The most client names that are shown for a host. More would not fit beside the address.
 const MAX_NAMES: usize = 2;
 const SORT: &str = "hosts";
 
@@ -32,7 +32,7 @@ static ORDERS: [UrlOption<HostSort>; 3] = [
     UrlOption { value: HostSort::Watches, in_url: "watches", label: "Watches" },
 ];
 
-/// The hosts and the watches, which come with one request.
+/// Renders the panels of the hosts and of the watches. One request loads the data for both.
 pub(super) fn client_panels() -> AnyView {
     let router = expect_context::<Router>();
     let shows_all = RwSignal::new(false);
@@ -74,7 +74,7 @@ pub(super) fn client_panels() -> AnyView {
         })
     };
 
-    // These have buttons, which must keep the focus while the figures change.
+    // These parts have buttons, so they use memos. A redraw for each new figure would drop the focus.
     let rest = memo(move |_| {
         clients.value(|clients| (clients.total as usize).saturating_sub(clients.hosts.len()))
     });

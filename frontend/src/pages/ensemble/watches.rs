@@ -18,7 +18,7 @@ const COST: &str = "A count finds the sessions and directories with the most wat
     unless it has so many that its clients would notice.";
 const PAUSE: &str = "A count can delay clients, so the servers are asked at most every 30 seconds.";
 
-/// `requested` makes the next request of `clients` start a count.
+/// Renders the panel of the watches. Setting `requested` makes the next request of `clients` start a count of the watches.
 pub(super) fn watches_panel(
     clients: Fetch<ClientHosts>,
     requested: RwSignal<Option<WatchLimit>>,
@@ -85,7 +85,7 @@ fn force_offer(start: impl Fn(WatchLimit) + 'static) -> AnyView {
     .into_any()
 }
 
-/// Waits for the clients, because their table moves this panel down.
+/// Focuses this panel if a link leads to it. It first waits for the clients, because their table pushes this panel down.
 fn focus_if_linked(clients: Fetch<ClientHosts>) -> NodeRef<leptos::html::Section> {
     let router = expect_context::<Router>();
     let panel = NodeRef::<leptos::html::Section>::new();
@@ -208,7 +208,7 @@ fn session_id(session: SessionId, count: &WatchCount) -> AnyView {
     view! { <a class="link mono o-session" href=href>{id}</a> {mark} }.into_any()
 }
 
-/// Empty if the part is the whole.
+/// Renders "`part` of `whole`", or nothing if the two are equal.
 fn share(part: u64, whole: u64) -> AnyView {
     let share = format!("{} of {}", format_number(part), format_number(whole));
     (part < whole)

@@ -30,7 +30,7 @@ const REFRESH_INTERVAL: Duration = Duration::from_secs(4);
 
 const COLUMNS: &[Column<Arc<AuditEntry>>] = &[
     Column::new("c-when mono quiet", "Time", |entry| {
-        // Without milliseconds; the tooltip has them.
+        // Only the tooltip shows the milliseconds.
         let time = local_seconds(entry.at);
         view! { <span title=local_and_utc(entry.at)>{time}</span> }.into_any()
     }),
@@ -38,7 +38,7 @@ const COLUMNS: &[Column<Arc<AuditEntry>>] = &[
         let role = entry.role.map(|role| role.to_string());
         view! { <span title=role>{escape_invisible(&entry.who)}</span> }.into_any()
     }),
-    // Hidden if there is only one.
+    // This column is hidden if there is only one cluster.
     Column::new("c-cluster soft", "Cluster", |entry| {
         entry.cluster.clone().into_any()
     }),
@@ -72,7 +72,7 @@ const COLUMNS: &[Column<Arc<AuditEntry>>] = &[
     }),
 ];
 
-/// What the reason does not tell: the client that lost its lock, or the cause of a failure.
+/// Returns what the entry's reason does not say: which client lost its lock, or why the action failed.
 fn outcome_note(entry: &AuditEntry) -> Option<String> {
     let detail = entry.detail.as_ref()?;
     let is_outcome = matches!(
@@ -82,7 +82,7 @@ fn outcome_note(entry: &AuditEntry) -> Option<String> {
     is_outcome.then(|| text::as_sentence(&text::plain(&detail.to_string())))
 }
 
-/// The pages that were loaded so far.
+/// The entries of the audit log that have been loaded so far.
 #[derive(Clone, Debug, Default)]
 struct AuditLog {
     entries: Vec<AuditEntry>,
@@ -101,7 +101,7 @@ enum Content {
 }
 
 impl AuditLog {
-    /// Keeps the known entries that are older than the page, unless the filters have changed.
+    /// Merges the newest page into the log. Known entries that are older than the page are kept, unless the filters have changed.
     fn merge_newest(&mut self, filters: AuditRequest, page: &AuditPage) {
         let is_same_query = self.filters.as_ref() == Some(&filters);
         let is_older = |entry: &AuditEntry| {
@@ -143,8 +143,7 @@ impl AuditLog {
     }
 }
 
-/// Loads the newest entries into `log` periodically, and older ones while the user is near the end of the list. Returns
-/// why that fails.
+/// Loads the newest entries into `log` periodically, and older ones while the user is near the end of the list. The returned memo holds the error message if loading fails.
 fn follow_log(
     log: RwSignal<AuditLog>,
     filters: Memo<AuditRequest>,
@@ -211,7 +210,7 @@ pub(crate) fn Audit() -> impl IntoView {
 
     let row = move |seq: u64, index: Signal<usize>| entry_row(log, seq, index, selected);
 
-    // Redraw the list only when this changes, not for each entry.
+    // The list is redrawn only when its state changes, not for each new entry.
     let content = memo(move |_| log.read().content(error.get()));
     let list = move || match content.get() {
         Content::Loading => skeleton(12),
@@ -331,7 +330,7 @@ fn filter_controls(router: Router, has_several_clusters: bool) -> impl IntoView 
     }
 }
 
-/// A button that removes a filter without a control of its own. `None` if the URL lacks it. Reactive.
+/// Renders a button that removes a filter for which the page has no control. Returns `None` if the URL does not have that filter. Reactive.
 fn filter_chip(router: Router, key: &'static str) -> Option<impl IntoView> {
     let value = router.query(key);
     if value.is_empty() {
@@ -378,7 +377,7 @@ fn kind_options(filter: &str) -> impl IntoView + use<> {
     };
 
     let mut options = vec![option("", "All actions")];
-    // The URL can name several kinds.
+    // The URL can name several kinds at once. Such a value gets an option of its own.
     if !filter.is_empty() && filter.parse::<AuditKind>().is_err() {
         options.push(option(filter, filter));
     }
@@ -414,14 +413,14 @@ fn query_filters(router: Router) -> AuditRequest {
         outcome: text("outcome"),
         path: text("path"),
         cluster: (router.query("scope") == "here").then(|| router.cluster()),
-        // The last day is included.
+        // The range ends one day later, so that it includes the last day.
         from: day_start(&router.query("from"), 0),
         to: day_start(&router.query("to"), 1),
         ..AuditRequest::default()
     }
 }
 
-/// The start of a local day, or of a later one.
+/// Returns the local midnight at the start of `day`, moved forward by `days_later`.
 fn day_start(day: &str, days_later: u32) -> Option<Timestamp> {
     if day.is_empty() {
         return None;
@@ -441,7 +440,7 @@ fn entry_row(
     selected: Memo<Option<String>>,
 ) -> AnyView {
     let router = expect_context::<Router>();
-    // Entries never change.
+    // An entry never changes, so it is read without tracking.
     let Some(entry) = log.with_untracked(|log| log.entry(seq).cloned()) else {
         return ().into_any();
     };

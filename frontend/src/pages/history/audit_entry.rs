@@ -90,7 +90,7 @@ fn entry_body(action: &AuditAction) -> impl IntoView + use<> {
     }
 }
 
-/// Shows the JSON of a plan that another version has written.
+/// Renders the plan of an action. A plan from another version of the console that cannot be parsed is shown as JSON.
 fn plan_section(json: &serde_json::Value, parsed: Option<&Plan>) -> AnyView {
     let content = match parsed {
         Some(plan) => plan_details(plan).into_any(),
@@ -101,7 +101,7 @@ fn plan_section(json: &serde_json::Value, parsed: Option<&Plan>) -> AnyView {
     section("Plan", (), content)
 }
 
-/// `is_final` says that the plan rules out an undo.
+/// Renders the znodes that an action has saved. `is_final` says that the plan rules out an undo.
 fn snapshot_section(action: &AuditAction, is_final: bool) -> AnyView {
     let snapshots = action.snapshots.iter().map(znode_snapshot).collect_view();
 
@@ -118,7 +118,7 @@ fn snapshot_section(action: &AuditAction, is_final: bool) -> AnyView {
     section("Before the action", tools, snapshots)
 }
 
-/// Only administrators may download it, because it has masked data and the hashes of passwords.
+/// Renders the download link for the saved znodes. Only administrators get it, because the file contains masked data and password hashes.
 fn saved_link(cluster: &str, request: &SavedZnodesRequest, testid: &'static str) -> AnyView {
     let user = expect_context::<CurrentUser>();
     let url = api::link(cluster, request);
@@ -130,7 +130,7 @@ fn saved_link(cluster: &str, request: &SavedZnodesRequest, testid: &'static str)
     when(is_admin, link).into_any()
 }
 
-/// For a transaction of a job that writes a subtree.
+/// Renders the section about the job, if the action is one transaction of a job that writes a subtree.
 fn job_section(action: &AuditAction, is_final: bool) -> Option<AnyView> {
     let entry = action.lines.iter().find(|line| line.job.is_some())?;
     let digest = entry.job.clone()?;
@@ -184,7 +184,7 @@ fn undo_disabled_reason(
     }
 }
 
-/// Restores deleted znodes. Ephemeral znodes cannot be restored.
+/// Renders the button that restores deleted znodes. Ephemeral znodes cannot be restored.
 fn restore_button(action: &AuditAction) -> Option<impl IntoView + use<>> {
     let entry = action
         .lines
@@ -220,7 +220,7 @@ fn undone_entry(audit_id: String) -> AnyView {
         .into_any()
 }
 
-/// `entry` is the last record of the action.
+/// Renders the facts about an action. `entry` is its last record in the audit log.
 fn facts(action: &AuditAction, entry: &AuditEntry) -> impl IntoView + use<> {
     let router = expect_context::<Router>();
     let job = action.lines.iter().find_map(|line| line.job.clone());

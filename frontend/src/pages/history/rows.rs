@@ -1,4 +1,4 @@
-//! The entries by day. Rows stay in place when the history is loaded again, so that their links keep the focus.
+//! The entries of the history, grouped by day. Rows stay in place when the history is reloaded, so that their links keep the focus.
 
 use leptos::prelude::*;
 use zooscope_protocol::Timestamp;
@@ -75,7 +75,7 @@ fn row(history: HistoryMemo, key: HistoryKey) -> AnyView {
         Some(view! { <time class="quiet num" title=local_and_utc(at)>{short_time(at)}</time> })
     };
 
-    // Only incidents change.
+    // Only an incident can change later, so other entries are read once.
     let (kind, cells) = match entry.get_untracked() {
         None => return ().into_any(),
         Some(HistoryEntry::Incident(first)) => {
@@ -171,7 +171,7 @@ fn incident_cells(problem: ProblemMemo, page: Page) -> Cells {
     }
 }
 
-/// Only a completed action has the past tense.
+/// Returns the title of an action's entry. It uses the past tense only if the action was completed.
 pub(super) fn action_title(action: &AuditEntry) -> String {
     let user = escape_invisible(&action.who);
     let verb = ACTION_VERBS
@@ -191,7 +191,7 @@ fn action_cells(action: &AuditEntry) -> Cells {
         .and_then(|reason| reason.lines().next());
     let reason = reason.map(|reason| format!("“{}”", escape_invisible(reason)));
 
-    // The path of a release is the holder's znode. Its detail has the lock and the holder's name.
+    // For a release, the entry's path is the holder's znode. The lock and the holder's name are in the entry's detail.
     let (title, path) = match &action.detail {
         Some(detail) if detail.code() == AuditDetailCode::LockReleased => (
             escape_invisible(&format!("{} {detail} by force", action.who)),

@@ -15,9 +15,9 @@ use crate::router::{Page, Router};
 use crate::state::{Rewind, capabilities};
 use crate::timeline::{CHART_WIDTH, TimeRange};
 
-/// Further simultaneous incidents overlap in the last row.
+/// The most rows that a lane has. Further simultaneous incidents overlap in the last row.
 const MAX_ROWS: usize = 6;
-/// In pixels.
+/// The height of a row, in pixels.
 const ROW_HEIGHT: usize = 24;
 const CHARACTER_WIDTH: f64 = 7.5;
 
@@ -67,7 +67,7 @@ pub(super) fn strip(history: HistoryMemo) -> AnyView {
     .into_any()
 }
 
-/// `entries` has the newest first, and `width` is in pixels.
+/// Renders one lane of the strip. `entries` is sorted newest first, and `width` is in pixels.
 fn track(lane: Lane, entries: &[HistoryEntry], range: TimeRange, width: f64) -> AnyView {
     let router = expect_context::<Router>();
     let mut row_ends = [0.0_f64; MAX_ROWS];

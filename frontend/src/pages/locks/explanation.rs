@@ -11,9 +11,9 @@ use crate::router::{Page, Router};
 use crate::state::browser_time_ms;
 use crate::text;
 
-/// With less waiting and without a change, nobody wonders why the lock is slow.
+/// The average number of waiters from which a lock counts as slow. Below it, the lock gets an explanation only if its waiting has changed.
 const MIN_WAITING: f64 = 0.05;
-/// While its cause is the same, a headline keeps its figures for so long.
+/// How long a headline keeps its figures, as long as its cause stays the same.
 const MIN_LIFE_MS: i64 = 30_000;
 
 #[derive(Clone, PartialEq)]
@@ -25,14 +25,14 @@ pub(super) struct SlowStory {
 }
 
 impl SlowStory {
-    /// `None` unless the profile's lock or family is slow.
+    /// Returns a memo with the explanation of the profile's lock or family. It is `None` unless that lock or family is slow.
     pub(super) fn follow(profile: Profile) -> Memo<Option<Self>> {
         memo(move |before: Option<&Option<Self>>| {
             let before = before.and_then(Option::as_ref);
             let (explanation, waiting) =
                 profile.with(|it| Some((it.explanation.clone()?, it.figures.waiting)))?;
 
-            // A lock near the threshold must not switch between its two pages.
+            // A lock that is already slow gets a lower threshold, so that its page does not keep switching between two layouts.
             let least = MIN_WAITING / if before.is_some() { 2.0 } else { 1.0 };
             if explanation.change.is_none() && waiting.is_none_or(|it| it < least) {
                 return None;
@@ -62,7 +62,7 @@ impl SlowStory {
         gist(self) == gist(next) && next.made_at_ms - self.made_at_ms < MIN_LIFE_MS
     }
 
-    /// The client that it blames.
+    /// Returns the client that the explanation blames.
     pub(super) fn client(&self) -> Option<&str> {
         self.explanation.client.as_deref()
     }
@@ -80,7 +80,7 @@ impl SlowStory {
         view! { <span class="client warn">{escape_invisible(client)}</span> {escape_invisible(rest)} }.into_any()
     }
 
-    /// The page of the other lock that it names.
+    /// Returns the page of the other lock that the explanation names, and the label for a link to it.
     fn other_page(&self) -> Option<(Page, &'static str)> {
         let path = self.explanation.other_lock.as_ref()?.to_string();
         Some(match path.contains('*') {

@@ -32,7 +32,7 @@ pub(crate) fn family_page(pattern: String) -> AnyView {
     let data = use_list(move |query, limit| views::Family {
         pattern: path.get_value(),
         query,
-        // The keys without a rank follow by their present waits and holds.
+        // Keys that are not in the ranking come after it, sorted by their current waits and holds.
         sort: Some(sort.get())
             .filter(|it| *it != LockSort::Worst)
             .unwrap_or(LockSort::Waiting),
@@ -51,7 +51,7 @@ pub(crate) fn family_page(pattern: String) -> AnyView {
         .view
         .select(|list: &LockList| list.families.first().cloned());
 
-    // The sums of a family outlast its locks.
+    // The recorded totals of a family remain after its locks are gone.
     let state = DetailState::follow(*data.view, family);
     let cluster = expect_context::<ClusterState>();
     let has_past = move || profile.with(|it| it.figures.acquisitions) > Some(0);

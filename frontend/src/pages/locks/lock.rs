@@ -33,9 +33,9 @@ use crate::state::{CHART_SPANS, Rewind};
 use crate::text;
 use crate::timeline::{HOUR_MS, TimeRange, is_long_hold, is_long_wait};
 
-/// Up to this span, the timeline shows single turns.
+/// The longest time span for which the timeline shows single turns instead of sums.
 const MAX_NARROW_SPAN_MS: i64 = HOUR_MS / 6;
-/// Fewer turns can be told apart in any range.
+/// With fewer turns than this, the timeline never shows sums, because the turns can be told apart in any range.
 const MIN_SUMMED_TURNS: u64 = 100;
 const MAX_CLIENTS: u32 = 13;
 
@@ -43,11 +43,11 @@ const MAX_CLIENTS: u32 = 13;
 #[derive(Clone, Copy)]
 struct Slowness {
     profile: Profile,
-    /// `None` unless the lock is slow and not stuck.
+    /// The explanation of the lock's slowness. It is `None` unless the lock is slow and not stuck.
     story: Memo<Option<SlowStory>>,
     /// Whether the timeline shows sums instead of single turns.
     is_wide: Memo<bool>,
-    /// Whether the page waits for the profile, so that it does not change its form a moment later.
+    /// Whether the page is still waiting for the profile. It waits so that its layout does not change a moment after it appears.
     is_awaited: Memo<bool>,
 }
 
@@ -57,7 +57,7 @@ impl Slowness {
         let rewind = expect_context::<Rewind>();
         let span = memo(move |_| router.option(LOCK_SPAN, &LOCK_SPANS));
 
-        // The explanation stays while the user zooms in on its turns.
+        // The profile ignores a narrow zoom, so that the explanation stays while the user zooms in on single turns.
         let profile = Profile::follow(move || {
             let zoom = rewind
                 .zoom
@@ -126,7 +126,7 @@ pub(crate) fn lock_page(path: String) -> AnyView {
         DetailState::Found => untrack(|| head::headline(state, slowness)),
     };
 
-    // The directory of many locks is deleted whenever they are free. Their past stays on the page.
+    // Many locks have their directory deleted whenever they are free. The page must still show their past.
     let has_past = move || state.has_past.get() || slowness.story.read().is_some();
     let has_panels = move || has_past() && detail.get() != DetailState::Loading;
     let own_path = path.clone();
@@ -170,7 +170,7 @@ fn is_in_picture(finding: &Finding) -> bool {
     is_long_hold(finding) || is_long_wait(finding)
 }
 
-/// Why the lock may be something else, with the answers. Empty if that has no consequence.
+/// Renders the reason why the lock may really be another recipe, with buttons to answer. It renders nothing if the answer would make no difference.
 fn kind_question(state: LockState, path: ZnodePath) -> AnyView {
     let question = memo(move |_| {
         let (lock, blame) = (state.lock.read(), state.blame.read());
@@ -181,7 +181,7 @@ fn kind_question(state: LockState, path: ZnodePath) -> AnyView {
             _ if blame.doubt == Some(HoldDoubt::Guess) => {
                 Some((HoldDoubt::Guess.sentence(), Some(DeclaredKind::Mutex)))
             }
-            // A setting that says mutex would overrule what the turns have shown.
+            // No answer is offered here, because declaring the lock a mutex would overrule the sharing that was observed.
             _ if blame.doubt == Some(HoldDoubt::Sharing) => None,
             _ if lock.kind_evidence == KindEvidence::Declaration => None,
             LockKind::Election if lock.confidence == Confidence::Likely => {
@@ -208,7 +208,7 @@ fn kind_question(state: LockState, path: ZnodePath) -> AnyView {
     .into_any()
 }
 
-/// What the operator must know before acting, apart from the headline.
+/// Renders the warnings that the operator must read before acting, other than the headline.
 fn warnings(state: LockState, path: &ZnodePath) -> AnyView {
     let lock = state.lock;
 
@@ -271,7 +271,7 @@ fn panels(state: LockState, slowness: Slowness, path: &ZnodePath, problem: Probl
     let lock = path.to_string();
     let remedy_path = path.clone();
 
-    // The holds that remain in a thinned period are only the longest.
+    // In a thinned period, the recording has kept only the longest holds.
     let is_thinned = memo(move |_| !state.recording.thinned.read().is_empty());
     let own_path = path.clone();
     let of_family = move || family_durations(own_path.clone(), loaded_range(state));
@@ -297,7 +297,7 @@ fn panels(state: LockState, slowness: Slowness, path: &ZnodePath, problem: Probl
     .into_any()
 }
 
-/// The waiters of a lock of one znode. They have no lanes, because their waits cannot be measured.
+/// Renders the waiters of a lock that consists of a single znode. They have no lanes, because their waits cannot be measured.
 fn watchers(state: LockState) -> AnyView {
     let watchers = memo(move |_| {
         let line = state.line.read();
@@ -316,7 +316,7 @@ fn watchers(state: LockState) -> AnyView {
     .into_any()
 }
 
-/// Unlike the range of the lanes, it does not move with each tick of the clock.
+/// Returns the range of the loaded timeline. Unlike the range of the lanes, it does not move with each tick of the clock.
 fn loaded_range(state: LockState) -> Memo<TimeRange> {
     memo(move |_| {
         let loaded = |timeline: &LockTimeline| TimeRange::between(timeline.from, timeline.to);
@@ -325,7 +325,7 @@ fn loaded_range(state: LockState) -> Memo<TimeRange> {
     })
 }
 
-/// The events, and how the console recognised the lock.
+/// Renders the lock's recent events, and how the console recognised the lock.
 fn background(state: LockState, path: &ZnodePath) -> AnyView {
     let lock = state.lock;
 

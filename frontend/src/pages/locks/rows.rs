@@ -25,7 +25,7 @@ use crate::state::ClusterState;
 use crate::text;
 use crate::timeline::{bar_axis, before_and_selected, coarse_averages};
 
-/// The table, or the reason why it has no rows.
+/// Renders the table of locks, or the reason why it has no rows.
 pub(super) fn table_view(table: LockTable) -> AnyView {
     let ListData { view, query, .. } = table.data;
     let lines = table.follow_lines();
@@ -52,7 +52,7 @@ pub(super) fn table_view(table: LockTable) -> AnyView {
     view! { {dynamic(rows)} {dynamic(truncation)} }.into_any()
 }
 
-/// A panel that grows with its rows.
+/// Renders the table of locks in a panel that grows with its rows.
 fn lock_grid(table: LockTable, lines: Memo<Vec<LockLine>>) -> AnyView {
     let sortable = |class, title, sort| sortable_title(class, title, sort, &SORTS);
     let cause_title = move || match shows_durations(table) {
@@ -84,7 +84,7 @@ fn lock_grid(table: LockTable, lines: Memo<Vec<LockLine>>) -> AnyView {
     rows_box("locks-box", count, grid(table.handle, layout, lines, row))
 }
 
-/// Whether the order is by the present holds or waits. Reactive.
+/// Whether the table is sorted by the duration of the current holds or waits. Reactive.
 fn shows_durations(table: LockTable) -> bool {
     matches!(table.sort.get(), LockSort::Held | LockSort::Waiting)
 }
@@ -99,7 +99,7 @@ fn row(table: LockTable, line: LockLine, index: Signal<usize>) -> AnyView {
     }
 }
 
-/// The class with the colour of a row in the chart. A hot key has that of its family.
+/// Returns the CSS class with the colour that a row has in the chart. A hot key has the colour of its family.
 fn series_class(table: LockTable, path: StoredValue<ZnodePath>) -> Memo<&'static str> {
     memo(move |_| {
         let family = table
@@ -115,7 +115,7 @@ fn series_class(table: LockTable, path: StoredValue<ZnodePath>) -> Memo<&'static
     })
 }
 
-/// The share, the trend and the busy time.
+/// Renders the cells that come from the recording: the share of the waiting, the trend and the busy time.
 fn recorded_cells(
     table: LockTable,
     path: StoredValue<ZnodePath>,
@@ -218,7 +218,7 @@ fn lock_row(
     .into_any()
 }
 
-/// The lock's problem and its main cause. A stuck lock, and one without a cause, has its present hold and wait instead.
+/// Renders the lock's problem and the main cause of its waiting. If the lock is stuck or no cause is known, it shows the current hold and wait instead.
 fn lock_cause(table: LockTable, path: StoredValue<ZnodePath>, lock: Row<Lock>) -> AnyView {
     let problem = memo(move |_| {
         let lock = lock.read();
@@ -265,7 +265,7 @@ fn lock_name(path: ZnodePath, lock: Row<Lock>, series: Memo<&'static str>) -> An
         recipe_title(&lock.recipe, text::lock_kind(lock.kind))
     });
 
-    // Notices come and go under load, so they have no mark.
+    // Findings below a warning get no icon, because they come and go under load.
     let mark = move || (level.get() >= Level::Warn).then(|| level_mark(level.get()));
 
     view! {
@@ -278,7 +278,7 @@ fn lock_name(path: ZnodePath, lock: Row<Lock>, series: Memo<&'static str>) -> An
     .into_any()
 }
 
-/// A click shows the hottest keys. The name leads to the page of the family.
+/// Renders the row of a family. A click on the row shows its hottest keys, and its name links to the family's page.
 fn family_row(table: LockTable, pattern: ZnodePath, index: Signal<usize>) -> AnyView {
     let router = expect_context::<Router>();
     let name = pattern.to_string();
@@ -318,7 +318,7 @@ fn family_row(table: LockTable, pattern: ZnodePath, index: Signal<usize>) -> Any
     };
     let cause = memo(move |_| Cause::of(table.profile, &pattern.read_value()));
 
-    // The row handles the click and the Enter key, also those on the button.
+    // The button has no handler of its own, because the row handles its clicks and its Enter key.
     view! {
         <div {..row_attributes("family-row", index, toggle)} class=class data-path=name.clone()>
             <span class="c-path" role="gridcell">
@@ -348,7 +348,7 @@ fn family_row(table: LockTable, pattern: ZnodePath, index: Signal<usize>) -> Any
     .into_any()
 }
 
-/// A path whose wildcards stand out.
+/// Renders a path pattern with its wildcards highlighted.
 pub(super) fn pattern_text(pattern: &str) -> AnyView {
     let pattern = visible_name(pattern);
     let (parent, name) = pattern.split_at(pattern.rfind('/').map_or(0, |slash| slash + 1));
@@ -411,7 +411,7 @@ fn heading_row(table: LockTable, group: LockGroup, index: Signal<usize>) -> AnyV
         router.set_query(group_key(group), next);
     };
 
-    // Beyond the end of the ranking, or without a recording, other locks may have had waiters too.
+    // The other locks cannot always be called idle. If the ranking is cut off or there is no recording, they may have had waiters too.
     let are_others_idle = memo(move |_| {
         let is_complete = table
             .profile

@@ -70,7 +70,7 @@ pub(crate) fn session_page(id: String) -> AnyView {
         false => section("Data source", (), dynamic(sources)),
     };
 
-    // Not beside the wait graph itself.
+    // The link is left out when the session is shown beside the wait graph itself.
     let waits_link = move || {
         let route = router.route().filter(|route| route.page != Page::Waits)?;
         let has_waits = session
@@ -171,7 +171,7 @@ fn client_facts(session: &Session) -> impl IntoView + use<> {
     }
 }
 
-/// The timeout, or a countdown if the client has disconnected or fallen silent.
+/// Renders the session's timeout, or a countdown to its expiry if the client has disconnected or fallen silent.
 pub(super) fn session_timeout(session: Memo<Option<Session>>) -> AnyView {
     let clock = expect_context::<Stream>().clock;
     let timeout = move || session.read().as_ref()?.client_info.timeout_ms;
@@ -229,7 +229,7 @@ fn session_figures(session: Memo<Option<Session>>) -> impl IntoView {
     }
 }
 
-/// What a session has to do with a lock.
+/// Whether a session holds a lock or waits for it.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Relation {
     Holds,
@@ -437,7 +437,7 @@ pub(crate) fn data_sources(sources: &[SessionSource]) -> impl IntoView + use<> {
         }
     };
 
-    // Servers often lack the same permission.
+    // Duplicates are removed, because several servers often report the same missing permission.
     let mut problems: Vec<String> = sources
         .iter()
         .filter_map(SessionSource::problem_text)

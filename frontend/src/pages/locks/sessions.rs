@@ -18,7 +18,7 @@ use crate::text;
 /// Shows whether a session holds a lock or waits for one.
 struct Marker {
     class: &'static str,
-    /// For screen readers.
+    /// The text of the marker for screen readers.
     label: &'static str,
 }
 
@@ -188,7 +188,7 @@ pub(crate) fn Sessions() -> impl IntoView {
     list_page(list, data, head)
 }
 
-/// The first path, and the number of further locks.
+/// Renders the path of the session's first lock, and the number of further locks.
 fn lock_paths(session: Row<Session>, locks: fn(&Session) -> &Vec<ZnodePath>) -> AnyView {
     let paths = memo(move |_| {
         session

@@ -1,4 +1,4 @@
-//! The distributions of holds and waits from the sums of contention. They also cover the holds that were thinned out of the recording.
+//! The distributions of holds and waits, computed from the recorded contention totals. Those totals also cover holds that were thinned out of the recording.
 
 use leptos::prelude::*;
 use zooscope_protocol::ZnodePath;
@@ -23,11 +23,11 @@ type Recorded = (Option<Percentiles>, Vec<u32>);
 struct Durations {
     period: String,
     now: TurnFigures,
-    /// The time before a change.
+    /// The figures for the time before a change, if there was one.
     before: Option<TurnFigures>,
 }
 
-/// After a change, they are those since then, beside the earlier ones.
+/// Renders the distributions of a profile. If the waiting has changed, it shows the durations since the change beside the earlier ones.
 pub(super) fn profile_durations(profile: Profile) -> AnyView {
     let durations = memo(move |_| {
         let times = profile.times()?;
@@ -48,7 +48,7 @@ pub(super) fn profile_durations(profile: Profile) -> AnyView {
     panel("summed-durations", durations, ().into_any())
 }
 
-/// `path` is a lock whose family is shown.
+/// Renders the distributions for the family that the lock at `path` belongs to.
 pub(super) fn family_durations(path: ZnodePath, range: Memo<TimeRange>) -> AnyView {
     let own_path = path.clone();
     let statistics = use_history(range, move |range| {

@@ -19,7 +19,7 @@ use crate::state::{Rewind, Stream, ViewHandle};
 
 /// The query parameter with the pattern of the open family. Without it, the first family with a hot key is open.
 pub(super) const OPEN_FAMILY: &str = "open";
-/// The present state of ranked locks is requested for pages of so many rows.
+/// The current state of ranked locks is requested in pages of this many rows.
 const CHOSEN_PAGE: usize = 25;
 
 #[rustfmt::skip]
@@ -32,13 +32,13 @@ pub(super) const SORTS: [UrlOption<LockSort>; 4] = [
 
 #[derive(Clone, Copy)]
 pub(super) enum TableScope {
-    /// The overview has the held locks that are beyond the first rows of the list.
+    /// The table lists all locks. The overview supplies the held locks that are beyond the first rows of the list.
     All(ViewHandle<Box<Overview>>),
-    /// The keys of one family.
+    /// The table lists the keys of one family.
     Family,
 }
 
-/// All methods but [`Self::new`] and [`Self::follow_lines`] are reactive.
+/// The state of a table of locks. All methods except [`Self::new`] and [`Self::follow_lines`] read signals.
 #[derive(Clone, Copy)]
 pub(super) struct LockTable {
     pub(super) data: ListData<LockList>,
@@ -128,7 +128,7 @@ impl LockTable {
         listed.or_else(|| self.chosen.family(pattern))
     }
 
-    /// The lines in their steady order. More are loaded when the user scrolls near their end.
+    /// Returns the lines of the table in a stable order. More lines are loaded when the user scrolls near the end.
     pub(super) fn follow_lines(self) -> Memo<Vec<LockLine>> {
         let lines = memo(move |_| self.layout.read().lines.clone());
         let opened = memo(move |_| {
@@ -146,7 +146,7 @@ impl LockTable {
         shown
     }
 
-    /// Whether more locks are held for long than the overview can add to the list.
+    /// Whether some long-held locks are missing from the list, because the overview cannot supply all of them.
     fn lacks_held_locks(self, list: &LockList) -> bool {
         const MAX_TOP_LOCKS: usize = 10;
 
@@ -190,7 +190,7 @@ impl LockTable {
     }
 }
 
-/// Idle locks are folded only beside a ranking, and never in the results of a filter.
+/// Computes the inputs of the table's layout. The group of idle locks is folded only if there is a ranking, and never while a filter is set.
 fn follow_parts(
     data: ListData<LockList>,
     profile: Profile,
@@ -217,7 +217,7 @@ fn follow_parts(
             Vec::from_iter(used.map(|lock| lock.path.clone()))
         });
 
-        // A possible election has no rank, but it has had waiters.
+        // A lock that may be an election is not ranked, but it has had waiters, so it counts as in use.
         let elections = profile.with(|it| {
             Some(Vec::from_iter(
                 it.possible_elections.iter().map(|it| it.path.clone()),
@@ -264,7 +264,7 @@ fn follow_parts(
     })
 }
 
-/// Reactive.
+/// Returns the pattern of the family whose keys are shown. Reactive.
 fn open_family(router: Router, profile: Profile) -> Option<ZnodePath> {
     let chosen = router.query(OPEN_FAMILY);
     if !chosen.is_empty() {

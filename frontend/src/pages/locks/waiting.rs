@@ -25,7 +25,7 @@ use crate::timeline::{
     before_and_selected, gap_sides, remaining_waiting, stacked_shapes, waiting_top,
 };
 
-/// The four series with the most waiting, and the rest. `locks` has the colours of the table.
+/// Returns a layer for each of the four series with the most waiting, and one for the rest. `locks` supplies the colours that the table uses.
 pub(super) fn ranked_layers(
     profile: Profile,
     locks: Memo<Ranking>,
@@ -89,19 +89,19 @@ fn selected_sum(chart: &WaitingChart, millis: &[u64]) -> u64 {
     millis.get(start..end).unwrap_or_default().iter().sum()
 }
 
-/// `Average of each 30 s`
+/// Renders the note that says how much time one bar covers, such as `Average of each 30 s`.
 pub(super) fn bar_note(profile: Profile) -> AnyView {
     let width = move || profile.with_chart(|chart| Some(text::round_duration(chart.bar_ms)));
     view! { <span class="quiet bar-note">{move || width().map(|it| format!("Average of each {it}"))}</span> }
         .into_any()
 }
 
-/// The change that the profile's explanation has found. Reactive.
+/// Returns the change in waiting that the profile's explanation has found. Reactive.
 pub(super) fn change_of(profile: Profile) -> Option<WaitChange> {
     profile.with(|profile| profile.explanation.as_ref()?.change.clone())
 }
 
-/// Without `select`, a drag zooms.
+/// Renders the stacked chart of waiting clients. A drag calls `select` if it is given, and zooms otherwise.
 pub(super) fn waiting_chart(
     profile: Profile,
     layers: Memo<Vec<Layer>>,
@@ -174,13 +174,13 @@ pub(super) fn waiting_chart(
     .into_any()
 }
 
-/// Each layer with its average at a time, or else with its share of the selected waiting. Reactive.
+/// Returns the legend entry of each layer. An entry has the layer's average at the time `at`, or else its share of the selected waiting. Reactive.
 fn legend_entries(
     profile: Profile,
     layers: Memo<Vec<Layer>>,
     at: Option<Timestamp>,
 ) -> Vec<(&'static str, String)> {
-    // The other shares of the page are those since the change.
+    // If there is a change, the other shares on the page cover only the time since that change.
     let has_change = change_of(profile).is_some();
 
     let entries = profile.with_chart(|chart| {
@@ -200,7 +200,7 @@ fn legend_entries(
     entries.unwrap_or_default()
 }
 
-/// The most important first. Reactive.
+/// Returns the marks of the chart, the most important first. Reactive.
 fn marks(profile: Profile) -> Vec<ChartMark> {
     let mut marks = Vec::new();
     if let Some(change) = change_of(profile) {
@@ -223,7 +223,7 @@ fn marks(profile: Profile) -> Vec<ChartMark> {
     marks
 }
 
-/// Frames the selected bars, and veils the others.
+/// Draws a frame around the selected bars, and dims the other bars.
 fn selection_frame(chart: &WaitingChart) -> Option<AnyView> {
     let (start, end) = chart.selected?;
     let [left, right] = [start, end].map(|bar| bar_axis(chart).position(bar_start(chart, bar)));
@@ -236,7 +236,7 @@ fn selection_frame(chart: &WaitingChart) -> Option<AnyView> {
     Some(frame.into_any())
 }
 
-/// `In the last 12 min, 2.6 clients waited on average.` With a selection, it compares that with the time before. Reactive.
+/// Returns a sentence such as `In the last 12 min, 2.6 clients waited on average.` If a period is selected, the sentence compares it with the time before. Reactive.
 pub(super) fn waiting_sentence(profile: Profile) -> Option<String> {
     let times = profile.times()?;
 
@@ -257,7 +257,7 @@ pub(super) fn waiting_sentence(profile: Profile) -> Option<String> {
     })
 }
 
-/// `↑ 15×`. Empty if the two hardly differ.
+/// Renders the factor of a change, such as `↑ 15×`. Returns `None` if the two values hardly differ.
 pub(super) fn change_mark(before: Option<f64>, after: Option<f64>) -> Option<AnyView> {
     let (text, is_rise) = text::change(before?, after?)?;
     let class = if is_rise {
@@ -268,7 +268,7 @@ pub(super) fn change_mark(before: Option<f64>, after: Option<f64>) -> Option<Any
     Some(view! { <span class=class data-testid="change">{text}</span> }.into_any())
 }
 
-/// A line of the comparison: its label, its value, and the text for that.
+/// One line of the comparison: its label, the function that reads its value, and the function that formats the value.
 type Figure = (
     &'static str,
     fn(&TurnFigures) -> Option<f64>,
@@ -300,7 +300,7 @@ const FIGURES: [Figure; 5] = [
     }),
 ];
 
-/// The figures of a lock or family. With a change, they are those before and after it.
+/// Renders the figures of a lock or family. If its waiting has changed, it shows the figures before and after the change.
 pub(super) fn comparison(profile: Profile) -> AnyView {
     let content = memo(move |_| {
         let times = profile.times()?;
@@ -347,7 +347,7 @@ pub(super) fn comparison(profile: Profile) -> AnyView {
     view! { <div class="waiting-side">{dynamic(table)}</div> }.into_any()
 }
 
-/// What the chart lacks.
+/// Renders the notes that say what the chart is missing.
 pub(super) fn waiting_notes(profile: Profile) -> AnyView {
     let note = memo(move |_| {
         profile.error().or_else(|| {

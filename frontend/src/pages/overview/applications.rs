@@ -1,4 +1,4 @@
-//! The first applications of their list.
+//! The Overview's section with the first few applications.
 
 use leptos::prelude::*;
 use zooscope_protocol::stream::view::ApplicationList;

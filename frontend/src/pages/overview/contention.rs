@@ -24,10 +24,10 @@ use crate::text;
 
 use zooscope_protocol::stream::view::Overview as Summary;
 
-/// With these limits, the queues and the servers fit on a screen that is 900 pixels high.
+/// The most rows of this section. With these limits, the queues and the servers still fit on a screen that is 900 pixels high.
 const MAX_ROWS: usize = 10;
 const MAX_ROWS_BELOW_PROBLEMS: usize = 6;
-/// The ranking must also have the shares of the locks that are listed for their problems.
+/// The length of the requested ranking. It exceeds the number of rows, so that it also has the shares of locks that are listed for their problems.
 const MAX_RANKED: u32 = 20;
 
 #[derive(Clone, PartialEq, Eq, Hash)]
@@ -36,7 +36,7 @@ enum Entry {
     Client(String),
 }
 
-/// Where the cells of a lock's row come from.
+/// The data sources for the cells of a lock's row.
 #[derive(Clone, Copy)]
 struct Sources {
     summary: Memo<Summary>,
@@ -75,7 +75,7 @@ pub(super) fn contention_section(summary: Memo<Summary>) -> AnyView {
             Some(true) => MAX_ROWS_BELOW_PROBLEMS,
             _ => MAX_ROWS,
         };
-        // The legend of the marks takes the place of a row.
+        // If the chart has marks, their legend takes the space of one row.
         let has_marks = rewind.with_map(|map| !map.marks.is_empty()) == Some(true);
         let limit = limit - usize::from(has_marks);
 
@@ -106,7 +106,7 @@ pub(super) fn contention_section(summary: Memo<Summary>) -> AnyView {
         })
     };
 
-    // Says why the time axis is shorter than the chosen span.
+    // This note says why the time axis is shorter than the chosen span.
     let start_note = memo(move |_| Some(text::history_start(rewind.start()?, clock.present())));
     let all_locks = memo(move |_| {
         let summary = summary.read();
@@ -227,14 +227,14 @@ fn total_cell(name: String) -> AnyView {
     view! { <td class="o-blocked right num" data-label="Total">{total}</td> }.into_any()
 }
 
-/// `waiters` is `None` if they are unknown.
+/// Renders a lock's share of all waiting. `waiters` is `None` if the number of waiters is unknown.
 fn share_cell(profile: Profile, path: ZnodePath, waiters: Memo<Option<u64>>) -> AnyView {
     let shows_waiters = memo(move |_| waiters.get().is_some());
     let share = move || or_unknown(share_of(profile, &path, shows_waiters.get()).map(text::share));
     view! { <td class="right num" data-label="Share" data-testid="share">{share}</td> }.into_any()
 }
 
-/// The level of the lock's worst problem, and its cells. A stuck lock, and one without a cause, has its present hold instead.
+/// Returns the level of the lock's worst problem, and the cells of its row. If the lock is stuck or no cause is known, the row shows the current hold instead of a cause.
 fn lock_cells(sources: Sources, path: ZnodePath) -> (Memo<Level>, AnyView) {
     let path = StoredValue::new(path);
     let lock: Row<Lock> = latest(move || {

@@ -31,7 +31,7 @@ pub(super) fn demo_hints() -> AnyView {
         set_focus(find_element("#main"));
     };
 
-    // The sentence must be true before, during and after the hang.
+    // The hint must be true before, during and after the demo's lock gets stuck.
     let line = move || {
         let lock = Route::new(&router.cluster(), Page::Lock(BILLING_LOCK.to_owned()));
 

@@ -15,7 +15,7 @@ use crate::text;
 use crate::timeline::Steps;
 use zooscope_protocol::stream::view::Overview as Summary;
 
-/// Older figures of the servers say nothing about the present.
+/// The highest age of a latency figure that is still shown. Older figures say nothing about the present.
 const MAX_LATENCY_AGE_MS: u64 = 10_000;
 
 pub(super) fn key_figures(summary: Memo<Summary>) -> AnyView {
@@ -89,7 +89,7 @@ pub(super) fn key_figures(summary: Memo<Summary>) -> AnyView {
     )
 }
 
-/// Of the slowest server.
+/// Builds the tile that shows the latency of the slowest server.
 fn latency_tile() -> Tile {
     let rewind = expect_context::<Rewind>();
     let clock = expect_context::<Stream>().clock;

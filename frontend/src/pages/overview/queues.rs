@@ -1,4 +1,4 @@
-//! The queues that are worst off.
+//! The Overview's section with the queues that are in the worst state.
 
 use leptos::prelude::*;
 use zooscope_protocol::ZnodePath;

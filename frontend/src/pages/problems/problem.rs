@@ -47,7 +47,7 @@ pub(super) fn problem_page(key: String) -> AnyView {
     let is_permalink = key.incident().is_some();
     let view = use_view(move || views::Problem { key: key.clone() });
 
-    // The link that has led here is gone.
+    // The link that led here no longer exists, so the page takes the focus.
     request_animation_frame(|| set_focus(find_element("#main")));
 
     let problem = view.select(|row| row.as_deref().cloned());
@@ -108,7 +108,7 @@ fn problem_head(problem: ProblemMemo) -> AnyView {
     .into_any()
 }
 
-/// Loads the explanation, and the incidents with their actions. Loads them again when the row shows that they have changed.
+/// Loads the explanation of a problem and its incidents with their actions. They are loaded again whenever the problem's row shows a change.
 fn fetch_detail(problem: ProblemMemo) -> Fetch<ProblemDetail> {
     let router = expect_context::<Router>();
     let clock = expect_context::<Stream>().clock;
@@ -184,7 +184,7 @@ fn to_do(level: Level, advice: AnyView, buttons: AnyView) -> AnyView {
     .into_any()
 }
 
-/// The fix of an open problem.
+/// Renders the advice and the fix for an open problem.
 fn next_step(problem: ProblemMemo, detail: Fetch<ProblemDetail>) -> AnyView {
     let state = |problem: &ProblemRow| (problem.state, problem_level(problem));
     let advice = move || {
@@ -236,7 +236,7 @@ fn return_note(problem: ProblemMemo) -> AnyView {
     problem_part(problem, newest, move |page| page.map(note).into_any())
 }
 
-/// A release leaves the old holder running, which is a problem of its own.
+/// Shows the follow-up problem of a release, if there is one. A release does not stop the old holder, and that is reported as a problem of its own.
 fn released_holders(problem: ProblemMemo) -> AnyView {
     let router = expect_context::<Router>();
     let open_problems = expect_context::<OpenProblems>();
@@ -411,7 +411,7 @@ fn symptoms_panel(problem: ProblemMemo) -> AnyView {
     )
 }
 
-/// The incidents before the one that the page describes.
+/// Renders the earlier incidents of the problem, before the one that the page describes.
 fn incidents_panel(problem: ProblemMemo, detail: Fetch<ProblemDetail>) -> AnyView {
     let is_recorded = memo(move |_| {
         problem
@@ -457,7 +457,7 @@ fn incident_line(incident: &Incident) -> AnyView {
     .into_any()
 }
 
-/// What the panel of the blocker shows.
+/// The clients or the item that the blocker panel shows.
 #[derive(Clone, PartialEq)]
 struct Suspects {
     name: Option<String>,

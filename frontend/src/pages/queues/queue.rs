@@ -42,7 +42,7 @@ enum Tab {
     DeadLetters,
 }
 
-/// In the order of the variants.
+/// The tabs, in the order of the variants of [`Tab`].
 #[rustfmt::skip]
 static TABS: [UrlOption<Tab>; 3] = [
     UrlOption { value: Tab::Items, in_url: "items", label: "In the queue" },
@@ -54,7 +54,7 @@ static TABS: [UrlOption<Tab>; 3] = [
 struct Panels {
     picture: QueuePicture,
     context: QueueContext,
-    /// `None` if the queue itself consists of dead letters.
+    /// The state of the dead-letter queue, or `None` if this queue is itself a dead-letter queue.
     dead_letters: Option<QueueContext>,
     tab: Memo<Tab>,
     open_item: Memo<Option<String>>,
@@ -117,7 +117,7 @@ impl Panels {
         let dead_letters = path.map(QueueContext::follow);
 
         let tab = memo(move |_| {
-            // A recording has only the items that have left.
+            // The recording has only the items that have left the queue.
             let is_recording = clock.moment.get().is_some() && clock.files().is_none();
             match router.option("tab", &TABS) {
                 _ if is_recording && router.query("tab").is_empty() => Tab::Left,
@@ -136,7 +136,7 @@ impl Panels {
         }
     }
 
-    /// The dead letters, while their tab is open. Reactive.
+    /// Returns the state of the dead-letter queue while its tab is open. Reactive.
     fn shown_dead_letters(self) -> Option<QueueContext> {
         self.dead_letters
             .filter(|_| self.tab.get() == Tab::DeadLetters)
@@ -186,7 +186,7 @@ impl Panels {
         .into_any()
     }
 
-    /// Reactive.
+    /// Renders what follows the label of a tab. Reactive.
     fn badge(self, tab: Tab) -> Option<AnyView> {
         let count = match tab {
             Tab::Items => u64::from(self.context.queue.read().as_ref()?.depth),
@@ -233,7 +233,7 @@ impl Panels {
         };
         let tab_id = move || format!("tab-{}", TABS[tab.get() as usize].in_url);
 
-        // Dead letters have their age in the column of the consumer.
+        // For dead letters, the consumer column shows their age instead.
         let is_unclaimed = memo(move |_| {
             is_consumed && tab.get() != Tab::DeadLetters && !picture.has_claims.get()
         });
@@ -257,7 +257,7 @@ impl Panels {
     }
 }
 
-/// Whether the headline can say what the finding says. It has room for one.
+/// Whether a finding is suitable for the headline, which has room for only one finding.
 fn suits_headline(finding: &Finding) -> bool {
     let is_state = matches!(
         finding.code(),
@@ -299,7 +299,7 @@ fn findings(sampled: SampledQueue, is_wanted: fn(&Finding) -> bool) -> AnyView {
     dynamic(move || findings.with(|findings| finding_list(findings))).into_any()
 }
 
-/// What the operator must know before acting, apart from the headline.
+/// Renders the warnings that the operator must read before acting, other than the headline.
 fn warnings(sampled: SampledQueue) -> AnyView {
     let note = sampled.select(|detail| {
         detail
@@ -332,7 +332,7 @@ fn warnings(sampled: SampledQueue) -> AnyView {
     .into_any()
 }
 
-/// The other findings with their evidence, and how the console recognised the queue.
+/// Renders the remaining findings with their evidence, and how the console recognised the queue.
 fn background(sampled: SampledQueue) -> AnyView {
     let explanation =
         sampled.select(|detail| detail.detection_reason.as_ref().map(ToString::to_string));

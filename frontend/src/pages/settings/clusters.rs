@@ -34,7 +34,7 @@ const HIDES_SAVED: &str = "This console was started with `--zookeeper`. A cluste
 struct Clusters {
     list: Fetch<ClusterList>,
     summaries: Fetch<Vec<ClusterInfo>>,
-    /// `None` while the form adds a cluster.
+    /// The cluster that the form edits, or `None` while the form adds a new cluster.
     edited: RwSignal<Option<ClusterSettings>>,
     is_adding: RwSignal<bool>,
     /// The cluster whose removal is to be confirmed.
@@ -59,7 +59,7 @@ impl Clusters {
         }
     }
 
-    /// Reactive.
+    /// Whether the user may add, change and remove clusters. Reactive.
     fn can_edit(self) -> bool {
         self.list.last_value(|list| list.refusal.is_none()) == Some(true)
     }
@@ -83,7 +83,7 @@ impl Clusters {
     }
 }
 
-/// Only administrators see the addresses.
+/// Renders the list of clusters. Only administrators see their addresses.
 pub(super) fn clusters_panel() -> AnyView {
     let user = expect_context::<CurrentUser>();
     let clusters = Clusters::follow();
@@ -141,7 +141,7 @@ pub(super) fn first_start_page() -> AnyView {
     let clusters = Clusters::follow();
     let info = expect_context::<ClusterState>().info;
 
-    // Why the default address does not work.
+    // This error says why the default address does not work.
     let error = memo(move |_| Some(info.get()?.error?.to_string()));
     let note = move || {
         Some(
@@ -314,7 +314,7 @@ fn removal_dialog(name: String, clusters: Clusters) -> AnyView {
     card_dialog("Remove cluster", "cluster-removal", close, content)
 }
 
-/// These are commands, because the browser may neither name files nor start programs on the console's machine.
+/// Renders the other ways to start the console. They are shown as shell commands, because the browser must not name files or start programs on the console's machine.
 fn other_sources() -> impl IntoView {
     let card = |symbol: Icon, title: &'static str, body: &'static str, command: &'static str| {
         view! {

@@ -1,4 +1,4 @@
-//! A setting while it is typed.
+//! The state of a setting while the user types it.
 
 use leptos::prelude::*;
 use zooscope_protocol::Declaration;
@@ -17,7 +17,7 @@ pub(super) struct Draft {
     pub(super) readers: RwSignal<String>,
     pub(super) capacity: RwSignal<String>,
     pub(super) claims: RwSignal<String>,
-    /// The pointer of `Json` is in its own field.
+    /// The decoder for client names. The JSON pointer of the `Json` decoder is kept in a separate field.
     pub(super) identity: RwSignal<IdentityDecoder>,
     pub(super) pointer: RwSignal<String>,
     pub(super) persistent: RwSignal<bool>,
@@ -31,7 +31,7 @@ impl Draft {
         self.limits[limit as usize]
     }
 
-    /// Everything but the path.
+    /// Fills all fields except the path from `setting`.
     pub(super) fn fill(self, setting: &Declaration) {
         let (identity, pointer) = match setting.identity.clone() {
             IdentityDecoder::Json(pointer) => (IdentityDecoder::Json(String::new()), Some(pointer)),
@@ -68,7 +68,7 @@ impl Draft {
         self.actions_off.set(!setting.actions);
     }
 
-    /// Shows the setting of another path, and keeps the kind, the limits and the note where the user has changed them.
+    /// Switches the fields from the setting `old` to the setting `new` of another path. The kind, the limits and the note are kept if the user has changed them.
     pub(super) fn exchange(self, old: Option<&Declaration>, new: Option<&Declaration>) {
         let empty = Declaration::new(String::new(), String::new());
         let (old, mut shown) = (old.unwrap_or(&empty), new.unwrap_or(&empty).clone());
@@ -90,7 +90,7 @@ impl Draft {
         self.fill(&shown);
     }
 
-    /// Only the fields that an operator may change, as far as they fit the kind. Reactive.
+    /// Builds a setting from only the fields that an operator may change. Limits that do not apply to the chosen kind are left out. Reactive.
     pub(super) fn limits_and_note(self) -> Result<Declaration, String> {
         let path = typed(self.path).ok_or("Enter a path.")?;
         let mut setting = Declaration {
@@ -113,7 +113,7 @@ impl Draft {
         Ok(setting)
     }
 
-    /// Reactive.
+    /// Builds a setting from all fields. Reactive.
     pub(super) fn whole(self) -> Result<Declaration, String> {
         let kind = self.kind.get();
         let setting = Declaration {
@@ -127,7 +127,7 @@ impl Draft {
             return Ok(setting);
         }
 
-        // The server reports an invalid number.
+        // An invalid number becomes 0, which the server then reports as an error.
         let capacity = typed(self.capacity).map(|digits| digits.parse().unwrap_or(0));
         Ok(Declaration {
             members: typed(self.members),
@@ -145,7 +145,7 @@ impl Draft {
         })
     }
 
-    /// Reactive.
+    /// Whether the setting specifies the names of its znodes. Reactive.
     pub(super) fn has_names(self) -> bool {
         typed(self.members).is_some() && self.kind.get() != Some(DeclaredKind::Plain)
     }

@@ -28,7 +28,7 @@ const REFRESH_INTERVAL: Duration = Duration::from_secs(2);
 #[derive(Clone, Copy)]
 struct Form {
     draft: Draft,
-    /// About the path in the draft.
+    /// What the server knows about the path in the draft.
     facts: Fetch<PathSetting>,
     /// The saved setting that the draft replaces.
     replaced: RwSignal<Option<Declaration>>,
@@ -38,7 +38,7 @@ struct Form {
 }
 
 impl Form {
-    /// Reactive.
+    /// Returns the setting that the form would save, or what is wrong with the input. Reactive.
     fn setting(self) -> Result<Declaration, String> {
         match self.may_declare.get() {
             true => self.draft.whole(),
@@ -46,13 +46,13 @@ impl Form {
         }
     }
 
-    /// Reactive.
+    /// Returns why the setting cannot be saved, if there is a reason. Reactive.
     fn refusal(self) -> Option<String> {
         let refusal = self.facts.value(|facts| facts.refusal.clone())??;
         Some(text::as_sentence(&refusal.to_string()))
     }
 
-    /// Reactive.
+    /// Returns the value that the form proposes for a limit. Reactive.
     fn proposal(self, limit: Limit) -> Option<String> {
         let seen = self
             .facts
@@ -68,7 +68,7 @@ impl Form {
         Some(limit.format(limit.proposal(highest).min(max)))
     }
 
-    /// Whether a limit has a value or would have an effect. Reactive.
+    /// Whether the form shows the field of a limit. It does if the limit has a value or would have an effect. Reactive.
     fn offers(self, limit: Limit) -> bool {
         let seen = self
             .facts
@@ -91,7 +91,7 @@ impl Form {
     }
 }
 
-/// With `edited`, another path moves that setting. Otherwise the form shows the setting of whichever path is entered.
+/// Renders the form. If `edited` is given, entering another path moves that setting there. Otherwise the form shows the existing setting of whichever path is entered.
 pub(super) fn setting_form(
     start: SettingStart,
     edited: Option<Declaration>,
@@ -307,7 +307,7 @@ fn limit_field(form: Form, limit: Limit) -> AnyView {
     .into_any()
 }
 
-/// Why a save would be refused or have no effect, or else what it would have changed.
+/// Renders why saving would be refused or have no effect. Otherwise it says what the setting would have changed in the past.
 fn consequence(form: Form) -> AnyView {
     let sentence = memo(move |_| {
         form.refusal().or_else(|| {
@@ -375,7 +375,7 @@ fn remove(form: Form, toasts: Toasts) {
         )
         .await?;
 
-        // One for all clusters cannot be saved again.
+        // A setting that applies to all clusters cannot be saved again, so it gets no undo.
         let has_undo = saved.cluster.is_some();
         let run = Arc::new(move || {
             let saved = saved.clone();

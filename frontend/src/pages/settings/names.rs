@@ -18,7 +18,7 @@ use crate::router::{Page, Router};
 use crate::state::{Fetch, Load, use_fetch};
 use crate::{api, text};
 
-/// After the last keystroke.
+/// The delay between the last keystroke and the request for a preview.
 const TYPING_DELAY: Duration = Duration::from_millis(300);
 
 #[derive(Clone, Copy)]

@@ -23,12 +23,12 @@ use crate::{api, text};
 #[derive(Clone, Copy)]
 struct Paths {
     settings: Fetch<Settings>,
-    /// The name of the setting whose form is open. It is empty for a new one.
+    /// The name of the setting whose form is open. The name is empty for a new setting.
     open: RwSignal<Option<String>>,
 }
 
 impl Paths {
-    /// A button, and the form that it opens. `edited` gives `None` for a new setting.
+    /// Returns a button and the form that it opens. `edited` returns the setting to edit, or `None` for a new setting.
     fn editor(
         self,
         name: String,

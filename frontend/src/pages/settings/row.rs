@@ -31,7 +31,7 @@ impl Cells {
     }
 }
 
-/// Each cell explains itself, so screen readers skip them.
+/// Renders the column headings. They are hidden from screen readers, because each cell explains itself.
 pub(super) fn headings(labels: &'static [&'static str]) -> AnyView {
     let cells = labels
         .iter()

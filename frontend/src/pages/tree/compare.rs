@@ -25,7 +25,7 @@ use crate::state::{ClusterState, Fetch, Load, Reviews, use_request};
 use crate::text;
 
 const PAGE_SIZE: u32 = 200;
-/// The value of the source field for a file. No cluster has this name.
+/// The value of the source field that means "a file". It is empty, because no cluster has an empty name.
 const FILE: &str = "";
 
 #[component]
@@ -36,7 +36,7 @@ pub(crate) fn Compare() -> impl IntoView {
 
     let comparison = use_request(move || Some(compare_request(trees.get()?, router)));
 
-    // A job that was started here has changed the target.
+    // The comparison is reloaded after a job, because the job has changed the target.
     reviews.after_job(move || comparison.refetch());
 
     let draft = RwSignal::new(None);
@@ -66,7 +66,7 @@ pub(crate) fn Compare() -> impl IntoView {
     }
 }
 
-/// `None` until the URL has a valid source and target.
+/// Returns the two trees to compare, or `None` until the URL has a valid source and target.
 fn compared_trees(route: &Route) -> Option<ComparedTrees> {
     let source = match route.get("upload") {
         Some(upload) => TreeSource::Upload {
@@ -85,7 +85,7 @@ fn compared_trees(route: &Route) -> Option<ComparedTrees> {
     })
 }
 
-/// The URL has the options and the page. Reactive.
+/// Builds the request for a comparison. Its options and its page come from the URL. Reactive.
 fn compare_request(trees: ComparedTrees, router: Router) -> CompareRequest {
     let request = CompareRequest {
         path: trees.target,
@@ -132,7 +132,7 @@ impl CompareFields {
         ]
     }
 
-    /// The browser's Back button changes the URL without opening the page again. Other parameters leave the typed input alone.
+    /// Updates the fields when their URL parameters change, because the browser's Back button changes the URL without reopening the page. A change of any other parameter leaves the typed input alone.
     fn follow_url(self, router: Router) {
         let parameters = self.by_parameter();
         let in_url = memo(move |_| {

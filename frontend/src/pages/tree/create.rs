@@ -63,7 +63,7 @@ pub(super) fn create_dialog(dialogs: TreeDialogs, parent: String) -> AnyView {
 }
 
 impl Fields {
-    /// Reactive.
+    /// Builds the request from the fields, or returns what is wrong with them. Reactive.
     fn request(self, parent: &str) -> Result<Create, String> {
         Ok(Create {
             path: new_path(parent, &self.name.read())?,
@@ -127,7 +127,7 @@ impl Fields {
     }
 }
 
-/// An absolute path ignores `parent`.
+/// Returns the path of the new znode. If `name` is an absolute path, `parent` is ignored.
 fn new_path(parent: &str, name: &str) -> Result<ZnodePath, String> {
     let name = name.trim();
     if name.is_empty() {

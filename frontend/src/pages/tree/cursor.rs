@@ -39,11 +39,11 @@ pub(super) struct Cursor {
     pub(super) path: RwSignal<Option<String>>,
     /// The row to focus as soon as it is rendered.
     destination: RwSignal<Option<Destination>>,
-    /// Whether Enter was pressed on the way to the destination.
+    /// Whether the user pressed Enter before the destination was rendered. The row is then opened as soon as it is.
     opens_on_arrival: StoredValue<bool>,
     typed: RwSignal<String>,
     has_match: RwSignal<bool>,
-    /// Asks the server for the typed name, in a directory that is only partly loaded.
+    /// The request that asks the server for the typed name. It is needed in a directory that is only partly loaded.
     lookup: RwSignal<Option<ChildRange>>,
 }
 
@@ -82,7 +82,7 @@ impl Cursor {
     pub(super) fn reveal(self, path: Option<String>) {
         let path = path.filter(|path| path != "/");
         if let Some(path) = &path {
-            // A pointer that rests on the tree would keep the row of a new znode from appearing.
+            // The rows are unpinned, because a pointer that rests on the tree would keep the row of a new znode from appearing.
             if self.rows.read_untracked().position(path).is_none() {
                 self.directories.point_at(None);
             }
@@ -102,7 +102,7 @@ impl Cursor {
         }
     }
 
-    /// The key of the only row in the tab order: that of the cursor, or else a visible one. Reactive.
+    /// Returns the key of the only row in the tab order: the cursor's row if it is visible, or else another visible row. Reactive.
     pub(super) fn tab_stop(self) -> String {
         let range = self.handle.range.get();
         let rows = self.rows.read();
@@ -165,7 +165,7 @@ impl Cursor {
         }
     }
 
-    /// The focused row may be removed on the way. The list takes the focus, so that further keys do not become shortcuts.
+    /// Moves the focus to the list itself, because the focused row may be removed while the list scrolls. Otherwise further keys would be treated as shortcuts.
     fn park(self) {
         set_focus(self.handle.container.get_untracked());
     }
@@ -178,7 +178,7 @@ impl Cursor {
         }
     }
 
-    /// Reactive.
+    /// Scrolls to the destination, and focuses its row once it is rendered. Reactive.
     fn approach_destination(self) {
         let path = match self.destination.get() {
             None => return,
@@ -222,7 +222,7 @@ impl Cursor {
 
     /// Handles the keys that are not about one row.
     pub(super) fn handle_key(self, event: &web_sys::KeyboardEvent) {
-        // Many keyboards need AltGr for some characters.
+        // AltGr does not count as a modifier, because many keyboards need it for some characters.
         if has_modifier(event) && !event.get_modifier_state("AltGraph") {
             return;
         }
@@ -267,7 +267,7 @@ impl Cursor {
         event.stop_propagation();
     }
 
-    /// Outside of the tree, letters are shortcuts again.
+    /// Moves the focus out of the tree, so that letters work as shortcuts again.
     fn leave(self) {
         self.stop();
 
@@ -318,7 +318,7 @@ impl Cursor {
         }
     }
 
-    /// Undoes [`Self::park`].
+    /// Returns the focus from the list to the cursor's row, after [`Self::park`].
     fn return_focus(self) {
         if let Some(index) = self.position() {
             self.move_to_row(index);
@@ -371,7 +371,7 @@ pub(super) fn row_path(event: &web_sys::Event) -> Option<String> {
     closest_target(event, "[role=treeitem]")?.get_attribute("data-path")
 }
 
-/// Returns whether the row is rendered.
+/// Focuses the row of `path`, and returns whether that row is rendered.
 pub(super) fn focus_row(path: &str) -> bool {
     let Ok(rows) = document().query_selector_all("[role=treeitem]") else {
         return false;

@@ -15,7 +15,7 @@ use crate::state::{Stream, browser_time_ms};
 
 const WINDOW_SIZE: u32 = 500;
 
-/// The order of all directories, and the filter of one.
+/// The sort order of all directories, and the name filter that applies to one of them.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Listing {
     pub(super) sort: ChildSort,
@@ -125,7 +125,7 @@ impl OpenDirectories {
         }
     }
 
-    /// With the order and the filter of the tree. `None` for a path that cannot be opened.
+    /// Returns the request for the first children of `path`, with the tree's order and filter. Returns `None` for a path that cannot be opened.
     fn first_children(self, path: &str) -> Option<ChildRange> {
         let parent = ZnodePath::parse(path).ok().filter(|_| !is_too_long(path))?;
         let listing = self.listing.read_untracked();
@@ -192,7 +192,7 @@ impl OpenDirectories {
         self.close_where(|other| other == path || other.starts_with(&prefix));
     }
 
-    /// The root stays open.
+    /// Closes all directories except the root.
     pub(super) fn close_all(self) {
         self.close_where(|path| path != "/");
     }
@@ -225,7 +225,7 @@ impl OpenDirectories {
         }
     }
 
-    /// Loads another part of a directory if these children are not loaded.
+    /// Loads another part of a directory if its `visible` children are not loaded.
     pub(super) fn follow(self, path: &str, visible: &Range<usize>) {
         let window = self.windows.read().get(path).copied();
         if window.is_none_or(|window| window.next.is_some()) {
@@ -272,7 +272,7 @@ impl OpenDirectories {
         self.stream.refusal(root)
     }
 
-    /// Keeps the row of a znode in its position. `None` lets all rows move.
+    /// Pins the row of `path` to its position. `None` lets all rows move again.
     pub(super) fn point_at(self, path: Option<String>) {
         if self
             .pointed
@@ -303,7 +303,7 @@ impl OpenDirectories {
             .unwrap_or(&first)
             .next(loaded, pointed.as_deref(), browser_time_ms());
 
-        // Deleted rows leave with a tick of the clock.
+        // Reading the clock recomputes the rows once a second, so that deleted rows expire.
         if rows.has_absent_rows() {
             self.stream.clock.present();
         }
@@ -311,7 +311,7 @@ impl OpenDirectories {
     }
 
     fn swap_loaded_windows(self) {
-        // If a moment is refused, the rows of another moment must not stay.
+        // If the server refuses the requested moment, the rows of the previous moment must not stay on the screen.
         let has_arrived = |next: SubscriptionId| match self.stream.capabilities.get().past_tree {
             true => self.stream.is_answered(next),
             false => self.stream.has_content(next),
@@ -338,7 +338,7 @@ impl OpenDirectories {
     }
 }
 
-/// Each ancestor of a znode with its child on the way there, from the root down.
+/// Returns each ancestor of a znode, from the root down, paired with its child that leads to the znode.
 fn steps_to(path: &str) -> impl Iterator<Item = (String, String)> {
     let directories = ancestors(path);
     let children = directories

@@ -1,4 +1,4 @@
-//! The icon of a row, and the one fact at its end.
+//! Chooses the icon of a tree row, and the one fact that is shown at the end of the row.
 
 use leptos::prelude::*;
 use zooscope_protocol::history::problem::{ProblemList, ProblemRow};
@@ -66,7 +66,7 @@ fn application_tile(name: &str) -> AnyView {
 #[derive(Default, PartialEq)]
 pub(super) struct ProblemPaths {
     problems: Vec<(Level, Vec<ZnodePath>)>,
-    /// Whether the server has more than it has sent.
+    /// Whether the server has more problems than it has sent.
     is_partial: bool,
 }
 
@@ -76,7 +76,7 @@ pub(super) struct ProblemCount {
     worst: Level,
     count: usize,
     is_lower_bound: bool,
-    /// Whether all are about the znode itself.
+    /// Whether all of the problems are about the znode itself, and none about a znode below it.
     are_own: bool,
 }
 
@@ -114,10 +114,10 @@ impl ProblemPaths {
     }
 }
 
-/// What is known about a row besides its znode.
+/// The facts about a row that do not come from its znode.
 #[derive(Clone, Copy)]
 pub(super) struct RowContext {
-    /// The time since it was created or written, while that is recent.
+    /// The time since the znode was created or written, if that was recently.
     pub(super) age_ms: Option<u64>,
     pub(super) is_open: bool,
     pub(super) problems: Option<ProblemCount>,
@@ -141,10 +141,10 @@ impl Fact {
         Self::new("deleted")
     }
 
-    /// The most important one.
+    /// Returns the most important fact about a child.
     pub(super) fn of(child: &Child, context: RowContext) -> Option<Self> {
         if let Some(mark) = &child.mark {
-            // A lock of one znode has no other row to show its problem.
+            // A lock that consists of a single znode has no other row on which to show its problem.
             let problems = context.problems.filter(|_| child.recipe.is_some());
             let level = problems.map_or(Level::Ok, |found| found.worst);
             return Some(Self::of_mark(mark).with_level(level));
@@ -213,7 +213,7 @@ impl Fact {
         }
     }
 
-    /// The figure by which the rows are sorted, or else the number of children or the size of the data.
+    /// Returns the figure by which the rows are sorted, or else the number of children or the size of the data.
     fn of_size(child: &Child, sort: ChildSort) -> Option<Self> {
         let size = text::lower_bound(child.is_partial, format_size(child.subtree_bytes));
         let Some(children) = u64::try_from(child.num_children).ok().filter(|n| *n > 0) else {

@@ -15,7 +15,7 @@ use crate::router::{Page, Router, UrlOption};
 use crate::state::capabilities;
 use crate::text;
 
-/// `directory` is the one that the filter applies to.
+/// Renders the head of the tree. `directory` is the directory that the filter applies to.
 pub(super) fn head(tree: TreeState, directory: Memo<Option<String>>) -> AnyView {
     let router = expect_context::<Router>();
     let dialogs = tree.dialogs;
@@ -36,7 +36,7 @@ pub(super) fn head(tree: TreeState, directory: Memo<Option<String>>) -> AnyView 
         let path = typed.strip_suffix('/').filter(|path| !path.is_empty());
         let path = path.unwrap_or(&typed).to_owned();
 
-        // The URL does not change if the znode is open already.
+        // If the znode is already open, the URL does not change, so its row must be revealed here.
         if tree.selected.get_untracked().as_ref() == Some(&path) {
             tree.cursor.reveal(Some(path.clone()));
         }
@@ -72,7 +72,7 @@ pub(super) fn head(tree: TreeState, directory: Memo<Option<String>>) -> AnyView 
     .into_any()
 }
 
-/// Reports the number of matches, and a fallback to sorting by name.
+/// Renders a note with the number of matches. It also says if the server had to fall back to sorting by name.
 pub(super) fn listing_note(directories: OpenDirectories, listing: &Listing) -> Option<AnyView> {
     let directory = listing.filtered.as_deref()?;
     let total = directories.with(directory, |list| list.total)?;

@@ -36,18 +36,18 @@ use crate::router::{Page, Router};
 use crate::state::{Fetch, Stream, capabilities, use_fetch, use_view, views};
 use crate::{api, text};
 
-/// ZooKeeper's default `jute.maxbuffer`. More data is loaded only on request.
+/// The number of bytes that are loaded at first, which is ZooKeeper's default `jute.maxbuffer`. More data is loaded only on request.
 const FIRST_BYTES: usize = 1024 * 1024;
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The znode with its data and ACL, from the HTTP API.
 type FetchedNode = Fetch<Node>;
 
-/// The open znode, from both sources.
+/// The open znode, as both the stream and the HTTP API report it.
 #[derive(Clone, Copy)]
 struct OpenZnode {
     path: StoredValue<ZnodePath>,
-    /// From the stream. It is the first to change, but has no ACL and only the beginning of large data.
+    /// The znode from the stream. It is updated first, but has no ACL and only the beginning of large data.
     node: Memo<Option<Node>>,
     stat: Memo<Option<Stat>>,
     fetched: FetchedNode,
@@ -57,7 +57,7 @@ struct OpenZnode {
     is_watched: RwSignal<bool>,
 }
 
-/// The stream reports changes. The full data and the ACL are then fetched.
+/// Renders the panel of one znode. Whenever the stream reports a change, the full data and the ACL are fetched over HTTP.
 pub(crate) fn node_panel(
     path: String,
     menu_button: AnyView,
@@ -100,7 +100,7 @@ pub(crate) fn node_panel(
         view! { {compare_button(znode.path.get_value())} {export::export_button(znode.path.get_value())} }
     };
 
-    // A draft stays on the page after its znode was deleted. So do the events, because the directories of many locks come and go.
+    // A draft stays on the page after its znode was deleted. The events stay too, because many locks delete and recreate their directory.
     let shown = memo(
         move |_| match znode.editor.is_edited() || znode.is_watched.get() {
             true => DetailState::Found,
@@ -163,7 +163,7 @@ fn znode_tabs(znode: OpenZnode, children_table: fn(ZnodePath) -> AnyView) -> Any
     let left_out = memo(move |_| znode.node.read().as_ref()?.left_out.clone());
     let is_left_out = memo(move |_| left_out.read().is_some());
 
-    // Decided once, so that the tab does not change by itself.
+    // The first tab is chosen only once, so that the open tab never changes by itself.
     let first = first_tab(znode);
     let open = memo(move |_| Tab::in_url(router).unwrap_or(first));
     Effect::new(move || znode.is_watched.set(open.get() == Tab::Events));
@@ -196,7 +196,7 @@ fn znode_tabs(znode: OpenZnode, children_table: fn(ZnodePath) -> AnyView) -> Any
         view! { {dynamic(note)} {children_table(znode.path.get_value())} }.into_any()
     };
 
-    // Only the open tab loads anything. The editor then stays, with its cursor and its undo history.
+    // A tab loads its content only when it is opened. After that the editor stays mounted, so that it keeps its cursor and its undo history.
     let was_opened = latest(move || (open.get() == Tab::Data).then_some(()));
     let data = when(
         move || was_opened.get().is_some(),
@@ -226,7 +226,7 @@ fn znode_tabs(znode: OpenZnode, children_table: fn(ZnodePath) -> AnyView) -> Any
     .into_any()
 }
 
-/// A znode without data opens on its events. Rewind and files show a moment, so there a folder opens on its children.
+/// Chooses the tab that opens first. A znode without data opens on its events. A past moment or a data directory has no live events, so there a folder opens on its children.
 fn first_tab(znode: OpenZnode) -> Tab {
     let node = znode.node.read();
     let Some(node) = node.as_ref().filter(|_| !znode.editor.is_edited()) else {
@@ -252,7 +252,7 @@ fn watch_command(path: &ZnodePath) -> AnyView {
     view! { <span class="watch-command">"In a terminal: " <span class="mono">{command}</span></span> }.into_any()
 }
 
-/// `None` if ZooKeeper or a rule withholds it.
+/// Returns the number of children, or `None` if ZooKeeper or a rule withholds it.
 fn child_count(node: &Node) -> Option<u32> {
     match &node.left_out {
         Some(left_out) => left_out.children,
@@ -263,7 +263,7 @@ fn child_count(node: &Node) -> Option<u32> {
     }
 }
 
-/// `Version 14 · Modified 2d ago · 447 B · Persistent`.
+/// Renders the summary line of a znode, such as `Version 14 · Modified 2d ago · 447 B · Persistent`.
 fn essentials(router: Router, stat: &Stat) -> AnyView {
     if !stat.is_known() {
         return view! {
@@ -272,7 +272,7 @@ fn essentials(router: Router, stat: &Stat) -> AnyView {
         .into_any();
     }
 
-    // ZooKeeper's own znodes have no time.
+    // ZooKeeper's built-in znodes have no modification time.
     let modified =
         (stat.mtime.0 > 0).then(|| view! { <span>"Modified " {age(stat.mtime)} " ago"</span> });
     let mode = match stat.owner() {
@@ -321,12 +321,12 @@ fn stat_details(znode: OpenZnode) -> AnyView {
     .into_any()
 }
 
-/// A change is not a new key: that would abandon each request for a znode that changes faster than it loads.
+/// Fetches the znode, and again whenever it changes. A change causes a refetch and not a new key, because a new key abandons the running request. A znode that changes faster than it loads would then never load.
 fn fetch_node(node: Memo<Option<Node>>, max_bytes: RwSignal<usize>) -> FetchedNode {
     let router = expect_context::<Router>();
     let at = expect_context::<Stream>().clock.tree_moment;
 
-    // Fields that change with the data or the ACL, but not with the children.
+    // These fields change with the data or the ACL, but not with the children.
     let version = memo(move |_| {
         let stat = node.read().as_ref()?.stat;
         Some((stat.czxid, stat.mzxid, stat.aversion))
@@ -414,7 +414,7 @@ fn data_size(stat: &Stat) -> String {
 
 fn stat_table(stat: &Stat, children: Option<u32>) -> impl IntoView + use<> {
     let time = |moment: Timestamp| {
-        // ZooKeeper's own znodes have no time.
+        // ZooKeeper's built-in znodes have no timestamps.
         if moment.0 <= 0 {
             return UNKNOWN.into_any();
         }
@@ -436,12 +436,12 @@ fn stat_table(stat: &Stat, children: Option<u32>) -> impl IntoView + use<> {
         None => "none (persistent)".into_any(),
     };
 
-    // Logs and `zkCli` use hexadecimal numbers.
+    // A zxid is also shown in hexadecimal, because logs and `zkCli` print it that way.
     let zxid = |zxid: Zxid| {
         view! { <span class="mono">{format!("{zxid} · {:#x}", zxid.0)}</span> }.into_any()
     };
 
-    // `name` is ZooKeeper's.
+    // `name` is the name that ZooKeeper uses for the field.
     let row = |name: &'static str, meaning: &'static str, value: AnyView| {
         view! { <dt>{meaning} <span class="mono quiet">{name}</span></dt><dd class="num">{value}</dd> }
     };

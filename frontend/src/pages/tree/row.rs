@@ -18,11 +18,11 @@ use crate::memo::memo;
 use crate::router::{Page, Router};
 use crate::state::{Drafts, Stream, shows_files};
 
-/// The ages at which a row names its last change. The page's clock moves only once a second, so an age may be negative.
+/// The range of ages in which a row mentions its last change. The page's clock moves only once a second, so an age may be negative.
 const RECENT_AGES_MS: Range<i64> = -2_000..30_000;
-/// A row is lit for so long after a change.
+/// How long a row is highlighted after a change.
 const FRESH_MS: u64 = 5_000;
-/// In pixels, as in the style sheet.
+/// The indentation of each level, in pixels. It must match the style sheet.
 const INDENT: usize = 16;
 const SEQUENCE_DIGITS: usize = 10;
 
@@ -71,7 +71,7 @@ impl TreeRow {
         matches!(self.absence.get(), Some(Absence::Deleted { .. }))
     }
 
-    /// The root stays open.
+    /// Opens or closes the row's directory. The root always stays open.
     fn toggle(self) {
         if self.is_root() {
             return;
@@ -90,7 +90,7 @@ impl TreeRow {
             .open_beside(Page::Tree(Some(self.path.get_value())));
     }
 
-    /// Shows the znode, and opens its folder. A folder closes only if it is shown already.
+    /// Selects the znode, and opens its folder. An open folder is closed only if its znode was already selected.
     fn activate(self) {
         let is_chosen = self.tree.selected.get_untracked() == Some(self.path.get_value());
         if self.has_children.get_untracked() && (is_chosen || !self.is_open.get_untracked()) {
@@ -102,10 +102,10 @@ impl TreeRow {
 
     fn handle_click(self, event: &web_sys::MouseEvent) {
         if self.has_children.get_untracked() && !shows_panes_side_by_side() {
-            // The details would replace the tree, so they have a button of their own.
+            // On a narrow screen the details would replace the tree, so a click only opens or closes the folder. The details have their own button.
             self.toggle();
         } else if event.detail() <= 1 {
-            // The second half of a double click would close the folder again.
+            // The second click of a double click is ignored, because it would close the folder again.
             self.activate();
         }
     }
@@ -113,12 +113,12 @@ impl TreeRow {
     fn open_menu(self, pointer: Option<Point>) {
         let path = self.path.get_value();
 
-        // The focus returns to the row.
+        // The row is focused first, so that the focus returns to it when the menu closes.
         focus_row(&path);
         self.tree.dialogs.set(Some(TreeDialog::Menu(path, pointer)));
     }
 
-    /// The menu of a row that is selected with others is about all of them.
+    /// Opens the context menu. If the row is one of several selected rows, the menu applies to all of them.
     fn open_context_menu(self, pointer: Option<Point>) {
         let path = self.path.get_value();
         let selection = self.tree.selection;
@@ -142,7 +142,7 @@ impl TreeRow {
         let path = self.path.get_value();
         let is_open = self.is_open.get_untracked();
 
-        // Letters belong to the cursor, which handles all other keys.
+        // The row handles only a few keys. Letters and all other keys are left to the cursor.
         match event.key().as_str() {
             // Alt with an arrow goes back and forward in the browser.
             _ if has_modifier(event) => return,
@@ -172,12 +172,12 @@ impl TreeRow {
 /// The place of a row in its directory, for screen readers.
 #[derive(Clone, Copy, Default, PartialEq)]
 struct Position {
-    /// From 1.
+    /// The position among its siblings, counted from 1.
     number: usize,
     siblings: usize,
 }
 
-/// `index` is its position in the list.
+/// Renders one row of the tree. `index` is the row's position in the list.
 pub(super) fn tree_row(tree: TreeState, key: String, index: Signal<usize>) -> AnyView {
     let path = StoredValue::new(key.clone());
     let tabindex = move || {
@@ -188,7 +188,7 @@ pub(super) fn tree_row(tree: TreeState, key: String, index: Signal<usize>) -> An
         }
     };
 
-    // The key of a row that is not loaded yet has a character that no path has.
+    // A row that is not loaded yet has a `\0` in its key, which no path contains.
     if key.contains('\0') {
         return view! {
             <div class="row" role="treeitem" aria-busy="true" aria-label="Loading" tabindex=tabindex data-row="">
@@ -239,7 +239,7 @@ pub(super) fn tree_row(tree: TreeState, key: String, index: Signal<usize>) -> An
         row.open_context_menu(Some(Point::of(&event)));
     };
 
-    // Hidden buttons would be nearly half of the elements that scrolling creates.
+    // The buttons are created only once the row was hovered. Hidden buttons would make up nearly half of the elements that scrolling creates.
     let was_hovered = RwSignal::new(false);
     let has_buttons = move || was_hovered.get() || tree.shows_buttons.get();
 
@@ -301,7 +301,7 @@ fn follow_age(row: TreeRow, child: Memo<Option<Child>>) -> Memo<Option<u64>> {
             (version > 0 || age < FRESH_MS).then_some(age)
         };
 
-        // Only recent rows follow the clock.
+        // Only rows that changed recently depend on the clock.
         untrack(recent_age)?;
         recent_age()
     })
@@ -356,7 +356,7 @@ fn content(
     .into_any()
 }
 
-/// The style sheet shows the last one only where the details replace the tree.
+/// Renders the buttons of a row. The style sheet shows the last button only on screens where the details replace the tree.
 fn buttons(row: TreeRow) -> AnyView {
     let TreeRow { tree, path, .. } = row;
     let show_details = move |event: web_sys::MouseEvent| {

@@ -26,7 +26,7 @@ pub(super) fn record_visits(tree: TreeState) {
         (exists && saved.is_ready() && !is_too_long(&path)).then_some(path)
     });
 
-    // The row is unloaded and loaded again while the user scrolls.
+    // The last recorded path is remembered, because the row is unloaded and loaded again while the user scrolls.
     Effect::new(move |recorded: Option<Option<String>>| {
         let recorded = recorded.flatten();
         let Some(path) = visited.get() else {
@@ -47,7 +47,7 @@ pub(super) fn saved_paths(tree: TreeState) -> AnyView {
     let bookmarks = memo(move |_| saved.bookmarks());
     let bookmark = move |path: ZnodePath, _| path_row(tree, &path, None);
 
-    // Nothing reorders under the pointer.
+    // The list is frozen while the pointer is over it, so that its entries don't move.
     let is_pointed_at = RwSignal::new(false);
     let recent = memo(move |before: Option<&Vec<Visit>>| match before {
         Some(before) if is_pointed_at.get() && !before.is_empty() => before.clone(),
@@ -95,7 +95,7 @@ pub(super) fn saved_paths(tree: TreeState) -> AnyView {
     when(move || has_bookmarks() || has_recent(), lists).into_any()
 }
 
-/// A bookmark, or with `visited_at` a recent path.
+/// Renders the row of a bookmark, or of a recent path if `visited_at` is given.
 fn path_row(tree: TreeState, path: &ZnodePath, visited_at: Option<Timestamp>) -> AnyView {
     let router = expect_context::<Router>();
     let clock = expect_context::<Stream>().clock;
@@ -118,7 +118,7 @@ fn path_row(tree: TreeState, path: &ZnodePath, visited_at: Option<Timestamp>) ->
         route.with("sort", &router.query("sort")).href()
     };
 
-    // The URL does not change if the znode is open already.
+    // If the znode is already open, the URL does not change, so its row must be revealed here.
     let reveal = move |_| {
         if tree.selected.get_untracked() == Some(path.get_value()) {
             tree.cursor.reveal(Some(path.get_value()));

@@ -56,7 +56,7 @@ const COLUMNS: &[Column<Arc<SearchMatch>>] = &[
             .into_any()
     }),
     Column::new("c-changed num right quiet", "Changed", |found| {
-        // ZooKeeper's own znodes have no time.
+        // ZooKeeper's built-in znodes have no modification time.
         (found.changed.0 > 0)
             .then(|| view! { {age(found.changed)} " ago" })
             .into_any()
@@ -95,7 +95,7 @@ pub(crate) fn Search() -> impl IntoView {
     let handle = ListHandle::new();
     let count = memo(move |_| found.with(|found| found.items.len()));
 
-    // Another query would hide selected rows.
+    // The selection is cleared when the query changes, because the new results might hide selected rows.
     let selection = ZnodeSelection::new();
     let query = memo(move |_| router.query("q"));
     Effect::new(move || {
@@ -190,7 +190,7 @@ pub(crate) fn Search() -> impl IntoView {
     }
 }
 
-/// `truncated` counts the znodes that were not searched completely.
+/// Renders the button that searches all data of large znodes. `truncated` is the number of znodes that were not searched completely.
 fn all_data_button(search: ZnodeSearch, truncated: Memo<u64>) -> impl IntoView {
     view! {
         <button
@@ -257,7 +257,7 @@ fn row(
     .into_any()
 }
 
-/// The name is highlighted if it matches.
+/// Renders the path of a result. Its name is highlighted if it matches the query.
 fn match_path(found: &SearchMatch) -> AnyView {
     let path = found.path.as_str();
     let Some(name) = &found.name else {

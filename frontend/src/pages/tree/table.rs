@@ -46,7 +46,7 @@ const COLUMNS: &[Column<Row<Child>>] = &[
     })
     .narrow_prefix("version "),
     Column::new("c-changed right", "Changed", |child: Row<Child>| {
-        // ZooKeeper's own znodes have no time.
+        // ZooKeeper's built-in znodes have no modification time.
         let changed = move || {
             child
                 .read()
@@ -67,7 +67,7 @@ fn value(child: &Child) -> String {
     }
 }
 
-/// Has the order and the filter of the tree. Empty if there are no children.
+/// Renders the table of children, with the same order and filter as the tree. It renders nothing if there are no children.
 pub(crate) fn children_table(parent: ZnodePath) -> AnyView {
     let router = expect_context::<Router>();
     let limit = RwSignal::new(FIRST_ROWS);

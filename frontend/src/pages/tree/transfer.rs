@@ -16,15 +16,15 @@ use crate::{api, text};
 
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct TransferDraft {
-    /// `Import`, `Copy` or `Move`.
+    /// The kind of transfer: `Import`, `Copy` or `Move`.
     pub(crate) kind: ActionKind,
-    /// `None` if the user must choose a file. A subtree names its cluster.
+    /// The source, or `None` if the user must choose a file. A subtree source always names its cluster.
     pub(crate) from: Option<TreeSource>,
-    /// The suggested target. Without a source, the directory for the file; if empty, the file's own path is used.
+    /// The suggested target path. If there is no source, this is the directory for the imported file, and an empty text stands for the path stored in the file.
     pub(crate) to: String,
 }
 
-/// Each field is empty for its default.
+/// The options of a transfer. An empty field stands for the default.
 #[derive(Clone, Copy, Default)]
 struct TransferOptions {
     different: RwSignal<String>,
@@ -33,7 +33,7 @@ struct TransferOptions {
 }
 
 impl TransferOptions {
-    /// Reactive.
+    /// Builds the transfer with the chosen options. Reactive.
     fn transfer(self, from: TreeSource, to: ZnodePath) -> Transfer {
         Transfer {
             from,
@@ -117,7 +117,7 @@ pub(crate) fn transfer_dialog(draft: TransferDraft, close: impl Fn() + Copy + 's
             return;
         };
 
-        // The review shows the environment and the connection state of the open cluster.
+        // The target cluster is opened first, because the review dialog shows the environment and the connection state of the open cluster.
         let cluster = cluster.get_untracked();
         if cluster != router.cluster() {
             router.navigate(Route::new(&cluster, Page::Tree(Some(to.to_string()))));
@@ -141,7 +141,7 @@ pub(crate) fn transfer_dialog(draft: TransferDraft, close: impl Fn() + Copy + 's
         {options.view(kind)}
     };
 
-    // A copy to an empty path may start without a review.
+    // A copy to a path that has no znodes yet may start without a review, so its button has a different label.
     let submit_label = if kind == ActionKind::Copy {
         "Copy"
     } else {
@@ -166,7 +166,7 @@ pub(crate) fn transfer_dialog(draft: TransferDraft, close: impl Fn() + Copy + 's
     )
 }
 
-/// A file goes into the directory, unless it is an export of a directory with the same name.
+/// Returns the path at which an export is imported. That is normally a child of `directory`, but `directory` itself if the exported znode has the same name.
 fn import_target(directory: &str, exported: &ZnodePath) -> String {
     if directory.is_empty() {
         exported.to_string()
@@ -177,7 +177,7 @@ fn import_target(directory: &str, exported: &ZnodePath) -> String {
     }
 }
 
-/// Does not trim, because a name may end with a space.
+/// Parses a path without trimming it, because a name may end with a space.
 pub(super) fn parse_path(text: &str) -> Result<ZnodePath, String> {
     if text.is_empty() {
         return Err("Enter a path.".to_owned());
@@ -230,7 +230,7 @@ pub(super) fn select_field(
     .into_any()
 }
 
-/// Uploads the chosen file or folder to the open cluster. `on_change` gets `None` until the console has accepted it.
+/// Renders the field that uploads a file or a folder to the open cluster. `on_change` gets `None` at first, and the upload once the console has accepted it.
 pub(super) fn file_field(on_change: Callback<Option<Upload>>) -> AnyView {
     let router = expect_context::<Router>();
     let submission = Submission::default();
@@ -287,7 +287,7 @@ pub(super) fn file_field(on_change: Callback<Option<Upload>>) -> AnyView {
     .into_any()
 }
 
-/// Each file becomes a znode, below one with the name of the folder. Browsers leave out empty folders.
+/// Reads a folder for an upload. Each file becomes a znode, below a znode that is named after the folder. Browsers leave out empty folders.
 async fn read_folder(files: &web_sys::FileList) -> Result<String, ApiError> {
     let mut folder = FolderUpload::default();
     for file in (0..files.length()).filter_map(|index| files.get(index)) {

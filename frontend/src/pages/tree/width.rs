@@ -6,7 +6,7 @@ use crate::browser::{closest_target, storage};
 use crate::components::track_drag;
 
 const STORAGE_KEY: &str = "zooscope.tree-width";
-/// Widths are in pixels. In a narrow window the style sheet allows less than the maximum.
+/// The default width. All widths are in pixels, and in a narrow window the style sheet allows less than the maximum.
 const DEFAULT_WIDTH: i32 = 336;
 const MIN_WIDTH: i32 = 240;
 const MAX_WIDTH: i32 = 800;
@@ -22,7 +22,7 @@ impl PaneWidth {
         Self(RwSignal::new(width.clamp(MIN_WIDTH, MAX_WIDTH)))
     }
 
-    /// Reactive.
+    /// Returns the width as a CSS value. Reactive.
     pub(super) fn css(self) -> String {
         format!("{}px", self.0.get())
     }
@@ -37,7 +37,7 @@ impl PaneWidth {
         }
     }
 
-    /// The edge of the pane. It must be inside the pane.
+    /// Renders the edge that the user drags to resize the pane. It must be placed inside the pane.
     pub(super) fn splitter(self) -> AnyView {
         let shown_width = |event: &web_sys::Event| {
             closest_target(event, ".explorer").map_or(DEFAULT_WIDTH, |pane| pane.client_width())
@@ -45,7 +45,7 @@ impl PaneWidth {
 
         let dragged = StoredValue::new(false);
         let start_drag = move |event: web_sys::PointerEvent| {
-            // Otherwise the drag would select text.
+            // The default action is prevented, because the drag would otherwise select text.
             event.prevent_default();
 
             let start = shown_width(&event);

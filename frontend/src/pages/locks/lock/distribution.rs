@@ -1,4 +1,4 @@
-//! The distributions of a lock's holds and waits, with the present ones marked.
+//! The distributions of a lock's holds and waits, with marks for the holds and waits that are in progress.
 
 use leptos::prelude::*;
 use zooscope_protocol::history::{LockDurations, Percentiles};
@@ -14,7 +14,7 @@ use crate::state::utc_offset_minutes;
 use crate::text;
 use crate::timeline::Lane;
 
-/// More marks than this could not be told apart.
+/// The most marks that are drawn. More could not be told apart.
 const MAX_MARKS: usize = 50;
 
 #[derive(Clone, Copy, PartialEq)]
@@ -31,13 +31,13 @@ impl Quantity {
         }
     }
 
-    /// The starts of the present ones. Reactive.
+    /// Returns the start times of the holds or waits that are in progress. Reactive.
     fn starts(self, line: &LockDetail, lanes: Memo<Vec<Lane>>) -> Vec<Timestamp> {
         match self {
             Self::Holds => {
                 let first = line.lock.as_ref().and_then(|lock| lock.time_held());
 
-                // Only a lock with several holders pays for computing the lanes.
+                // The lanes are read only if the lock has several holders, so that other locks don't pay for computing them.
                 let mut starts = match line.holders.len() {
                     0 | 1 => Vec::new(),
                     _ => later_hold_starts(&lanes.read()),
@@ -56,7 +56,7 @@ impl Quantity {
         }
     }
 
-    /// Reactive.
+    /// Returns the severity with which the current holds or waits are marked. Reactive.
     fn level(self, state: LockState) -> Level {
         let blame = state.blame.read();
         match self {
@@ -67,7 +67,7 @@ impl Quantity {
     }
 }
 
-/// Of the holders after the first, as far as their lanes show a duration.
+/// Returns when each holder after the first began its hold. Holders whose lane shows no duration are left out.
 fn later_hold_starts(lanes: &[Lane]) -> Vec<Timestamp> {
     lanes
         .iter()

@@ -32,7 +32,7 @@ struct ProblemPill {
     level: Level,
 }
 
-/// The worst first. Reactive.
+/// Returns a label for each problem of the lock, the worst first. Reactive.
 fn problem_pills(state: LockState) -> Vec<ProblemPill> {
     let lock = state.lock.read();
     let Some(lock) = lock.as_ref() else {
@@ -51,7 +51,7 @@ fn problem_pills(state: LockState) -> Vec<ProblemPill> {
         level: lock.blame.severity.map_or(Level::Critical, level_of),
     });
 
-    // A busy lock has infos now and then. They are no problems.
+    // A busy lock has informational findings now and then. They don't count as problems.
     let pills = deadlock
         .into_iter()
         .chain(lock.findings.iter().filter_map(pill));
@@ -141,7 +141,7 @@ pub(super) fn breadcrumb(state: LockState, path: &ZnodePath, own_problem: Proble
     .into_any()
 }
 
-/// Who holds the lock, and how many wait.
+/// Renders the headline that says who holds the lock and how many clients wait.
 fn present_state(state: LockState) -> AnyView {
     let cluster = expect_context::<ClusterState>();
     let LockState { lock, blame, .. } = state;
@@ -174,7 +174,7 @@ fn present_state(state: LockState) -> AnyView {
     .into_any()
 }
 
-/// The same in small print, for a page whose headline says why the lock is slow.
+/// Renders the holder and the number of waiters in small print, for a page whose headline says why the lock is slow.
 pub(super) fn present_line(state: LockState) -> AnyView {
     let held = memo(move |_| state.lock.read().as_ref()?.time_held());
     let hold = move || view! { " · held for " {duration(move || held.get(), || Level::Ok)} };
@@ -219,7 +219,7 @@ pub(super) fn headline(state: LockState, slowness: Slowness) -> AnyView {
         _ => icon(Icon::LOCK),
     };
 
-    // The members of a group hold nothing, and each of several holders has a button of its own. A release does not help a slow lock.
+    // The release button is left out in three cases: the members of a group hold nothing, each of several holders has its own button, and a release does not help a slow lock.
     let holder = memo(move |_| lock.read().as_ref()?.holders.first().cloned());
     let has_button = move || {
         let is_single = lock.read().as_ref().is_some_and(|lock| lock.held_by <= 1);
@@ -242,7 +242,7 @@ pub(super) fn headline(state: LockState, slowness: Slowness) -> AnyView {
     .into_any()
 }
 
-/// The median hold before a change of the holds that still lasts. Reactive.
+/// If the hold times have changed and the change still lasts, returns the median hold before the change. Reactive.
 fn earlier_hold_ms(profile: Profile) -> Option<u64> {
     profile.with(|profile| {
         let explanation = profile.explanation.as_ref()?;
@@ -257,13 +257,13 @@ fn earlier_hold_ms(profile: Profile) -> Option<u64> {
     })
 }
 
-/// How long the first holder has held the lock, and where it is.
+/// Renders how long the first holder has held the lock, and where that client runs.
 fn hold_facts(state: LockState, profile: Profile) -> AnyView {
     let lock = state.lock;
     let is_held = move || state.has_holds();
 
     let held = memo(move |_| lock.read().as_ref()?.time_held().filter(|_| is_held()));
-    // The usual hold is not recorded, and today's would contradict the percentiles of the past.
+    // A past moment shows no usual hold. That figure is not recorded, and today's value would contradict the percentiles of the past.
     let usual = memo(move |_| {
         let usual = text::usual_hold(lock.read().as_ref()?)
             .filter(|_| state.clock.moment.get().is_none() || shows_files())?;

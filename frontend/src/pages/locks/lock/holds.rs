@@ -94,7 +94,7 @@ fn hold_duration(contender: &RecordedContender) -> String {
     }
 }
 
-/// Folded, unless the URL has `as=table`.
+/// Renders the table of recorded holds. It is folded unless the URL has `as=table`.
 pub(super) fn recorded_holds(state: LockState, path: String) -> AnyView {
     let router = expect_context::<Router>();
     let is_open = memo(move |_| router.query("as") == "table");
@@ -104,7 +104,7 @@ pub(super) fn recorded_holds(state: LockState, path: String) -> AnyView {
     };
 
     let content = move || {
-        // The headline of the page describes a hold that still lasts.
+        // A hold that still lasts is not described here, because the headline of the page does that.
         let worst = memo(move |_| {
             let worst = state
                 .recording
@@ -133,7 +133,7 @@ pub(super) fn recorded_holds(state: LockState, path: String) -> AnyView {
     .into_any()
 }
 
-/// Warns of a holder that may still be working.
+/// Warns that a holder whose session has expired may still be working.
 pub(super) fn expired_holder_note(state: LockState) -> AnyView {
     let sentence = memo(move |_| state.recording.timeline.last_value(last_expiry)?);
     let note = |sentence: String| view! { <p class="aside warn" data-testid="expired-holder">{sentence}</p> };
@@ -156,7 +156,7 @@ fn last_expiry(timeline: &LockTimeline) -> Option<String> {
     ))
 }
 
-/// The user who force-released a hold. The recording has no users, but the audit log does.
+/// Loads the name of the user who force-released a hold. It comes from the audit log, because the recording has no users.
 fn fetch_releaser(lock: String, hold: Memo<Option<WorstHold>>) -> Fetch<Option<String>> {
     let router = expect_context::<Router>();
 
@@ -263,7 +263,7 @@ fn hand_over_note(timeline: &LockTimeline) -> Option<AnyView> {
     )))
 }
 
-/// The newest first. A row opens the moment when its client got the lock or began to wait.
+/// Renders the recorded contenders, the newest first. A click on a row opens the moment when its client got the lock or began to wait.
 fn contender_table(state: LockState) -> AnyView {
     type Key = (Timestamp, String);
 

@@ -18,7 +18,7 @@ use crate::text;
 /// A field that only some kinds of queues have.
 struct OptionalInput {
     label: &'static str,
-    /// The `type` of the element.
+    /// The `type` attribute of the `input` element.
     kind: &'static str,
     testid: &'static str,
 }

@@ -59,7 +59,7 @@ impl QueueContext {
             .or_else(|| self.sampled.claim(name)?.item)
     }
 
-    /// Whether this item, or else any item, is a poison item. Reactive.
+    /// Whether the item `name` is a poison item. Without a name, whether the queue has any poison item. Reactive.
     pub(crate) fn is_returning(self, name: Option<&str>) -> bool {
         self.queue.with(|queue| {
             let findings = queue.iter().flat_map(|queue| &queue.findings);
@@ -70,7 +70,7 @@ impl QueueContext {
         })
     }
 
-    /// Actions on a returning item stay enabled while it is taken or requeued, because the server follows it.
+    /// Returns the item as the action buttons should see it. Actions on a poison item stay enabled while it is taken or requeued, because the server follows it to its new znode.
     pub(crate) fn actionable_item(self, item: Memo<Option<Item>>) -> Memo<Option<Item>> {
         memo(move |before: Option<&Option<Item>>| match item.get() {
             Some(item) if self.is_returning(Some(&item.name)) => Some(Item {
@@ -85,7 +85,7 @@ impl QueueContext {
         })
     }
 
-    /// `item` must be [actionable](Self::actionable_item).
+    /// Returns whether an item is waiting, taken or dead. `item` must come from [`Self::actionable_item`].
     pub(crate) fn item_state(self, item: Memo<Option<Item>>) -> Memo<ItemState> {
         memo(
             move |_| match item.read().as_ref().and_then(|item| item.taken_by) {
@@ -96,7 +96,7 @@ impl QueueContext {
         )
     }
 
-    /// The action with which the dialog Requeue opens.
+    /// Returns the initial action of the Requeue dialog.
     pub(crate) fn requeue(self, state: ItemState, target: Target) -> Option<Action> {
         let place = match state {
             ItemState::Waiting if untrack(|| self.supports_delays()) => RequeuePlace::Due(Due::Now),
@@ -163,7 +163,7 @@ pub(crate) struct ItemControl {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum SelectionMode {
     Item,
-    /// Everything from the last selected item.
+    /// The click selects all items between the last selected item and this one.
     Range,
 }
 

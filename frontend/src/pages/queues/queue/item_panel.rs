@@ -27,7 +27,7 @@ pub(super) fn item_panel(context: QueueContext, name: String, story: Option<AnyV
     let item_name = name.clone();
     let claim = memo(move |_| context.sampled.claim(&item_name));
 
-    // The stream has only a preview. The path stays when the item is consumed, and so does its data.
+    // The full data is fetched, because the stream has only a preview. The requested path is kept when the item is consumed, so that its data stays on the screen.
     let requested_path = RwSignal::new(None::<ZnodePath>);
     let at = expect_context::<Stream>().clock.tree_moment;
     let full_data = use_fetch(
@@ -103,7 +103,7 @@ pub(super) fn item_panel(context: QueueContext, name: String, story: Option<AnyV
     };
     let origin = memo(move |_| item.read().as_ref()?.dead_letter_origin.clone());
 
-    // The page may be scrolled down to the row.
+    // The panel scrolls itself into view, because the page may be scrolled down to the item's row.
     let panel = NodeRef::<leptos::html::Aside>::new();
     panel.on_load(|panel| request_animation_frame(move || panel.scroll_into_view_with_bool(false)));
 
@@ -145,7 +145,7 @@ fn item_data(bytes: Vec<u8>, truncated: bool) -> ZnodeData {
     }
 }
 
-/// The beginning of the data, which the stream has. Empty if the item is gone.
+/// Returns the beginning of the item's data, which is all that the stream has. The data is empty if the item is gone.
 fn preview_data(item: Option<&Item>) -> ZnodeData {
     let preview = item.map(|item| item.preview.0.clone()).unwrap_or_default();
     let size = item.map_or(0, |item| item.size as usize);

@@ -100,7 +100,7 @@ pub(super) fn item_list(
     view! { {selection_bar(context)} {dynamic(list)} {dynamic(truncated)} }.into_any()
 }
 
-/// Reactive.
+/// Renders the placeholder for a queue without items. Reactive.
 fn empty_queue(is_dead_letter_queue: bool) -> AnyView {
     let clock = expect_context::<Stream>().clock;
 
@@ -161,7 +161,7 @@ fn table_head(
     .into_any()
 }
 
-/// The start of the data, or the reason for dead letters.
+/// Returns the start of the item's data or, for a dead letter, the reason why it was moved.
 fn data_preview(item: &Item) -> String {
     match &item.dead_letter_origin {
         Some(origin) => escape_invisible(&origin.reason),
@@ -283,7 +283,7 @@ fn selection_cell(
     .into_any()
 }
 
-/// The worst finding about an item.
+/// Renders the icon of the worst finding about an item.
 fn finding_mark(name: String, findings: Memo<Vec<Finding>>) -> impl IntoView {
     let worst = memo(move |_| {
         let findings = findings.read();
@@ -324,7 +324,7 @@ fn item_chips(item: &Item) -> impl IntoView + use<> {
     view! { {taken} {priority} {delay} {messages} {from} }
 }
 
-/// Without a stat, the console only knows when it first saw the item.
+/// Returns the age of an item. Without a stat that is a lower bound, because the console only knows when it first saw the item.
 fn item_age(item: &Item) -> Elapsed {
     let bound = if item.has_stat() {
         Bound::Exact
@@ -369,7 +369,7 @@ pub(super) fn primary_action(context: QueueContext, item: Memo<Option<Item>>) ->
         None => actionable.read().is_some(),
     });
 
-    // A requeue does not help a poison item. The head of the page has its fix.
+    // A poison item gets no requeue button, because a requeue does not help. Its fix is in the head of the page.
     dynamic(move || {
         if is_poison.get() {
             return None;

@@ -60,7 +60,7 @@ fn outcome(item: &LeftItem) -> String {
     }
 }
 
-/// `filter` gives a part of the name and a chain. While it is `None`, nothing is loaded.
+/// Loads the items that have left the queue. `filter` returns a text that their names must contain, and optionally the ID of a chain of returns. Nothing is loaded while it returns `None`.
 fn use_left_items(
     picture: QueuePicture,
     filter: impl Fn() -> Option<(String, Option<u64>)> + Send + Sync + 'static,
@@ -84,12 +84,12 @@ fn use_left_items(
     })
 }
 
-/// Reactive.
+/// Whether the list follows the present, and so needs refreshing. Reactive.
 fn is_live(picture: QueuePicture) -> bool {
     picture.recording.clock.moment.get().is_none()
 }
 
-/// A name can come back, for example after an undo.
+/// Returns the key of a row. The name alone is not unique, because it can come back, for example after an undo.
 fn row_key(item: &LeftItem) -> (String, i64) {
     (item.name.clone(), item.left.0)
 }
@@ -103,7 +103,7 @@ pub(super) fn left_list(picture: QueuePicture, open_item: Memo<Option<String>>) 
             .unwrap_or_default()
     });
 
-    // Nothing moves under the pointer or the focus.
+    // The list is not refreshed while it has the pointer or the focus, so that its rows don't move.
     left.refresh_every(REFRESH_INTERVAL, move || {
         is_live(picture) && (!handle.is_paused() || keys.read().is_empty())
     });
@@ -163,7 +163,7 @@ pub(super) fn left_list(picture: QueuePicture, open_item: Memo<Option<String>>) 
     view! { {dynamic(list)} {dynamic(note)} }.into_any()
 }
 
-/// Why an item may have left although it was not found. Reactive.
+/// Returns the sentence that says why an item may have left the queue although the search did not find it. Reactive.
 fn searched_period(left: Fetch<LeftItems>) -> String {
     match left.last_value(|left| left.since).flatten() {
         Some(since) => format!(
@@ -174,7 +174,7 @@ fn searched_period(left: Fetch<LeftItems>) -> String {
     }
 }
 
-/// The section *What happened to it*.
+/// Renders the section *What happened to it* for one item.
 pub(super) fn story(picture: QueuePicture, context: QueueContext, name: String) -> AnyView {
     let name = StoredValue::new(name);
     let item = memo(move |_| context.item(&name.get_value()));
@@ -187,7 +187,7 @@ pub(super) fn story(picture: QueuePicture, context: QueueContext, name: String) 
         found.value(|left| left.items.iter().find(|item| item.name == name).cloned())?
     });
 
-    // The user behind an action and a later return may be known only after the item was recorded.
+    // The record may still change: the user behind an action, or a later return of the item, may become known only afterwards.
     let may_change = move || {
         const SETTLING_MS: i64 = 10_000;
         let now = picture.recording.clock.now();

@@ -30,11 +30,11 @@ enum Situation {
 struct Options {
     picture: QueuePicture,
     context: QueueContext,
-    /// The name of the item that they apply to.
+    /// The name of the item that the options apply to.
     item: Memo<Option<String>>,
 }
 
-/// Empty without a problem.
+/// Renders the options for the queue's problem, or nothing if it has no problem.
 pub(super) fn options_panel(picture: QueuePicture, context: QueueContext) -> AnyView {
     let item = memo(move |_| picture.suspect_item());
     let options = Options {
@@ -67,7 +67,7 @@ pub(super) fn options_panel(picture: QueuePicture, context: QueueContext) -> Any
 }
 
 impl Options {
-    /// Reactive.
+    /// Returns the kind of problem for which options are offered. Reactive.
     fn situation(self) -> Option<Situation> {
         let context = self.context;
         let queue = context
@@ -76,7 +76,7 @@ impl Options {
             .filter(|queue| queue.protection.is_none() && !queue.findings.is_empty())?;
 
         Some(match (self.item.get(), queue.state) {
-            // The only option for an item that no consumer keeps is the button in the head of the page.
+            // If no consumer keeps the item, the only option is the button in the head of the page.
             (Some(name), Some(QueueState::PoisonItem)) if context.is_returning(Some(&name)) => {
                 return None;
             }
@@ -165,7 +165,7 @@ impl Options {
         )
     }
 
-    /// Prefers the fix of the problem: it knows whether force is needed, and also reaches an item that is not loaded.
+    /// Renders the button of an option. It uses the problem's own fix if possible, because that fix knows whether force is needed and also works for an item that is not loaded.
     fn button(self, control: ItemControl, action: fn(Target) -> Action) -> AnyView {
         let reviews = expect_context::<Reviews>();
         let context = self.context;

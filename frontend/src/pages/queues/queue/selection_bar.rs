@@ -51,7 +51,7 @@ pub(crate) fn filter_text(router: Router) -> String {
     router.query(FILTER_KEY).trim().to_owned()
 }
 
-/// Must match the server's filter. `text` is in lower case.
+/// Whether an item matches the filter `text`, which must be in lower case. The result must agree with the server's filter.
 pub(crate) fn item_matches(item: &Item, text: &str) -> bool {
     let has = |value: &str| value.to_lowercase().contains(text);
     let has_origin = |letter: &DeadLetterOrigin| has(&letter.reason) || has(letter.origin.as_str());
@@ -89,7 +89,7 @@ pub(crate) fn selection_bar(context: QueueContext) -> impl IntoView {
         })
     };
 
-    // Keep the buttons while the numbers of the queue change.
+    // The memo keeps the buttons from being redrawn when the queue's figures change.
     let is_dead_letter_queue = memo(move |_| context.is_dead_letter_queue());
     let supports_delays = memo(move |_| context.supports_delays());
 
@@ -169,7 +169,7 @@ fn job_button(context: QueueContext, control: ItemControl, action: JobAction) ->
         let queue = context.path.get_value();
         let select = if untrack(|| context.selection.is_all_selected()) {
             let q = Some(untrack(|| filter_text(router))).filter(|q| !q.is_empty());
-            // Only taken items can be returned.
+            // A job that takes items back from their consumers selects only taken items.
             let taken = matches!(action, JobAction::GiveBack { .. }).then_some(true);
             Selection::Queue(QueueFilter {
                 queue: queue.clone(),

@@ -39,7 +39,7 @@ fn distribution(picture: QueuePicture, phase: Phase) -> AnyView {
 
     let recorded = memo(move |_| {
         let recorded = match phase {
-            // The last answer may be about another range.
+            // After an error nothing is shown, because the last answer may be for another range.
             Phase::Processing if recording.timeline.last_error().is_some() => None,
             Phase::Waiting if picture.waits.last_error().is_some() => None,
             Phase::Processing => recording

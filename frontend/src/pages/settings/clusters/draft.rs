@@ -6,7 +6,7 @@ use zooscope_protocol::api::cluster_settings::{
 };
 use zooscope_protocol::{Colour, Environment};
 
-/// The colour of each, its label, and its name in the form.
+/// The environments that the form offers, each with its colour, its stored label, and its name in the form.
 pub(super) const ENVIRONMENTS: [(Colour, &str, &str); 5] = [
     (Colour::Grey, "", "None"),
     (Colour::Green, "development", "Development"),
@@ -15,7 +15,7 @@ pub(super) const ENVIRONMENTS: [(Colour, &str, &str); 5] = [
     (Colour::Violet, "production", "Production"),
 ];
 
-/// The API allows any colour for any environment, but the form shows "Production" only for production.
+/// Returns the form's choice for an environment. The API allows any colour for any environment, but the form must show "Production" only for production.
 fn choice_for(environment: &Environment) -> Colour {
     match environment.colour {
         _ if environment.production => Colour::Violet,
@@ -34,14 +34,14 @@ pub(super) enum Authentication {
 
 #[derive(Clone, Copy, Default)]
 pub(super) struct Draft {
-    /// The cluster that is changed.
+    /// The saved settings of the cluster that is being edited.
     pub(super) saved: StoredValue<Option<ClusterSettings>>,
     pub(super) name: RwSignal<String>,
     pub(super) address: RwSignal<String>,
     pub(super) chroot: RwSignal<String>,
     pub(super) colour: RwSignal<Colour>,
     pub(super) read_only: RwSignal<bool>,
-    /// One pattern in each line.
+    /// The patterns of the subtrees to leave out, one on each line.
     pub(super) leave_out: RwSignal<String>,
     pub(super) authentication: RwSignal<Authentication>,
     pub(super) user: RwSignal<String>,
@@ -97,7 +97,7 @@ impl Draft {
         self.tls.get() || self.authentication.get() == Authentication::Certificate
     }
 
-    /// Servers may ask for a certificate in addition to a password.
+    /// Whether the form offers a client certificate. Servers may ask for one in addition to a password.
     pub(super) fn offers_certificate(self) -> bool {
         self.has_tls() && self.authentication.get() != Authentication::None
     }
@@ -109,7 +109,7 @@ impl Draft {
             .is_some_and(|saved| self.request().settings.may_reuse_secrets_of(saved))
     }
 
-    /// The first host of the address.
+    /// Returns the default name of the cluster, which is the first host of its address.
     pub(super) fn default_name(self) -> String {
         let address = self.address.read();
         let servers = address
@@ -125,7 +125,7 @@ impl Draft {
         }
     }
 
-    /// Without the hidden fields. Reactive.
+    /// Builds the request from the fields. Fields that the form currently hides are left out. Reactive.
     pub(super) fn request(self) -> ClusterForm {
         let trimmed = |field: RwSignal<String>| field.read().trim().to_owned();
         let filled = |text: String| (!text.is_empty()).then_some(text);
@@ -184,7 +184,7 @@ impl Draft {
             .collect()
     }
 
-    /// The API allows other labels than the form. They stay until another environment is chosen.
+    /// Returns the chosen environment. The API allows labels that the form does not offer, and such a label is kept until the user chooses another environment.
     fn environment(self) -> Environment {
         let colour = self.colour.get();
         if let Some(saved) = &*self.saved.read_value()

@@ -26,7 +26,7 @@ const AUTHENTICATIONS: [(Authentication, &str); 4] = [
 ];
 const CERTIFICATE_HINT: &str = "-----BEGIN CERTIFICATE-----";
 
-/// `saved` is the cluster to change.
+/// Renders the form. `saved` is the cluster to edit, or `None` to add one.
 pub(super) fn cluster_form(saved: Option<ClusterSettings>, clusters: Clusters) -> AnyView {
     let (title, verb) = match &saved {
         Some(saved) => (format!("Edit {}", saved.name), "Save changes"),
@@ -36,7 +36,7 @@ pub(super) fn cluster_form(saved: Option<ClusterSettings>, clusters: Clusters) -
     let draft = saved.map(Draft::of).unwrap_or_default();
     let submission = Submission::default();
 
-    // A result is shown only as long as the form would connect in the same way.
+    // A test result is shown only as long as the connection settings in the form stay the same.
     let connection = memo(move |_| connection_of(draft.request()));
     let tested = RwSignal::new(None);
     let result = memo(move |_| {
@@ -123,7 +123,7 @@ fn has_failed(test: &ConnectionTest) -> bool {
     test.worst() == Some(Severity::Critical)
 }
 
-/// Without the fields that make no difference to a test.
+/// Returns the form without the fields that make no difference to a connection test.
 fn connection_of(mut form: ClusterForm) -> ClusterForm {
     form.settings.name.clear();
     form.settings.environment = Default::default();
@@ -162,7 +162,7 @@ fn saver(draft: Draft, submission: Submission, clusters: Clusters) -> impl Fn() 
 }
 
 fn address_fields(draft: Draft) -> AnyView {
-    // The saved consent to an unencrypted password was given for the saved address.
+    // The saved consent to send the password unencrypted applies only to the saved address.
     if !draft.is_new() {
         Effect::watch(
             move || draft.address.get(),

@@ -41,7 +41,7 @@ enum Grantee {
     OtherScheme,
 }
 
-/// The options of the field: value, key and label.
+/// The options of the grantee field, each with its value, its key and its label.
 const GRANTEES: [(Grantee, &str, &str); 5] = [
     (Grantee::Anyone, "world", "Anyone"),
     (Grantee::UserWithPassword, "password", "User with password"),
@@ -86,7 +86,7 @@ pub(super) fn acl_section(fetched: FetchedNode) -> impl IntoView {
     section("Access", edit, view! { {dynamic(entries)} {dynamic(form)} })
 }
 
-/// The ACL that the user has seen.
+/// The ACL as it was when the user opened the form.
 #[derive(Clone)]
 struct OpenedAcl {
     znode: ExpectedZnode,
@@ -168,14 +168,14 @@ impl EntryFields {
         }
     }
 
-    /// The existing digest, unless the name has changed: the hash covers the name, too.
+    /// Returns the existing digest if it is still valid for `name`. The hash covers the user name too, so a new name needs a new digest.
     fn digest_of(self, name: &str) -> Option<String> {
         let digest = self.digest.get_value();
         let is_same = digest.split_once(':').is_some_and(|(user, _)| user == name);
         is_same.then_some(digest)
     }
 
-    /// Fails if a field is empty. Reactive.
+    /// Builds the ACL entry from the fields, or fails if a field is empty. Reactive.
     fn entry(self) -> Result<AclEntry, &'static str> {
         let name = self.name.get().trim().to_owned();
         let password = self.password.get();
@@ -232,7 +232,7 @@ fn acl_form(opened: OpenedAcl, close: Callback<()>) -> AnyView {
     review_form(form, move |_| (entry_list(rows), scope).into_any())
 }
 
-/// Fails if a field is empty, or if nobody could change the ACL again. Reactive.
+/// Builds the ACL from the rows. It fails if a field is empty, or if nobody could change the ACL afterwards. Reactive.
 fn checked_acl(rows: &[EntryFields]) -> Result<Vec<AclEntry>, &'static str> {
     let acl = rows
         .iter()
@@ -277,7 +277,7 @@ fn entry_list(rows: RwSignal<Vec<EntryFields>>) -> impl IntoView {
     }
 }
 
-/// Selects the znode alone or its whole subtree. Hidden if it has no children, or if some are left out.
+/// Renders the choice between the znode alone and its whole subtree. The choice is hidden if the znode has no children, or if some of them are left out.
 fn scope_choice(path: ZnodePath, includes_tree: RwSignal<bool>) -> impl IntoView {
     let view = use_view(move || views::Children(ChildRange::first(path.clone(), 1)));
     let below = view.select(|list: &ChildList| list.descendants);
@@ -316,7 +316,7 @@ fn scope_choice(path: ZnodePath, includes_tree: RwSignal<bool>) -> impl IntoView
 #[derive(Clone, Copy)]
 struct TextInput {
     label: &'static str,
-    /// The `type` of the element.
+    /// The `type` attribute of the `input` element.
     kind: &'static str,
     hint: &'static str,
 }
@@ -412,7 +412,7 @@ fn entry_row(fields: EntryFields, remove: impl Fn() + 'static) -> impl IntoView 
     }
 }
 
-/// After an entry was added or removed.
+/// Focuses the last entry. It is called after an entry was added or removed.
 fn focus_last_entry() {
     request_animation_frame(|| set_focus(find_element(".acl-entry:last-of-type select")));
 }

@@ -24,12 +24,12 @@ use crate::state::{
 };
 use crate::{api, text};
 
-/// The author of a change is searched among this many of the newest entries.
+/// The number of recent audit entries that are searched for the author of a change.
 const MAX_AUDIT_ENTRIES: u32 = 20;
 
 const PLAIN_TEXT: DataFormat = DataFormat::Text(Language::Text);
 
-/// Why there is nothing to save.
+/// The reason why the draft cannot be saved.
 #[derive(Clone, Copy, PartialEq)]
 enum SaveError {
     Unchanged,
@@ -43,7 +43,7 @@ enum SaveError {
 pub(super) struct Editor {
     /// The newest version, whose data may be truncated.
     node: Memo<Option<Node>>,
-    /// The newest version with all of its data. It stays after a deletion.
+    /// The newest version for which all data is loaded. It is kept after the znode is deleted.
     current: Memo<Option<Node>>,
     /// The author of the newest version, if it was saved with this console.
     author: Fetch<Option<String>>,
@@ -52,7 +52,7 @@ pub(super) struct Editor {
     /// The current version, ready to be edited.
     unedited: Memo<Option<Draft>>,
     edit: RwSignal<Option<UnsavedEdit>>,
-    /// `None` if the znode has not changed since the user started to edit it.
+    /// The merge of the user's edit with a newer version, or `None` if the znode has not changed since the edit began.
     merge: Memo<Option<Merge>>,
     choices: RwSignal<Vec<Choice>>,
     result: Memo<Result<Vec<u8>, SaveError>>,
@@ -60,7 +60,7 @@ pub(super) struct Editor {
 }
 
 impl Editor {
-    /// Continues with the draft that the user has left at `path`. `load_rest` makes `node` load all of its data.
+    /// Creates the editor, and resumes the draft that the user has left at `path`, if any. `load_rest` makes `node` load all of its data.
     pub(super) fn new(path: &ZnodePath, node: Memo<Option<Node>>, load_rest: Callback<()>) -> Self {
         let edit = expect_context::<Drafts>().open(path.as_str());
         let view = ViewState::of_node(node);
@@ -160,7 +160,7 @@ impl Editor {
             return;
         }
 
-        // Text may happen to look like an encoding, such as a protobuf message after a header.
+        // Text may happen to look like an encoded value, such as a protobuf message after a header.
         self.view.reset(false);
         if !self.shows_draft() {
             self.view.reset(true);
@@ -177,7 +177,7 @@ impl Editor {
         });
     }
 
-    /// Changes the draft. The first change starts an edit of the current version, and a return to its text ends the edit.
+    /// Changes the draft. The first change starts an edit of the current version. If the text is changed back to that version, the edit ends.
     fn change(self, apply: impl FnOnce(&mut Draft)) {
         let start = || {
             Some(UnsavedEdit {
@@ -205,7 +205,7 @@ impl Editor {
         self.choices.set(Vec::new());
     }
 
-    /// Called for each new version of the znode.
+    /// Checks each new version of the znode, and ends the edit if that version is the saved draft.
     fn follow_save(self) {
         let (Some(mut edit), Some(current)) = (self.edit.get(), self.current.get()) else {
             return;
@@ -218,7 +218,7 @@ impl Editor {
             return self.discard();
         }
 
-        // The user has typed on since the save, and must not get a conflict with that.
+        // The user may have kept typing after the save. Their own saved version must not cause a conflict.
         let is_own =
             |reviewed: &ReviewedEdit| !reviewed.is_merged && reviewed.data == current.data.0;
         if edit.reviewed.as_deref().is_some_and(is_own) {
@@ -312,7 +312,7 @@ fn restore_view(view: ViewState, edit: &UnsavedEdit) {
     }
 }
 
-/// Only the format JSON indents JSON that is stored on one line.
+/// Adapts a draft to the selected format. JSON that is stored on one line is indented only in the JSON format.
 fn in_format(draft: Draft, format: DataFormat) -> Draft {
     match format {
         DataFormat::Text(Language::Json) => draft.with_indentation(),
@@ -321,7 +321,7 @@ fn in_format(draft: Draft, format: DataFormat) -> Draft {
 }
 
 fn merge_of(edit: &UnsavedEdit, current: &Node) -> Option<Merge> {
-    // A restored ensemble gives out zxids again.
+    // The data is compared too, because an ensemble that was restored from a backup reuses zxids.
     if edit.original.stat.mzxid == current.stat.mzxid && edit.original.data == current.data {
         return None;
     }
@@ -338,7 +338,7 @@ fn resolve(merge: &Merge, yours: &Draft, choices: &[Choice]) -> Result<Draft, Sa
     };
     let merged = merge.result(chosen).ok_or(SaveError::OpenConflict)?;
 
-    // A merge by line can lose or double a comma.
+    // A merge by line can lose or double a comma, so merged JSON is validated again.
     match yours.is_json() && !merged.is_json() {
         true => Err(SaveError::InvalidMerge),
         false => Ok(merged),

@@ -12,7 +12,7 @@ use crate::router::Router;
 use crate::state::{CurrentUser, Stream, use_view, views};
 use crate::{api, text};
 
-/// Same as on the server.
+/// This limit must match the one on the server.
 const MAX_DEFAULT_ACLS: u64 = 10_000;
 
 pub(super) fn export_button(path: ZnodePath) -> impl IntoView {
@@ -81,7 +81,7 @@ fn export_size(list: &ChildList) -> String {
     }
 }
 
-/// `url` has no origin.
+/// Returns the shell command that downloads the export. `url` is only the path and the query, without the origin.
 fn backup_command(user: CurrentUser, url: &str) -> String {
     let origin = window().location().origin().unwrap_or_default();
     let url = quote_for_shell(&format!("{origin}{url}")).into_owned();
@@ -90,7 +90,7 @@ fn backup_command(user: CurrentUser, url: &str) -> String {
         .is_some_and(|session| session.mode != AuthMode::None);
 
     match needs_token {
-        // Other users can read the arguments of a process.
+        // The token is passed through standard input, because other users can read the arguments of a process.
         true => format!("echo \"Authorization: Bearer $TOKEN\" | curl -fsSOJ -H @- {url}"),
         false => format!("curl -fsSOJ {url}"),
     }

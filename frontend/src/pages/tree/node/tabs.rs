@@ -15,7 +15,7 @@ pub(super) enum Tab {
     Stat,
 }
 
-/// In the order of the variants.
+/// The tabs, in the order of the variants of [`Tab`].
 #[rustfmt::skip]
 static TABS: [UrlOption<Tab>; 6] = [
     UrlOption { value: Tab::Events, in_url: "events", label: "Watch events" },
@@ -35,7 +35,7 @@ impl Tab {
         format!("tab-{}", self.key())
     }
 
-    /// A link to a change opens the history. Reactive.
+    /// Returns the tab that the URL selects. A link to a single change selects the history tab. Reactive.
     pub(super) fn in_url(router: Router) -> Option<Self> {
         let key = router.query("tab");
         let named = TABS
@@ -50,7 +50,7 @@ impl Tab {
     }
 }
 
-/// `badge` gives what follows the label of a tab, and is reactive.
+/// Renders the tabs of a znode. `badge` renders what follows a tab's label, and may read signals.
 pub(super) fn tab_list(
     open: Memo<Tab>,
     badge: impl Fn(Tab) -> Option<AnyView> + Copy + Send + 'static,
@@ -60,7 +60,7 @@ pub(super) fn tab_list(
     tab_bar("Znode", &TABS, open, move |tab| tab.open(router), badge)
 }
 
-/// Holds the content of a tab, and is hidden while another one is open.
+/// Wraps the content of a tab, and hides it while another tab is open.
 pub(super) fn tab_panel(open: Memo<Tab>, tab: Tab, content: impl IntoView + 'static) -> AnyView {
     view! {
         <div class=format!("tab-panel {}-tab", tab.key()) role="tabpanel" aria-labelledby=tab.id() hidden=move || open.get() != tab>

@@ -20,14 +20,14 @@ use crate::router::Router;
 use crate::state::{Load, expected_node, use_fetch};
 use crate::text;
 
-/// More would slow down the page.
+/// The most changes that are listed. More would slow down the page.
 const MAX_CHANGES: usize = 50;
 const SELECTED_ID: &str = "selected-change";
 
-/// Whether the user has opened or closed a change, by the `mzxid` of its new value. It outlasts the list, which each write renders again.
+/// Whether the user has opened or closed each change, keyed by the `mzxid` of its new value. This is kept outside the list, because each write to the znode renders the list again.
 type OpenChanges = RwSignal<HashMap<Zxid, bool>>;
 
-/// Of a deleted znode, it is shown only if an event was opened. `change` in the URL is the `previous_zxid` of the event.
+/// Renders the earlier values of a znode. For a deleted znode, they are shown only if the user has come from an event. The URL parameter `change` holds the `previous_zxid` of that event.
 pub(super) fn values_section(
     path: ZnodePath,
     fetched: FetchedNode,
@@ -109,7 +109,7 @@ impl Change<'_> {
     }
 }
 
-/// `earlier` has the newest value first.
+/// Renders the changes from one value to the next. `earlier` is sorted newest first.
 fn change_list(
     node: Option<&Node>,
     earlier: &[ZnodeValue],
@@ -164,7 +164,7 @@ fn current_value(node: &Node) -> ZnodeValue {
     }
 }
 
-/// The values of a deleted znode cannot be restored.
+/// Renders one change as a fold. A deleted znode gets no restore button, because its values cannot be restored.
 fn change_fold(
     node: Option<&Node>,
     change: Change<'_>,
@@ -181,7 +181,7 @@ fn change_fold(
     let zxid = after.mzxid;
     let is_open = memo(move |_| open.read().get(&zxid).copied().unwrap_or(is_selected));
     let remember = move |event: web_sys::Event| {
-        // The event also comes when the page sets `open` itself.
+        // The `toggle` event also fires when the page sets `open` itself.
         let is_open_now = is_toggled_open(&event);
         if is_open.try_get_untracked() == Some(!is_open_now) {
             open.write().insert(zxid, is_open_now);
@@ -223,7 +223,7 @@ fn comparable_data(before: &ZnodeValue, after: &ZnodeValue) -> [Vec<u8>; 2] {
     })
 }
 
-/// Writes the value again, as a new version.
+/// Renders the button that writes an earlier value again, as a new version.
 fn restore_button(node: &Node, value: &ZnodeValue) -> impl IntoView + use<> {
     let seen = expected_node(node);
     let path = node.path.clone();

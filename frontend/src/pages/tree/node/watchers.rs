@@ -61,7 +61,7 @@ fn count(watchers: &Watchers) -> String {
     }
 }
 
-/// Why the list may be incomplete: one short line, which opens the reasons.
+/// The reasons why the list may be incomplete, with a short headline that expands to show them.
 #[derive(Clone, PartialEq)]
 struct Limits {
     headline: &'static str,

@@ -141,7 +141,7 @@ fn merge_head(editor: Editor) -> impl IntoView {
     }
 }
 
-/// The lines in `folded` are only counted.
+/// Renders lines that no version has changed. The lines in `folded` are hidden, and only their number is shown.
 fn unchanged_rows(lines: &[String], folded: Range<usize>, numbers: &mut LineNumbers) -> AnyView {
     let start = merge_row("", [&lines[..folded.start]; 3], numbers);
     for number in numbers.iter_mut() {
@@ -154,7 +154,7 @@ fn unchanged_rows(lines: &[String], folded: Range<usize>, numbers: &mut LineNumb
     view! { {start} {note} {end} }.into_any()
 }
 
-/// The same part of the three versions.
+/// Renders the same region of the three versions side by side.
 fn merge_row(class: &'static str, versions: [&[String]; 3], numbers: &mut LineNumbers) -> AnyView {
     let cell = |index: usize| {
         let is_changed = index > 0 && versions[index] != versions[0];

@@ -1,4 +1,4 @@
-//! The tab with the data of a znode: its tools, and the editor, which also shows what cannot be edited.
+//! The Data tab of a znode, with its tools and the editor. The editor also displays data that cannot be edited.
 
 use leptos::html::Input;
 use leptos::prelude::*;
@@ -20,7 +20,7 @@ use crate::router::Router;
 use crate::state::{ClusterState, Permissions, Reviews, Stream};
 use crate::{api, text};
 
-/// What the parts of the pane derive from the editor.
+/// The values that the parts of the pane derive from the editor.
 #[derive(Clone, Copy)]
 struct Pane {
     editor: Editor,
@@ -87,7 +87,7 @@ fn language_of(editor: Editor, shows_draft: bool) -> Language {
         return Language::Text;
     };
     if !shows_draft {
-        // The editor would report a syntax error that the data does not have.
+        // Text that is cut off or escaped would make the editor report a syntax error that the data does not have.
         return if editor.view.is_verbatim() {
             language
         } else {
@@ -103,7 +103,7 @@ fn language_of(editor: Editor, shows_draft: bool) -> Language {
     editor.with_draft(of_draft).unwrap_or(Language::Text)
 }
 
-/// Must not be rendered again while the znode changes, because the user may be typing.
+/// Renders the Data tab. The caller must not render it again when the znode changes, because the user may be typing.
 pub(in crate::pages::tree::node) fn editor_pane(
     editor: Editor,
     is_deleted: Signal<bool>,
@@ -131,7 +131,7 @@ pub(in crate::pages::tree::node) fn editor_pane(
         }
     };
 
-    // The editor handles this key itself, but the focus may be on a button.
+    // The editor handles the save shortcut itself, but the shortcut must also work while a button has the focus.
     let save_by_key = move |event: web_sys::KeyboardEvent| {
         let is_save = event.key() == "s" && (event.ctrl_key() || event.meta_key());
         if is_save && !event.default_prevented() {
@@ -152,7 +152,7 @@ pub(in crate::pages::tree::node) fn editor_pane(
 fn text_field(pane: Pane) -> AnyView {
     let editor = pane.editor;
 
-    // Not computed for each key, because it indents the whole text.
+    // This memo keeps the original text from being recomputed on each keystroke, which would indent the whole text each time.
     let form = memo(move |_| {
         let edit = editor.edit.read();
         let edit = edit.as_ref()?;
@@ -166,7 +166,7 @@ fn text_field(pane: Pane) -> AnyView {
         (original.is_text() == edit.draft.is_text()).then_some(original.text)
     });
 
-    // A freeze does not interrupt an edit.
+    // An edit that has begun stays editable, even if actions are frozen in the meantime.
     let is_editable =
         move || pane.is_edited.get() || (pane.shows_draft.get() && pane.is_writable.get());
 
@@ -187,7 +187,7 @@ fn tools(pane: Pane) -> AnyView {
     let editor = pane.editor;
     let view = editor.view;
 
-    // Other formats would show the stored data instead of the draft.
+    // During an edit only some formats are offered. The others would show the stored data instead of the draft.
     let formats = memo(move |_| {
         let mut formats = view.formats();
         if pane.is_edited.get() {
@@ -213,7 +213,7 @@ fn tools(pane: Pane) -> AnyView {
         is_json && !is_indented && pane.shows_draft.get() && pane.is_writable.get()
     };
 
-    // The editor has checked the draft, but a merge is saved.
+    // The editor's syntax check covers only the draft. After a merge, a different text is saved.
     let has_verdict =
         move || editor.merge.read().is_none() || *editor.status.syntax.read() != Syntax::Valid;
 
@@ -317,7 +317,7 @@ fn editing_actions(pane: Pane) -> AnyView {
     .into_any()
 }
 
-/// Replaces the data by a file.
+/// Renders the button that replaces the data with the content of a file.
 fn file_button(editor: Editor) -> impl IntoView {
     let input = NodeRef::<Input>::new();
 
@@ -328,7 +328,7 @@ fn file_button(editor: Editor) -> impl IntoView {
         else {
             return;
         };
-        // One byte more shows that the file is too large.
+        // One byte more than the limit is read, which is enough to tell that the file is too large.
         let Ok(start) = file.slice_with_f64_and_f64(0.0, SetData::MAX_DATA as f64 + 1.0) else {
             return;
         };
@@ -351,7 +351,7 @@ fn file_button(editor: Editor) -> impl IntoView {
 
     let choose = move |_| {
         if let Some(input) = input.get_untracked() {
-            // The same file can be chosen again.
+            // Clearing the input lets the user choose the same file again.
             input.set_value("");
             input.click();
         }
@@ -363,7 +363,7 @@ fn file_button(editor: Editor) -> impl IntoView {
     }
 }
 
-/// What the user must know about the text below.
+/// Renders the notes that the user must read before the text in the editor.
 fn notes(pane: Pane) -> AnyView {
     let editor = pane.editor;
     let is_null = move || editor.node.read().as_ref().is_some_and(|node| node.is_null);
