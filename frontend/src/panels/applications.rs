@@ -10,12 +10,12 @@ use crate::panels::list::Row;
 use crate::state::ClusterState;
 use crate::text;
 
-/// The keys of the up to four applications that have a colour in the list.
+/// The keys of the largest applications, at most four, which have their own colour in the list.
 #[derive(Clone, Copy)]
 pub(crate) struct LargestApplications(pub(crate) Memo<Vec<String>>);
 
 impl LargestApplications {
-    /// Empty for the others. Reactive.
+    /// Returns the CSS class of an application's colour. It is empty unless the application is among the largest. Reactive.
     pub(crate) fn class(self, key: &str) -> &'static str {
         let keys = self.0.read();
         let mut colours = keys
@@ -27,7 +27,7 @@ impl LargestApplications {
     }
 }
 
-/// The initials of a known application, or a folder.
+/// Renders the icon of an application: its initials if it is known, and otherwise a folder.
 pub(crate) fn application_tile(application: Row<Application>) -> AnyView {
     let largest = use_context::<LargestApplications>();
     let identity = memo(move |_| {

@@ -21,7 +21,7 @@ pub(crate) fn longest_wait(lock: Row<Lock>) -> AnyView {
     lock_duration(lock, Lock::longest_wait, Figure::LongestWait)
 }
 
-/// Has the colour of the lock's findings about this figure.
+/// Renders a duration of a lock, coloured by the lock's findings about that figure.
 fn lock_duration(
     lock: Row<Lock>,
     elapsed: fn(&Lock) -> Option<Elapsed>,
@@ -49,7 +49,7 @@ pub(crate) fn depth_trend(queue: Row<Queue>) -> AnyView {
     sparkline(depths, crate::text::depth_trend).into_any()
 }
 
-/// The standbys of an election don't wait.
+/// Returns the number of blocked clients. It is 0 for an election, because standbys are not blocked.
 pub(crate) fn blocked_waiters(lock: &Lock) -> u64 {
     match lock.kind {
         LockKind::Election => 0,
@@ -57,7 +57,7 @@ pub(crate) fn blocked_waiters(lock: &Lock) -> u64 {
     }
 }
 
-/// [`blocked_waiters`] for a cell, or `–` if they are unknown.
+/// Formats [`blocked_waiters`] for a cell, or returns `–` if the number is unknown.
 pub(crate) fn waiter_text(lock: &Lock) -> String {
     // A policy that hides the holder probably hides the waiters too.
     let is_visible = lock.is_free() || lock.first_holder().is_some() || lock.waiter_count > 0;
@@ -80,7 +80,7 @@ pub(crate) fn holder_names(lock: &Lock) -> String {
     }
 }
 
-/// Its location, or else the host of its connection, unless it is called by that.
+/// Returns where a member runs: its location, or else the host of its connection. A value that is already shown as the member's name is left out.
 pub(crate) fn places_beside_name(member: &Member) -> Vec<(&'static str, String)> {
     let name = member_name(member);
     let facts = location_facts(member.location.as_deref(), &name);

@@ -13,7 +13,7 @@ use crate::text;
 
 const MAX_MARKS: usize = 4;
 
-/// Empty without deadlocks.
+/// Renders a card for each deadlock, or nothing if there are none.
 pub(crate) fn deadlock_list(deadlocks: Memo<Vec<Deadlock>>) -> impl IntoView {
     dynamic(move || {
         let cards: Vec<_> = deadlocks.read().iter().map(deadlock_card).collect();
@@ -82,7 +82,7 @@ fn possible_elections(deadlock: &Deadlock) -> Vec<ZnodePath> {
     unsure.map(|member| member.holds.clone()).collect()
 }
 
-/// `worker-3 holds /a, waits for /b; `
+/// Renders one member's part of the sentence, such as `worker-3 holds /a, waits for /b; `.
 fn member_clause(member: &DeadlockMember, punctuation: &'static str) -> impl IntoView + use<> {
     let router = expect_context::<Router>();
     let lock = |path: String| {

@@ -11,7 +11,7 @@ use crate::panels::ensemble::health::{Health, UNKNOWN_HEALTH};
 use crate::router::{Page, Router};
 use crate::text;
 
-/// Empty while the page shows the past.
+/// Renders the health panel, or nothing while the page shows the past.
 pub(crate) fn health_panel() -> AnyView {
     let router = expect_context::<Router>();
 
@@ -55,7 +55,7 @@ pub(crate) fn verdict(ensemble: &Ensemble) -> String {
     }
 }
 
-/// One line: the failed checks or else the redundancy, and the number of checks that lack evidence.
+/// Sums up the ensemble's health in one line. It names the failed checks, or else states the redundancy, and counts the checks that lack evidence.
 fn conclusion(ensemble: &Ensemble) -> String {
     let checks = || ensemble.checks.iter();
     let failed: Vec<String> = checks()

@@ -1,4 +1,4 @@
-//! The watch events at and below a znode, the newest first. The server filters them; this list only decides when it moves.
+//! The list of watch events at and below a znode, the newest first. The server filters the events, and this module only decides when the list is updated.
 
 mod row;
 
@@ -23,10 +23,10 @@ use crate::state::{ClusterState, Stream, ViewHandle, capabilities, use_view, vie
 use crate::text;
 
 const MAX_ROWS: u32 = 1_000;
-/// So many new events replace all rows, even on a tall screen.
+/// This many new events replace all visible rows, even on a tall screen.
 const SCREEN_ROWS: u64 = 50;
 
-/// The numbers start again with the console's process, and a deletion may get its cause later.
+/// The key of an event's row. The event number alone is not enough: numbers start again when the console restarts, and a deletion may get its cause later.
 type RowKey = (u64, Timestamp, Option<ContenderEnd>);
 
 #[derive(Clone, Copy)]
@@ -42,20 +42,20 @@ struct EventList {
     selected: RwSignal<Option<Event>>,
 }
 
-/// A copy of the content. It keeps its events even if the server drops them.
+/// The copy of the stream's content that the list shows. It keeps its events even if the server drops them.
 #[derive(Clone, PartialEq)]
 struct ShownContent {
-    /// The cluster and the filter.
+    /// The cluster and the filter that the events belong to.
     source: Option<(String, zooscope_protocol::View)>,
-    /// The tick of the page's clock.
+    /// The time on the page's clock at which the copy was made.
     copied_at: Timestamp,
-    /// The number of events since the copy before.
+    /// The number of events that have arrived since the previous copy.
     new_count: u64,
     journal: Arc<Journal>,
 }
 
 impl ShownContent {
-    /// Whether it must stay on a busy page: until the next tick of the clock, or for two if it has replaced all rows.
+    /// Whether this copy is too recent to be replaced on a busy page. A copy stays for one tick of the clock, or for two if it has replaced all rows.
     fn is_recent(&self, now: Timestamp) -> bool {
         let ticks = (now.0.abs_diff(self.copied_at.0) + 500) / 1_000;
         ticks < if self.new_count > SCREEN_ROWS { 2 } else { 1 }
@@ -84,11 +84,11 @@ impl EventList {
             let before = before.filter(|before| before.source == source);
 
             if let Some(before) = before {
-                // Without rows there is nothing to point at, so only a pause holds them back.
+                // In an empty list there is nothing to point at, so only an explicit pause holds new events back.
                 let has_rows = !before.journal.events.is_empty();
                 let stands_still = is_paused.get() || (has_rows && is_held.get());
 
-                // Rows that change with each update of a busy page could not be read.
+                // A busy page updates the list less often, because rows that change with each update could not be read.
                 let is_recent = || stream.is_busy() && before.is_recent(stream.clock.present());
                 if stands_still || is_recent() {
                     return Some(before.clone());
@@ -122,17 +122,17 @@ impl EventList {
         }
     }
 
-    /// Reactive.
+    /// Whether the first events have arrived. Reactive.
     fn is_loaded(self) -> bool {
         self.shown.read().is_some()
     }
 
-    /// Reactive.
+    /// Whether the list has no events. Reactive.
     fn is_empty(self) -> bool {
         self.keys.read().is_empty()
     }
 
-    /// The matching events that have arrived while the list stands still. Reactive.
+    /// Returns the number of matching events that have arrived while the list stands still. Reactive.
     fn new_count(self) -> Option<u64> {
         let held = self.shown.get().filter(|_| self.is_held.get())?.journal;
         let newest = held.events.last().map(row_key);
@@ -207,12 +207,12 @@ fn row_key(event: &Event) -> RowKey {
     (event.seq, event.at, end)
 }
 
-/// Reactive.
+/// Reads the events that the list shows, or returns `None` until they have arrived. Reactive.
 fn read_shown<T>(shown: Memo<Option<ShownContent>>, read: impl FnOnce(&Journal) -> T) -> Option<T> {
     shown.read().as_ref().map(|shown| read(&shown.journal))
 }
 
-/// The whole list, with its controls. It fills the height of a flex column.
+/// Renders the full list of events with its controls. It fills the height of a flex column.
 pub(crate) fn watch_events(top: ZnodePath) -> AnyView {
     let router = expect_context::<Router>();
     let query = memo(move |_| router.query(EVENT_FILTER).trim().to_owned());
@@ -250,7 +250,7 @@ pub(crate) fn watch_events(top: ZnodePath) -> AnyView {
     .into_any()
 }
 
-/// The newest rows of that list. Empty while the page shows the past, because events are not recorded.
+/// Renders only the newest events. It renders nothing while the page shows the past, because events are not recorded.
 pub(crate) fn recent_events(top: ZnodePath, limit: u32) -> AnyView {
     let router = expect_context::<Router>();
     let clock = expect_context::<Stream>().clock;

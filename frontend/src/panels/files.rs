@@ -22,7 +22,7 @@ use crate::state::{Load, use_request};
 
 const PAGE_SIZE: u32 = 50;
 
-/// The period, the result of the digest check, gaps and damage.
+/// Renders the summary of the files: their period, the result of the digest check, and any gaps or damage.
 fn files_summary() -> AnyView {
     let summary = use_request(|| Some(FilesSentencesRequest {}));
 
@@ -62,11 +62,11 @@ pub(crate) enum ChangesOf<'a> {
     Session(SessionId),
 }
 
-/// All changes in the files, whatever moment the page shows. The newest come first.
+/// Renders the logged changes, the newest first. They come from all files, whatever moment the page shows.
 pub(crate) fn logged_changes(subject: ChangesOf<'_>) -> AnyView {
     let router = expect_context::<Router>();
 
-    // A row names the party that the page is not about.
+    // On the page of a znode, each row names the session. On the page of a session, each row names the znode.
     let other_party: fn(Router, &LoggedChange) -> AnyView = match subject {
         ChangesOf::Znode(_) => |router, change| {
             session_link(
@@ -146,7 +146,7 @@ fn znode_link(router: Router, change: &LoggedChange) -> AnyView {
     moment_link(router, page, change.time, "link mono", label)
 }
 
-/// Empty if no session made the change.
+/// Renders a link to the session that made a change, or nothing if no session made it.
 fn session_link(
     router: Router,
     session: SessionId,
@@ -166,7 +166,7 @@ fn session_link(
     moment_link(router, page, at, "link mono", label.into_any())
 }
 
-/// Each heading has a class and a title. Rows beyond the first few appear on request.
+/// Renders a table that shows its first few rows, and the rest on request. Each heading consists of a CSS class and a title.
 fn short_table<T: Send + 'static>(
     label: &'static str,
     headings: &'static [(&'static str, &'static str)],
@@ -230,13 +230,13 @@ fn change_row(router: Router, change: &LoggedChange, other_party: AnyView) -> An
     .into_any()
 }
 
-/// The diff is made when it is opened. `None` if the change has no data to show.
+/// Renders a fold with the diff of a change, which is computed when the fold is opened. Returns `None` if the change has no data to show.
 fn data_fold(change: &LoggedChange) -> Option<AnyView> {
     let is_cut = |data: &Bytes| data.0.len() >= LoggedChange::DATA_BYTES;
     let sides = [&change.before, &change.after];
     let is_any_cut = sides.into_iter().flatten().any(is_cut);
 
-    // A cut may have split a character.
+    // Truncation may have split the last character, so an incomplete one is removed.
     let [before, after] = sides.map(|side| match side {
         Some(data) if is_cut(data) => truncated_text(&data.0)
             .map_or(&data.0[..], str::as_bytes)

@@ -22,9 +22,9 @@ use crate::wait_graph::{
     outline_height, outline_position, transitive_waiters, truncate_middle,
 };
 
-/// Larger diagrams must be scrolled.
+/// The smallest scale at which a diagram is first shown. A diagram that does not fit at this scale must be scrolled.
 const MIN_INITIAL_SCALE: f64 = 0.85;
-/// In a narrower browser, the diagram is an outline that needs no panning.
+/// In a window narrower than this, the diagram is drawn as an outline that needs no panning.
 const OUTLINE_WIDTH: f64 = 560.0;
 const ZOOM_FACTOR: f64 = 1.25;
 const MIN_HEIGHT: f64 = 140.0;
@@ -39,7 +39,7 @@ struct GraphView {
     diagram: Memo<Diagram>,
     layout: Memo<Layout>,
     is_outline: Memo<bool>,
-    /// The cycle of one deadlock never grows, so it may fill the panel.
+    /// Whether the diagram shows the cycle of one deadlock. Such a diagram never grows, so it may be enlarged to fill the panel.
     is_cycle: bool,
     /// The selected session and everything that waits for it.
     highlighted: Memo<Option<BTreeSet<Node>>>,
@@ -158,14 +158,14 @@ impl GraphView {
         focused.or_else(|| self.diagram.read().nodes.first().cloned())
     }
 
-    /// `None` for a group, and for a session that has left the graph. Reactive.
+    /// Returns the data of a session's node. Returns `None` for a group, and for a session that has left the graph. Reactive.
     fn wait_node(self, session: Option<SessionId>) -> Option<WaitNode> {
         let waits = self.waits.read();
         let mut nodes = waits.sessions.iter();
         nodes.find(|node| Some(node.session) == session).cloned()
     }
 
-    /// Reactive.
+    /// Returns the number of sessions in a group. Reactive.
     fn group_size(self, group: &Node) -> usize {
         self.diagram.read().groups.get(group).map_or(0, Vec::len)
     }
@@ -177,7 +177,7 @@ impl GraphView {
             }
             Some(session) => self.router.set_query("session", &session.to_string()),
             None => {
-                // The group disappears. Focus its first session instead.
+                // An expanded group disappears, so its first session gets the focus instead.
                 let first = self
                     .diagram
                     .with_untracked(|diagram| diagram.groups.get(key)?.first().copied());
@@ -199,7 +199,7 @@ fn follow_narrow_window() -> Memo<bool> {
     memo(move |_| width.get().is_some_and(|width| width < OUTLINE_WIDTH))
 }
 
-/// Selecting a session adds it to the URL.
+/// Renders the wait-for graph. Selecting a session adds it to the URL.
 pub(crate) fn wait_graph_view(
     waits: Memo<WaitGraph>,
     selected: Memo<Option<String>>,
@@ -213,7 +213,7 @@ pub(crate) fn wait_graph_view(
         ..
     } = graph;
 
-    // Fit the width once. Afterwards the user is in control.
+    // The diagram is fitted to the width only once. After that, only the user pans and zooms.
     Effect::new(move || {
         if graph.viewport.get().is_some() && !graph.is_outline.get() {
             graph.fit(MIN_INITIAL_SCALE);
@@ -424,12 +424,12 @@ fn node_level(node: &WaitNode) -> Level {
     }
 }
 
-/// The holder at the head of a healthy chain is only doing its work.
+/// Whether a session is the root of a chain and also causes a problem. The holder at the head of a healthy chain does not count, because it is only doing its work.
 fn is_root_blocker(node: &WaitNode) -> bool {
     node.root && node_level(node) >= Level::Warn
 }
 
-/// `None` is a group.
+/// Returns the second line of a node's text. `node` is `None` for a group.
 fn second_line(node: Option<&WaitNode>) -> String {
     match node {
         Some(node) if node.deadlocked && node.blocked_total == 0 => {
@@ -448,7 +448,7 @@ fn second_line(node: Option<&WaitNode>) -> String {
     }
 }
 
-/// The accessible name must start with the visible lines for voice control.
+/// Returns the accessible name of a node. It must start with the node's visible text, so that voice control can find it.
 fn node_label(first_line: String, node: Option<&WaitNode>) -> String {
     let mut parts = vec![first_line, second_line(node)];
 
@@ -499,7 +499,7 @@ fn node_badge(node: &WaitNode) -> Option<AnyView> {
 
 #[derive(Clone, Default, PartialEq)]
 struct EdgeLine {
-    /// In the syntax of SVG.
+    /// The `d` attribute of the edge's SVG path.
     path: String,
     label_x: f64,
     label_y: f64,
@@ -539,7 +539,7 @@ fn edge_view(graph: GraphView, edge: Edge) -> AnyView {
             .is_some_and(|nodes| !(nodes.contains(&edge.from) && nodes.contains(&edge.to)))
     });
 
-    // A group has the level of the session ahead of it.
+    // An edge to a group takes its level from the session that the group waits for.
     let level = memo(move |_| {
         let waits = graph.waits.read();
         let is_end = |node: &&WaitNode| [from, to].contains(&Some(node.session));
@@ -553,7 +553,7 @@ fn edge_view(graph: GraphView, edge: Edge) -> AnyView {
         Level::Critical => "url(#arrow-critical)",
     };
 
-    // Name the lock only at the first edge of a queue.
+    // In a line of waiters, only the first edge is labelled with the lock.
     let has_label = move || {
         let edge = edge.read_value();
         let is_ahead = |other: &Edge| other.to == edge.from && other.lock == edge.lock;
@@ -638,7 +638,7 @@ fn handle_key(graph: GraphView, event: &web_sys::KeyboardEvent) {
     event.stop_propagation();
 }
 
-/// The wheel scrolls the page. With Ctrl or a pinch it zooms; horizontally it moves the diagram.
+/// Handles the mouse wheel. Vertical scrolling is left to the page, horizontal scrolling moves the diagram, and Ctrl or a pinch zooms it.
 fn handle_wheel(graph: GraphView, event: &web_sys::WheelEvent) {
     if event.ctrl_key() || event.meta_key() {
         event.prevent_default();
@@ -671,14 +671,14 @@ fn handle_drag(graph: GraphView, event: &web_sys::PointerEvent) {
     });
 }
 
-/// Its own name, the client address or the end of the session ID.
+/// Returns the name of a node: the client's own name, or else its address, or else the end of its session ID.
 pub(crate) fn node_name(node: &WaitNode) -> String {
     identity_name(node.identity.as_deref())
         .or_else(|| node.client.clone())
         .unwrap_or_else(|| short_session(node.session))
 }
 
-/// How much one step of the wheel or of a pinch zooms a chart. Above 1 it zooms in.
+/// Returns the zoom factor for one step of the wheel or of a pinch. A factor above 1 zooms in.
 fn wheel_zoom_factor(event: &web_sys::WheelEvent) -> f64 {
     (-event.delta_y() / 240.0).clamp(-0.5, 0.5).exp()
 }

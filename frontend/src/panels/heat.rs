@@ -1,5 +1,4 @@
-//! Strips and trends from the contention map that [`Rewind`] has loaded. A name is the path of a lock, the pattern of a family, or a
-//! client.
+//! Draws strips and trends from the contention map that [`Rewind`] has loaded. A row of that map is named by the path of a lock, the pattern of a family, or the name of a client.
 
 use std::sync::Arc;
 
@@ -24,7 +23,7 @@ use crate::{api, text};
 /// The number of contenders to load for finding the busiest moment of a cell.
 const MAX_CONTENDERS: u32 = 1_000;
 
-/// `None` if the map may have left the row out, or has another kind of rows.
+/// Returns the average waiters of the row `name` over time. Returns `None` if the map may have left that row out, or is grouped by another kind of row.
 fn waiters_of(map: &ContentionMap, by: ContentionBy, name: &str) -> Option<Steps> {
     let is_complete =
         !map.may_have_left_out(name) && (by == ContentionBy::Lock) == name.starts_with('/');
@@ -35,7 +34,7 @@ fn waiters_of(map: &ContentionMap, by: ContentionBy, name: &str) -> Option<Steps
     }
 }
 
-/// On the axis of the map. It has no values until the map is loaded.
+/// Returns a trend on the time axis of the contention map. The trend has no values until the map is loaded.
 pub(crate) fn map_trend(
     quantity: Quantity,
     steps: impl Fn(&ContentionMap) -> Option<Steps> + Send + Sync + 'static,
@@ -50,7 +49,7 @@ pub(crate) fn map_trend(
     trend.into()
 }
 
-/// Without a name, of all locks.
+/// Returns the trend of the waiters in the row `name`, or at all locks if there is no name.
 pub(crate) fn waiter_trend(name: Option<String>) -> Signal<Trend> {
     let by = expect_context::<Rewind>().by;
 
@@ -78,7 +77,7 @@ pub(crate) fn heat_legend() -> AnyView {
     .into_any()
 }
 
-/// Covers the time since the lock's worst open problem began. It lies below the bars, whose colours must match the legend. Reactive.
+/// Returns a band that covers the time since the lock's worst open problem began. It is drawn behind the bars, because their colours must match the legend. Reactive.
 fn problem_band(problems: OpenProblems, lock: &str, range: TimeRange) -> Option<Shape> {
     let problem = problems.find(|problem| {
         let mut findings = problem.symptoms.iter().chain([&problem.finding]);
@@ -94,7 +93,7 @@ fn problem_band(problems: OpenProblems, lock: &str, range: TimeRange) -> Option<
     Some((class, frame((left, CHART_WIDTH))))
 }
 
-/// The waiters over time. All strips of a page share their scale and their cursor.
+/// Renders a strip that shows the waiters over time. All strips of a page share their scale and their cursor.
 pub(crate) fn heat_strip(name: String) -> AnyView {
     let rewind = expect_context::<Rewind>();
     let router = expect_context::<Router>();
@@ -147,7 +146,7 @@ pub(crate) fn heat_strip(name: String) -> AnyView {
         .into_any()
 }
 
-/// Opens the moment of a cell in which the most clients waited for the lock. For any other row it opens `at`.
+/// Rewinds to the time `at`. For the row of a lock, it chooses the moment within that cell at which the most clients waited.
 fn open_busiest(rewind: Rewind, router: Router, toasts: Toasts, name: &str, at: Timestamp) {
     let is_lock = |map: &ContentionMap| {
         let mut rows = map.rows.iter().chain(&map.possible_elections);
@@ -180,7 +179,7 @@ fn open_busiest(rewind: Rewind, router: Router, toasts: Toasts, name: &str, at: 
     });
 }
 
-/// `live` is the acquisitions per second of all locks.
+/// Builds the tile with the rate of acquisitions. `live` is the current number of acquisitions per second of all locks.
 pub(crate) fn rate_tile(live: Signal<Option<f64>>) -> Tile {
     let rewind = expect_context::<Rewind>();
     let recorded = map_trend(Quantity::Acquisitions, |map| {

@@ -1,4 +1,4 @@
-//! The timeline of a lock: its throughput, and one lane for each client. The lanes end in the present line of holders and waiters.
+//! The timeline of a lock: its throughput, and one lane for each client. At their right end, the lanes show the current holders and waiters in their order.
 
 mod axis;
 mod recording;
@@ -39,15 +39,15 @@ pub(crate) use self::story::{Story, blocker_bars, marks_row};
 
 const KEY_STEPS: usize = 100;
 
-/// What a panel has beside the lock's own data.
+/// The options of a timeline panel, apart from the lock's own data.
 pub(crate) struct LanesOptions {
     /// Whether the user chooses the span.
     pub(crate) has_span_control: bool,
-    /// Without it, forced releases are marked.
+    /// The marks and blockers of a problem. Without a story, the timeline marks forced releases instead.
     pub(crate) story: Option<Story>,
 }
 
-/// The panel for another page. It subscribes and loads by itself. If the range ends in the past, the lanes end without the present line.
+/// Renders the timeline of a lock for another page, with its own subscription and requests. If the range ends in the past, the current holders and waiters are not shown.
 pub(crate) fn lock_lanes_in(path: String, range: Signal<TimeRange>, story: Story) -> AnyView {
     let Ok(path) = ZnodePath::parse(&path) else {
         return ().into_any();
@@ -78,7 +78,7 @@ pub(crate) fn lanes_panel(state: LockState, path: &ZnodePath, options: LanesOpti
         None => before.copied().unwrap_or_default(),
     });
 
-    // Nothing reorders under the pointer or the focus.
+    // The lanes keep their order while they have the pointer or the focus.
     let is_pointed = RwSignal::new(false);
     let has_focus = RwSignal::new(false);
     let keys = memo(move |before: Option<&Vec<LaneKey>>| {
@@ -274,7 +274,7 @@ fn panel_head(state: LockState, lanes: Memo<Vec<Lane>>, has_span_control: bool) 
     .into_any()
 }
 
-/// A long hang squeezes the rhythm before it and the arrival of the waiters into a few pixels.
+/// Renders a button that zooms to the start of a long hang. Without the zoom, the normal turns before the hang and the arrival of the waiters are squeezed into a few pixels.
 fn onset_button(state: LockState) -> AnyView {
     const SPAN_MS: i64 = 40_000;
 
@@ -295,7 +295,7 @@ fn onset_button(state: LockState) -> AnyView {
     dynamic(button).into_any()
 }
 
-/// Stays above the lanes while they scroll. Its plot lies over all of them.
+/// Renders the head of the chart, which stays above the lanes while they scroll. Its interactive plot area covers all lanes.
 fn chart_head(state: LockState, axis: Axis, is_by_name: Memo<bool>, path: &ZnodePath) -> AnyView {
     let rewind = expect_context::<Rewind>();
     let throughput = use_throughput(state);
@@ -354,7 +354,7 @@ fn chart_head(state: LockState, axis: Axis, is_by_name: Memo<bool>, path: &Znode
     .into_any()
 }
 
-/// The latest first.
+/// Returns a mark for each forced release, the latest first.
 fn release_marks(timeline: &LockTimeline) -> Vec<ChartMark> {
     let range = TimeRange {
         from: timeline.from,
@@ -372,7 +372,7 @@ fn release_marks(timeline: &LockTimeline) -> Vec<ChartMark> {
         .collect()
 }
 
-/// What the lanes do not show.
+/// Renders the notes that say what the lanes do not show.
 fn notes(state: LockState) -> AnyView {
     let sentences = memo(move |_| {
         let lock = state.lock.read();

@@ -18,27 +18,27 @@ use crate::state::views::{TypedView, ViewContent};
 use crate::state::{ClusterState, ViewHandle, use_view};
 use crate::text;
 
-/// Two screens or more. A busy list sends each of these rows with each update, also those that are not visible.
+/// The number of rows that a list loads at first, which fills two screens or more. It should stay small, because a busy list receives all loaded rows with each update, even those that are not visible.
 pub(crate) const FIRST_ROWS: u32 = 100;
 pub(crate) const MAX_ROWS: u32 = View::MAX_ROWS;
 /// More rows are loaded when fewer than this many are left below the visible ones.
 pub(crate) const PRELOAD_ROWS: usize = 50;
-/// Of both lists that have groups: locks and queues.
+/// The number of columns in the two lists that have groups: locks and queues.
 const GROUPED_COLUMN_COUNT: &str = "8";
 
 /// The current data of a row. A row that leaves the list keeps its last data.
 pub(crate) type Row<T> = Memo<Option<T>>;
 
-/// `R` is the row: a plain value or a signal.
+/// One column of a table. `R` is the data of a row, either a plain value or a signal.
 pub(crate) struct Column<R: 'static> {
-    /// With `fill` the column takes a share of the remaining width. `lists.css` has special widths.
+    /// The CSS classes of the column. With `fill`, it takes a share of the remaining width. Special widths are defined in `lists.css`.
     class: &'static str,
     title: &'static str,
     hint: Option<&'static str>,
     is_title_visible: bool,
-    /// Stands before the value on narrow screens, which show no titles.
+    /// The text before the value on narrow screens, which show no column titles.
     narrow_prefix: &'static str,
-    /// Stands after the value on narrow screens.
+    /// The text after the value on narrow screens.
     narrow_suffix: &'static str,
     cell: fn(R) -> AnyView,
 }
@@ -60,7 +60,7 @@ impl<R> Column<R> {
         }
     }
 
-    /// The title is only for screen readers.
+    /// Creates a column whose title is visible only to screen readers.
     pub(crate) const fn untitled(
         class: &'static str,
         title: &'static str,
@@ -109,9 +109,9 @@ pub(crate) struct List<C, T: Send + Sync + 'static> {
     /// The number of rows, including those that are not loaded.
     pub(crate) total: fn(&C) -> u32,
     pub(crate) find: fn(&C, &str) -> Option<T>,
-    /// The page of the row with a key.
+    /// Returns the page for the row with the given key.
     pub(crate) page: fn(String) -> Page,
-    /// Renders that page beside the list.
+    /// Renders the page of a row beside the list.
     pub(crate) detail: fn(String) -> AnyView,
     pub(crate) row_class: fn(&T) -> &'static str,
     pub(crate) empty_state: fn() -> AnyView,
@@ -149,11 +149,11 @@ pub(crate) fn use_list<V: TypedView>(
     ListData { view, limit, query }
 }
 
-/// What a list adds to the head of its page.
+/// The extra content that a list adds to the head of its page.
 pub(crate) struct ListHead {
-    /// Before the filter.
+    /// The controls that stand before the filter.
     pub(crate) tools: Option<AnyView>,
-    /// Below the filter.
+    /// The notes that stand below the filter.
     pub(crate) notes: Option<AnyView>,
 }
 
@@ -285,7 +285,7 @@ pub(crate) fn split_page(
     selected: Memo<Option<String>>,
     detail: fn(String) -> AnyView,
 ) -> AnyView {
-    // The search dialog returns the focus to the row that had it before.
+    // When the search dialog closes, it returns the focus to the row that had it before. That row may no longer be the selected one.
     Effect::new(move || {
         selected.with(|_| ());
         after_dialog_closes(focus_selected_row);
@@ -353,7 +353,7 @@ pub(crate) fn column_titles<R>(columns: &[Column<R>]) -> AnyView {
 
 pub(crate) struct Table {
     pub(crate) class: &'static str,
-    /// For screen readers.
+    /// The label of the table for screen readers.
     pub(crate) label: &'static str,
     /// The row with the titles of the columns.
     pub(crate) head: AnyView,
@@ -399,7 +399,7 @@ pub(crate) fn cells<R: Clone>(columns: &[Column<R>], row: R) -> Vec<AnyView> {
     columns.iter().map(cell).collect()
 }
 
-/// For a row that is opened by a click or Enter. Links in the row have their own target.
+/// Returns the attributes of a row that opens on a click or on Enter. Links inside the row keep their own target.
 pub(crate) fn row_attributes(
     testid: &'static str,
     index: Signal<usize>,
@@ -434,7 +434,7 @@ pub(crate) struct RowCount {
     pub(crate) total: u32,
 }
 
-/// Shown below a list that has more rows than the server sends.
+/// Renders the note below a list that has more rows than the server sends.
 pub(crate) fn truncated_note(RowCount { loaded, total }: RowCount) -> Option<AnyView> {
     (loaded == MAX_ROWS as usize && total > MAX_ROWS)
         .then(|| view! { <p class="footnote">{text::shown_of(loaded, total)}</p> }.into_any())
@@ -457,7 +457,7 @@ pub(crate) fn load_more_rows(
     });
 }
 
-/// A second click returns to the default order, the first of `sorts`. Only paths ascend.
+/// Renders a column title that sorts the table. A second click returns to the default order, which is the first of `sorts`. Only paths are sorted in ascending order.
 pub(crate) fn sortable_title<T: Copy + PartialEq + Send + Sync + 'static>(
     class: &'static str,
     title: &'static str,

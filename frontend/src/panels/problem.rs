@@ -1,4 +1,4 @@
-//! The parts of a problem that several places show.
+//! The parts of a problem that several pages show.
 
 pub(crate) mod banner;
 pub(crate) mod headline;

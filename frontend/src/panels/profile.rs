@@ -1,4 +1,4 @@
-//! Loads the profile of all locks, of one lock or family, or of one client, and keeps it up to date.
+//! Loads the contention profile of all locks, of one lock or family, or of one client, and keeps it up to date.
 
 use std::time::Duration;
 
@@ -19,12 +19,12 @@ use crate::state::{
 use crate::text::{self, ChartTimes};
 use crate::timeline::{Selection, TimeRange};
 
-/// The console explains each ranked lock again for each answer.
+/// The longest ranking that is requested. Long rankings are costly, because the console explains each ranked lock again for each answer.
 const MAX_RANKED: u32 = 300;
 const MIN_PAUSE_MS: i64 = 2_000;
 const MAX_PAUSE_MS: i64 = 10_000;
 const REFRESHES_PER_SPAN: i64 = 60;
-/// The pause is at least this many times as long as the last answer took.
+/// The minimum pause between two requests, as a multiple of the time that the last answer took.
 const PAUSE_FACTOR: i64 = 5;
 /// The debounce delay for typing, panning and selecting by key.
 const LOAD_DELAY: Duration = Duration::from_millis(100);
@@ -36,7 +36,7 @@ pub(crate) enum Period {
     /// The span or the zoom of the page's charts. In the past, the figures end at the moment that the page shows.
     #[default]
     Page,
-    /// So many milliseconds up to the moment that the page shows.
+    /// The period of this many milliseconds that ends at the moment that the page shows.
     Last(i64),
     Fixed(TimeRange),
 }
@@ -66,20 +66,20 @@ struct Loaded {
     profile: ContentionProfile,
 }
 
-/// The last answer stays while the next one loads. All methods are reactive.
+/// A contention profile that is kept up to date. The last answer stays while the next one loads. All methods read signals.
 #[derive(Clone, Copy)]
 pub(crate) struct Profile {
     fetch: Fetch<Loaded>,
     /// Whether the last answer is about this cluster, and no later request has failed.
     pub(crate) is_loaded: Memo<bool>,
-    /// Whether it is too early to show the page without an answer.
+    /// Whether the page should keep waiting for the first answer, instead of showing itself without one.
     pub(crate) is_awaited: Memo<bool>,
-    /// Increases with the first answer to each new choice.
+    /// A counter that increases when the first answer for a new [`ProfileChoice`] arrives.
     pub(crate) choice_number: Memo<u32>,
 }
 
 impl Profile {
-    /// Nothing is loaded while the choice is `None`.
+    /// Loads the profile that `choice` describes. Nothing is loaded while it returns `None`.
     pub(crate) fn follow(
         choice: impl Fn() -> Option<ProfileChoice> + Send + Sync + 'static,
     ) -> Self {
@@ -134,7 +134,7 @@ impl Profile {
         )))
     }
 
-    /// The steady order and the colours of the names that `weights` returns. Nothing changes while the page `is_read`.
+    /// Returns a ranking with a stable order and stable colours for the names that `weights` returns. The ranking does not change while `is_read` is true.
     pub(crate) fn ranking(
         self,
         weights: impl Fn(&ContentionProfile) -> Vec<(String, u64)> + Send + Sync + 'static,
@@ -162,7 +162,7 @@ fn load(choice: impl Fn() -> Option<ProfileChoice> + Send + Sync + 'static) -> F
     let rewind = expect_context::<Rewind>();
     let clock = expect_context::<Stream>().clock;
 
-    // Only the cluster tells whether the present is the end of some files.
+    // Loading waits for the cluster's status. Only the status tells whether "the present" is the end of a data directory's files.
     let info = expect_context::<ClusterState>().info;
     let key = memo(move |_| {
         let choice = choice().filter(|_| info.read().is_some() || clock.files().is_some())?;

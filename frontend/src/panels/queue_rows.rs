@@ -33,7 +33,7 @@ const CONSUMERS_HINT: &str = "The consumers that had an item in the last minute"
 struct QueueRow {
     path: StoredValue<String>,
     queue: Row<Queue>,
-    /// The worst open one.
+    /// The worst open problem of the queue.
     problem: Row<ProblemRow>,
     level: Memo<Level>,
     dead_letters: Memo<u32>,
@@ -65,7 +65,7 @@ const COLUMNS: &[Column<QueueRow>] = &[
     ),
 ];
 
-/// It grows with its rows. With `sorts`, its titles choose the order.
+/// Renders the table of queues, which grows with its rows. If `sorts` is given, a click on a column title sorts the table.
 pub(crate) fn queue_table<K: Clone + Eq + Hash + Send + Sync + 'static>(
     handle: ListHandle,
     sorts: Option<&'static [UrlOption<QueueSort>]>,
@@ -226,7 +226,7 @@ fn state(QueueRow { queue, problem, .. }: QueueRow) -> AnyView {
     .into_any()
 }
 
-/// A band covers the time of the open problem. A click opens the row instead of a moment.
+/// Renders the trend of a queue's depth, with a band over the time of its open problem. A click on it opens the row, not a past moment.
 fn trend(QueueRow { path, problem, .. }: QueueRow) -> AnyView {
     let rewind = expect_context::<Rewind>();
     let inset = move || {
@@ -248,13 +248,13 @@ fn trend(QueueRow { path, problem, .. }: QueueRow) -> AnyView {
     .into_any()
 }
 
-/// Items that are not due have not begun to wait.
+/// Renders how long the oldest item has waited. Items that are not due yet don't count as waiting.
 fn oldest(QueueRow { queue, .. }: QueueRow) -> AnyView {
     let is_due = |queue: &Queue| queue.state != Some(QueueState::Scheduled);
     oldest_item_age(memo(move |_| queue.get().filter(is_due)))
 }
 
-/// The rate is an average, which hides that consumers have stopped.
+/// Renders the rate at which items leave. The figure is dimmed while the queue is stalled, because the rate is an average that hides stopped consumers.
 fn out_rate(queue: Row<Queue>) -> AnyView {
     let is_stalled = memo(move |_| {
         let queue = queue.read();

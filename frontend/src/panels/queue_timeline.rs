@@ -26,7 +26,7 @@ pub(crate) use self::state::{QueuePicture, SampledQueue};
 
 const KEY_STEPS: usize = 100;
 
-/// The panel for the page of a problem. It subscribes and loads by itself.
+/// Renders the timeline of a queue for the page of a problem, with its own subscription and requests.
 pub(crate) fn queue_timeline_in(path: &str, range: Signal<TimeRange>, story: Story) -> AnyView {
     let Ok(path) = ZnodePath::parse(path) else {
         return ().into_any();
@@ -36,7 +36,7 @@ pub(crate) fn queue_timeline_in(path: &str, range: Signal<TimeRange>, story: Sto
     timeline_panel(picture, Some(story), None)
 }
 
-/// With the `story` of a problem, the user cannot choose the span.
+/// Renders the timeline of a queue. If it shows the `story` of a problem, the user cannot choose the time span.
 pub(crate) fn timeline_panel(
     picture: QueuePicture,
     story: Option<Story>,
@@ -86,7 +86,7 @@ pub(crate) fn timeline_panel(
     .into_any()
 }
 
-/// The newest first. A requeued dead letter is recorded where it has left.
+/// Returns a mark for each action on the queue, the newest first. The requeue of a dead letter is recorded at the dead-letter queue, so that queue is loaded too.
 fn action_marks(picture: QueuePicture, dead_letters: Option<SampledQueue>) -> Memo<Vec<ChartMark>> {
     let recording = picture.recording;
     let dead_waits = dead_letters.map(|queue| {
@@ -105,7 +105,7 @@ fn action_marks(picture: QueuePicture, dead_letters: Option<SampledQueue>) -> Me
             .waits
             .last_value(|waits| removals.extend_from_slice(&waits.removals));
 
-        // A taken item is marked by the end of its claim.
+        // Requeues of taken items are removed here, because the end of their claim already gets a mark.
         removals.retain(|removal| removal.action.kind != ActionKind::GiveBack);
         let claims = recording
             .timeline
@@ -152,7 +152,7 @@ fn legend(picture: QueuePicture, lanes: Memo<Vec<ConsumerLane>>) -> AnyView {
     .into_any()
 }
 
-/// Its plot also lies over the lanes or dots below it.
+/// Renders the head of the chart. Its interactive plot area also covers the lanes or dots below it.
 fn chart_head(picture: QueuePicture, axis: Axis, titles: AnyView) -> AnyView {
     let rewind = expect_context::<Rewind>();
     let recording = picture.recording;
@@ -235,7 +235,7 @@ fn item_dots(picture: QueuePicture, head: AnyView) -> AnyView {
     .into_any()
 }
 
-/// What the picture does not show.
+/// Renders the notes that say what the timeline does not show.
 fn notes(picture: QueuePicture) -> AnyView {
     let QueuePicture {
         recording,

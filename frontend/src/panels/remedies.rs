@@ -16,13 +16,13 @@ use crate::memo::memo;
 use crate::router::{Page, Router};
 use crate::text;
 
-/// The lock as the rest of its page shows it. `None` until it has arrived.
+/// The same sample of the lock that the rest of its page shows, or `None` until it has arrived.
 type Line = ReadSignal<Option<LockDetail>>;
 
-/// The panel *Options*. Empty unless a problem names a holder.
+/// Renders the panel *Options*. It renders nothing unless a problem names a holder.
 pub(crate) fn remedy_section(line: Line, lock: &ZnodePath) -> impl IntoView + use<> {
     let lock = lock.clone();
-    // In the order of the holders above.
+    // The remedies are listed in the same order as the holders further up on the page.
     let paths = select(line, move |detail: &LockDetail| {
         let has_remedies = |holder: &&Member| remedies_of(detail, &holder.path).is_some();
 
@@ -32,7 +32,7 @@ pub(crate) fn remedy_section(line: Line, lock: &ZnodePath) -> impl IntoView + us
             .filter(|holder| blockers(detail).contains(&holder.path))
             .filter(has_remedies);
         let mut paths: Vec<_> = holders.map(|holder| holder.path.clone()).collect();
-        // Holders that are listed in one znode share its path.
+        // Several holders can be listed in one znode, and then have the same path.
         paths.dedup();
         paths
     });
@@ -90,7 +90,7 @@ fn remedies_of<'a>(detail: &'a LockDetail, holder: &ZnodePath) -> Option<&'a [Re
     Some(&of_holder.remedies)
 }
 
-/// Only the first holder, at `index` 0, starts unfolded. The name of a sole holder is in the title instead.
+/// Renders the remedies for one holder. Only the first holder, at `index` 0, starts unfolded. If there is only one holder, its name is shown in the panel's title instead of here.
 fn holder_remedies(
     line: Line,
     lock: ZnodePath,
@@ -202,7 +202,7 @@ fn remedy_row(
     .into_any()
 }
 
-/// Leads to the session, whose page shows its server and everything else that ends with it.
+/// Renders a link to the holder's session. That page shows the session's server, and everything else that would end with the session.
 fn client_link(remedy: Memo<Option<Remedy>>, member: Memo<Option<Member>>) -> AnyView {
     let router = expect_context::<Router>();
     let client = memo(move |_| {

@@ -19,7 +19,7 @@ use crate::memo::memo;
 use crate::router::Router;
 use crate::state::{ClusterState, JobSource, Review, Reviews, Stream, Toasts};
 
-/// The browser may read a download after the click has returned.
+/// How long the data of a download is kept. The browser may read it after the click has returned.
 const DOWNLOAD_LIFETIME: Duration = Duration::from_secs(60);
 
 /// The rows of a list, from which a range is selected.
@@ -56,7 +56,7 @@ impl ZnodeSelection {
             toasts: expect_context(),
         };
 
-        // The selection ends when its deletion has started.
+        // The selection is cleared once the job that deletes it has started.
         let reviews = selection.reviews;
         Effect::new(move || {
             let is_deletion = |review: &Option<Review>| match review {
@@ -91,7 +91,7 @@ impl ZnodeSelection {
         self.anchor.set_value(None);
     }
 
-    /// Toggles a row, or adds all rows between it and the previous one.
+    /// Toggles the selection of a row. With `is_range`, it selects all rows between this row and the one clicked before.
     pub(crate) fn select(self, path: &str, is_range: bool, rows: &dyn SelectableRows) {
         let Some(path) = ZnodePath::parse(path).ok().filter(|path| !path.is_root()) else {
             return;
@@ -132,7 +132,7 @@ impl ZnodeSelection {
             return Vec::new();
         }
 
-        // The parent of an end would also select the rows beyond that end.
+        // Ancestors of the range's first or last row are skipped. Selecting one would also select rows outside the range.
         let is_inside = |path: &ZnodePath| {
             path == from || path == to || !from.is_within(path) && !to.is_within(path)
         };
@@ -140,7 +140,7 @@ impl ZnodeSelection {
         paths.filter(is_inside).collect()
     }
 
-    /// Returns whether the key on the row of `path` was one of the selection.
+    /// Handles a key that was pressed on the row of `path`. Returns whether it was one of the keys that act on the selection.
     pub(crate) fn handle_key(
         self,
         event: &web_sys::KeyboardEvent,
@@ -170,7 +170,7 @@ impl ZnodeSelection {
         true
     }
 
-    /// The plan leaves out the paths that may not be deleted, so one allowed path is enough.
+    /// Returns why none of the `paths` may be deleted. One allowed path is enough to enable the action, because the plan leaves out the others.
     fn deletion_disabled_reason(self, paths: &[ZnodePath]) -> Option<String> {
         let mut reason = None;
         for path in paths {
@@ -282,7 +282,7 @@ impl ZnodeSelection {
     }
 }
 
-/// Deletes the left-over lock directories in `parent`.
+/// Renders the button that deletes the left-over lock directories in `parent`.
 pub(crate) fn left_over_button(parent: ZnodePath) -> AnyView {
     let parent = StoredValue::new(parent);
     let cluster = expect_context::<ClusterState>();

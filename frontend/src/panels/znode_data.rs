@@ -8,7 +8,7 @@ use crate::components::{CopyButton, dynamic, live_data_text, segmented_control, 
 use crate::format::{Charset, DataFormat, ZnodeData};
 use crate::memo::memo;
 
-/// More text would slow down the page.
+/// The most text that is shown, in bytes. More would slow down the page.
 const MAX_TEXT_BYTES: usize = 16 * 1024 * 1024;
 
 fn stored_data(node: &Node) -> ZnodeData {
@@ -103,7 +103,7 @@ impl ViewState {
         }
     }
 
-    /// The most readable first.
+    /// Returns the formats in which the data can be shown, the most readable first.
     pub(crate) fn formats(self) -> Vec<DataFormat> {
         self.formats.get()
     }
@@ -133,7 +133,7 @@ impl ViewState {
         self.charset.get() != Charset::Utf8 || !self.data.with(ZnodeData::is_printable)
     }
 
-    /// Returns to the most readable format of the stored data, or of the decoded data.
+    /// Selects the most readable format again. `as_stored` chooses between the stored and the decoded data.
     pub(crate) fn reset(self, as_stored: bool) {
         self.as_stored.set(as_stored);
         self.selected_format.set(None);
@@ -190,7 +190,7 @@ pub(crate) fn data_view(stored: Signal<ZnodeData>, load_rest: Option<Callback<()
     dynamic(content).into_any()
 }
 
-/// `gzip → JSON`.
+/// Renders the encodings that were removed, such as `gzip → JSON`, with a button that switches between decoded and stored data.
 pub(crate) fn layers_note(state: ViewState) -> Option<impl IntoView> {
     let layers = state.data.with(|data| data.layers.join(" → "));
     let (label, button) = if state.as_stored.get() {
@@ -267,7 +267,7 @@ pub(crate) fn charset_select(state: ViewState) -> impl IntoView {
     }
 }
 
-/// Replaces text in another character set by UTF-8.
+/// Converts text from another character set to UTF-8.
 fn convert_charset(mut data: ZnodeData, charset: Charset) -> ZnodeData {
     if charset != Charset::Utf8
         && let Some(text) = charset.decode(&data.bytes)

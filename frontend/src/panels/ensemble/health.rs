@@ -9,7 +9,7 @@ use crate::components::{Icon, icon};
 use crate::format::server_labels;
 use crate::state::{Stream, ViewHandle, use_view, views};
 
-/// Older samples say nothing about the present.
+/// The highest age of a sample that is still shown. Older samples say nothing about the present.
 const MAX_AGE_MS: u64 = 10_000;
 const SERIES_CLASSES: [&str; 8] = [
     "series-1",
@@ -30,7 +30,7 @@ pub(crate) struct Health {
     view: ViewHandle<Box<Ensemble>>,
 }
 
-/// A server has the same label and colour on its card and in the charts.
+/// The label and the colour of a server, which are the same on its card and in the charts.
 #[derive(Clone, PartialEq)]
 pub(crate) struct ServerKey {
     pub(crate) name: String,
@@ -58,7 +58,7 @@ impl Health {
         self.view
     }
 
-    /// `None` without a recent sample. Reactive.
+    /// Reads the newest sample, or returns `None` if it is too old. Reactive.
     pub(crate) fn with<T>(self, read: impl FnOnce(&Ensemble) -> T) -> Option<T> {
         let now = Timestamp(self.stream.clock.now());
         self.view.read_current(|ensemble: &Ensemble| {
@@ -67,12 +67,12 @@ impl Health {
         })?
     }
 
-    /// Also those of an old sample. Reactive.
+    /// Returns the label and colour of each server, even if the sample is old. Reactive.
     pub(crate) fn keys(self) -> Vec<ServerKey> {
         self.view.read(server_keys).unwrap_or_default()
     }
 
-    /// Reactive.
+    /// Renders the label with the ensemble's overall health. Reactive.
     pub(crate) fn pill(self) -> AnyView {
         let health = self.with(|ensemble| ensemble.health);
         let may_serve = self.with(Ensemble::may_serve_others) == Some(true);
@@ -94,7 +94,7 @@ pub(crate) fn series_class(index: usize) -> &'static str {
     SERIES_CLASSES[index % SERIES_CLASSES.len()]
 }
 
-/// In the order of the servers.
+/// Returns the label and colour of each server, in the order of `ensemble.servers`.
 pub(crate) fn server_keys(ensemble: &Ensemble) -> Vec<ServerKey> {
     let labels = server_labels(&ensemble.servers);
     let key = |(index, (server, label)): (usize, (&EnsembleServer, String))| ServerKey {

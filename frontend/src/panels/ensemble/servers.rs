@@ -1,4 +1,4 @@
-//! The servers as cards, as the rows of the overview, and with all their figures.
+//! Shows the servers in three forms: as cards, as rows of the Overview, and with all their figures.
 
 use leptos::prelude::*;
 use zooscope_protocol::cluster::ensemble::{Ensemble, EnsembleServer, ServerRole};
@@ -92,7 +92,7 @@ fn row(ensemble: &Ensemble, server: &EnsembleServer, key: ServerKey) -> AnyView 
     .into_any()
 }
 
-/// Folded.
+/// Renders all figures of the servers, in a panel that is folded at first.
 pub(crate) fn details(health: Health) -> AnyView {
     let servers = move || health.with(|ensemble| each_server(ensemble, figures));
 
@@ -106,7 +106,7 @@ pub(crate) fn details(health: Health) -> AnyView {
 }
 
 fn figures(_: &Ensemble, server: &EnsembleServer, key: ServerKey) -> AnyView {
-    // The name and the role are on the card.
+    // The first two cells, the name and the role, are skipped because the server's card shows them.
     let values = EnsembleServer::HEADINGS
         .into_iter()
         .zip(server.cells(format_number))

@@ -15,7 +15,7 @@ use crate::router::{MOMENT, Page, Route, Router};
 
 pub(super) struct EventCells {
     event: Event,
-    /// The znode at which the list begins.
+    /// The root of the subtree whose events are listed.
     top: ZnodePath,
 }
 
@@ -38,7 +38,7 @@ fn relative_path<'a>(path: &'a ZnodePath, top: &ZnodePath) -> &'a str {
     below.unwrap_or(path.as_str())
 }
 
-/// The directory has a line of its own, because it names the lock or queue, and the names of members are long.
+/// Renders the path of an event. The directory gets its own line, because it names the lock or queue, and the names of members are long.
 fn znode(path: &str) -> AnyView {
     let (directory, name) = match path.rfind('/') {
         Some(slash) if slash > 0 => path.split_at(slash + 1),
@@ -112,7 +112,7 @@ pub(super) fn event_row(
     .into_any()
 }
 
-/// The whole path and meaning, which a row may cut off, and the pages that show more.
+/// Renders the details of an event: its full path and description, which a row may cut off, and links to pages that show more.
 pub(super) fn event_details(event: &Event, close: impl Fn() + 'static) -> AnyView {
     let router = expect_context::<Router>();
     let known = event.meaning.as_deref();

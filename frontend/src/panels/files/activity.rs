@@ -32,7 +32,7 @@ const WRITER_HEADINGS: &[(&str, &str)] = &[
     ("o-amount right", "Written"),
 ];
 
-/// They cover all files, whatever moment the page shows.
+/// Renders the activity panels. They cover all files, whatever moment the page shows.
 pub(crate) fn activity_panels() -> AnyView {
     let activity = use_request(|| Some(ActivityRequest {}));
     let part = move |render: fn(&FilesActivity) -> AnyView| dynamic(move || activity.value(render));
@@ -73,7 +73,7 @@ fn changes_panel(activity: &FilesActivity) -> AnyView {
     };
     let rewind = expect_context::<Rewind>();
 
-    // The recording ends at the last good moment, so it lacks the gap after it.
+    // The recording ends at the last good moment, so it lacks the gap after that moment. Empty bars in that gap are shown as unknown.
     let files = expect_context::<ClusterState>()
         .info
         .read()

@@ -18,7 +18,7 @@ const HEADINGS: &[(&str, &str)] = &[
     ("o-export right", "Export"),
 ];
 
-/// The result of a search. Empty if it has found nothing.
+/// Renders the deleted znodes that a search has found, or nothing if it has found none.
 pub(crate) fn found_deletions(found: Fetch<Vec<Deletion>>) -> AnyView {
     dynamic(move || {
         found.with(|load| match load {
@@ -53,7 +53,7 @@ fn deletion_row(deletion: &Deletion) -> AnyView {
         peak,
     } = deletion.clone();
 
-    // A time stands for the last transaction of its millisecond.
+    // The link goes back one millisecond, because a time selects the state after the last transaction of that millisecond.
     let intact_at = Timestamp(first_time.0 - 1);
     let page = Page::Tree(Some(path.to_string()));
     let link = moment_link(

@@ -9,7 +9,7 @@ use super::export_link;
 use crate::components::{Icon, dynamic, error_note, icon, prose};
 use crate::state::{Load, use_request};
 
-/// One panel for each server.
+/// Renders one panel for each server, which says whether it would start from its files.
 pub(crate) fn start_verdicts() -> AnyView {
     let checks = use_request(|| Some(StartChecksRequest {}));
 

@@ -1,4 +1,4 @@
-//! The time axis below the lanes, and what lies behind them: its grid, the gaps, the thinned periods, and the time since the blocker took the lock.
+//! The time axis below the lanes, and their background. The background shows the grid, the gaps, the thinned periods, and the time since the blocker took the lock.
 
 use leptos::html::Div;
 use leptos::prelude::*;
@@ -10,7 +10,7 @@ use crate::panels::lanes::recording::Recording;
 use crate::state::{Rewind, shows_files, utc_offset_minutes};
 use crate::timeline::{CHART_WIDTH, TimeRange, unloaded_shape};
 
-/// In pixels.
+/// The width of a label, in pixels.
 const LABEL_WIDTH: f64 = 60.0;
 const TICK_DISTANCE: f64 = 90.0;
 
@@ -75,7 +75,7 @@ impl Axis {
         .into_any()
     }
 
-    /// A label gives way to more important ones: the cursor, the end, and the start of the blocker's hold.
+    /// Renders the labels of the axis. A label is left out if it would overlap a more important one: the cursor, the end of the axis, or the start of the blocker's hold.
     pub(crate) fn labels(self) -> AnyView {
         let recording = self.recording;
         let rewind = expect_context::<Rewind>();

@@ -26,10 +26,10 @@ const LOAD_DELAY: Duration = Duration::from_millis(100);
 const MIN_RELOAD_INTERVAL_MS: i64 = 1_500;
 const LARGE_RELOAD_INTERVAL_MS: i64 = 6_000;
 const RETRY_INTERVAL_MS: i64 = 10_000;
-/// A given range that ends at most this long ago follows the present.
+/// If the caller's range ends at most this long ago, it is treated as following the present.
 const MAX_RANGE_DELAY_MS: i64 = 15_000;
 
-/// `None` fits the present holds and waits.
+/// The time spans that the user can choose. `None` chooses a span that fits the current holds and waits.
 #[rustfmt::skip]
 pub(crate) static LOCK_SPANS: [UrlOption<Option<i64>>; 5] = [
     UrlOption { value: None, in_url: "", label: "Auto" },
@@ -39,18 +39,18 @@ pub(crate) static LOCK_SPANS: [UrlOption<Option<i64>>; 5] = [
     UrlOption { value: Some(7 * DAY_MS), in_url: "7d", label: "7d" },
 ];
 
-/// All methods are reactive.
+/// The time range of a timeline, and the recorded data for it. All methods read signals.
 #[derive(Clone, Copy)]
 pub(crate) struct Recording {
-    /// Never reaches beyond the moment that the page shows.
+    /// The visible time range. It never reaches beyond the moment that the page shows.
     pub(crate) range: Memo<TimeRange>,
     /// The start of the recording. `None` if nothing is recorded.
     pub(crate) recorded_since: Memo<Option<Timestamp>>,
-    /// `None` until the console has said it.
+    /// Whether the console has a recording, or `None` until it has answered.
     pub(crate) has_recording: Memo<Option<bool>>,
-    /// Has nothing that happened after the moment that the page shows.
+    /// The recorded holds and waits, without anything that happened after the moment that the page shows.
     pub(crate) timeline: Fetch<LockTimeline>,
-    /// The parts of the range that lack short holds. They are known also if nothing of the lock is left in them.
+    /// The parts of the range from which short holds were removed. They are known even if none of this lock's holds remain in them.
     pub(crate) thinned: Memo<Vec<ThinnedPeriod>>,
     /// The time of the newest mark of an action.
     pub(super) acted_at: RwSignal<Option<Timestamp>>,
@@ -60,8 +60,9 @@ pub(crate) struct Recording {
 }
 
 impl Recording {
-    /// Without a `given` range, the user chooses one. A zoom replaces both. `auto` gets the start of the recording, the last action
-    /// and the present.
+    /// Follows the recording of `path`.
+    ///
+    /// The range is the zoom if there is one, or else the `given` range, or else the span that the user has chosen. `auto` computes the automatic range from the start of the recording, the time of the last action, and the present.
     pub(crate) fn follow(
         path: &ZnodePath,
         given: Option<Signal<TimeRange>>,
@@ -124,7 +125,7 @@ impl Recording {
         self.range.get().to.0 >= self.clock.now()
     }
 
-    /// The edges of the times that are not recorded.
+    /// Returns the left and right edge of each period that is not recorded.
     pub(crate) fn gap_sides(self) -> Vec<(f64, f64)> {
         let range = self.range.get();
         let gaps = |timeline: &LockTimeline| gap_sides(range, &timeline.gaps);
@@ -138,13 +139,13 @@ impl Recording {
         sides
     }
 
-    /// A path that covers the thinned periods.
+    /// Returns the SVG shape that covers the thinned periods.
     pub(super) fn thinned_shape(self) -> Shape {
         thinned_shape(self.range.get(), &self.thinned.read())
     }
 }
 
-/// Chooses the span, or ends the zoom.
+/// Renders the control that chooses the time span, or resets the zoom.
 pub(crate) fn range_control(has_spans: bool) -> AnyView {
     let rewind = expect_context::<Rewind>();
     let is_zoomed = memo(move |_| rewind.zoom.read().is_some());
@@ -157,7 +158,7 @@ pub(crate) fn range_control(has_spans: bool) -> AnyView {
     dynamic(control).into_any()
 }
 
-/// Copies a change at once, unless the last copy is less than a second old, or two if it `is_busy`. A moment in the past is never delayed.
+/// Returns a throttled copy of a view's content. A change is copied at once, unless the last copy is less than a second old, or less than two seconds if `is_busy` returns true. Content for a past moment is never delayed.
 pub(crate) fn sample<C>(
     view: ViewHandle<C>,
     clock: Clock,
@@ -170,7 +171,7 @@ where
     let due = Trigger::new();
     let copied_at = StoredValue::new(0);
 
-    // The view changes with every frame, which need not wake the effect while it waits.
+    // The view changes with every frame. This memo keeps those changes from waking the effect while it waits.
     let is_ready = memo(move |_| view.is_ready());
 
     Effect::new(move || {
@@ -255,8 +256,9 @@ fn load_timeline(
     })
 }
 
-/// A range that follows the present is loaded again when it has moved by a few pixels, and less often if the console is slow
-/// or its answer `is_large`. `load` gets the cluster and the range to request.
+/// Loads the data for a time range. `load` gets the cluster and the range to request.
+///
+/// A range that follows the present is loaded again once it has moved by a few pixels. That happens less often if the console is slow or `is_large` returns true for its answer.
 pub(crate) fn load_range<T, F>(
     range: Memo<TimeRange>,
     is_wanted: Memo<bool>,
@@ -274,7 +276,7 @@ where
     let rewind = expect_context::<Rewind>();
     let clock = expect_context::<Stream>().clock;
 
-    // Only the cluster tells whether the present is the end of some files.
+    // Loading waits for the cluster's status. Only the status tells whether "the present" is the end of a data directory's files.
     let info = expect_context::<ClusterState>().info;
     let key = move || {
         let knows_present = info.read().is_some() || clock.files().is_some();
@@ -294,7 +296,7 @@ where
         async move {
             sleep(LOAD_DELAY).await;
             let range = range.get_untracked();
-            // The end is exclusive, and the moment of the page is often that of a change.
+            // One millisecond is added, because the end of a range is exclusive and the page often shows the exact moment of a change.
             let to = Timestamp(range.to.0 + 1);
 
             let started = browser_time_ms();

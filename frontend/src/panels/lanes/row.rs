@@ -1,4 +1,4 @@
-//! One lane: a client's past holds and waits, its present bar, and its place in the line.
+//! Renders one lane: a client's past holds and waits, the bar of its current hold or wait, and its place in the line.
 
 use leptos::prelude::*;
 use zooscope_protocol::finding::holds::HoldStart;
@@ -17,7 +17,7 @@ use crate::router::{Page, Router};
 use crate::text;
 use crate::timeline::{Lane, LaneKey, Place, bars, is_long_hold, is_long_wait};
 
-/// What a client does at the right end of its lane.
+/// The role that a client has at the right end of its lane.
 #[derive(Clone, Copy, PartialEq)]
 enum Role {
     Absent,
@@ -57,7 +57,7 @@ impl Role {
     }
 }
 
-/// All methods are reactive.
+/// The state of one lane. All methods read signals.
 #[derive(Clone, Copy)]
 pub(super) struct LaneRow {
     state: LockState,
@@ -94,7 +94,7 @@ impl LaneRow {
         }
     }
 
-    /// A memo of a part of its place.
+    /// Returns a memo of one part of the client's place in the line.
     fn select<T: PartialEq + Send + Sync + 'static>(
         self,
         part: fn(&Place) -> Option<T>,
@@ -116,7 +116,7 @@ impl LaneRow {
             .is_some_and(|place| !place.member.has_stat())
     }
 
-    /// The first holder and the first waiter have the durations of the lock, like its row in the list and its problem.
+    /// Returns how long the client has held or waited. The first holder and the first waiter use the lock's own durations, so that they agree with the list of locks and with the problem.
     fn elapsed(self) -> Option<Elapsed> {
         let place = self.place.read();
         let place = place.as_ref()?;
@@ -154,7 +154,7 @@ impl LaneRow {
         self.is_first().then_some(testid)
     }
 
-    /// Those that name its znode, apart from the long hold and wait that its bar shows.
+    /// Returns the findings about this client's znode. Those about a long hold or wait are left out, because the bar already shows them.
     fn findings(self) -> Vec<Finding> {
         let place = self.place.read();
         let lock = self.state.lock.read();
@@ -170,7 +170,7 @@ impl LaneRow {
         lock.findings.iter().filter(is_shown).cloned().collect()
     }
 
-    /// Whether it waits for the lane above, so that a line connects them.
+    /// Whether this client waits for the client in the lane above. A line then connects the two lanes.
     fn is_linked(self, above: Memo<Option<LaneKey>>) -> bool {
         self.place
             .read()
@@ -178,7 +178,7 @@ impl LaneRow {
             .is_some_and(|place| place.waits_for.is_some() && place.waits_for == above.get())
     }
 
-    /// Only a watch that the servers report.
+    /// Describes what the client watches, but only if the servers have reported that watch.
     fn watch(self) -> Option<String> {
         let place = self.place.read();
         let place = place
@@ -193,7 +193,7 @@ impl LaneRow {
     }
 }
 
-/// `above` is the key of the lane before it.
+/// Renders one lane. `above` is the key of the lane above it.
 pub(super) fn lane_row(
     row: LaneRow,
     key: LaneKey,
@@ -238,7 +238,7 @@ pub(super) fn lane_row(
     .into_any()
 }
 
-/// The line between two knots says that the lower client waits for the upper one. It is solid if the servers report the watch.
+/// Renders the bar of the current hold or wait. A line to the lane above means that this client waits for that one. The line is solid if the servers report the watch.
 fn present_bar(row: LaneRow, above: Memo<Option<LaneKey>>) -> AnyView {
     let LaneRow {
         state, place, role, ..
@@ -296,7 +296,7 @@ fn client_cells(
     } = row;
     let name = client_name(&key.0);
 
-    // A client without a name is called by its address.
+    // A client without a name is already labelled with its address, so the host is not repeated.
     let client = key.0.clone();
     let host = memo(move |_| {
         let lane = lane.read();
@@ -323,7 +323,7 @@ fn client_cells(
     let findings = memo(move |_| row.findings());
     let marks = move || findings.read().first().map(finding_mark);
 
-    // Only a watch that no line shows needs a label.
+    // A watch needs a label only if no line to the lane above shows it.
     let watch = memo(move |_| row.watch().filter(|_| !row.is_linked(above)));
     let watch_label = move || {
         let watch = watch.get()?;
@@ -354,7 +354,7 @@ fn client_cells(
     .into_any()
 }
 
-/// Only a long name is split, so that it is truncated in the middle.
+/// Renders the name of a client. Only a long name is split into parts, so that it can be truncated in the middle.
 fn client_name(name: &str) -> AnyView {
     const MAX_SHORT_CHARS: usize = 20;
 
@@ -409,7 +409,7 @@ pub(super) fn client_details(
     let findings = memo(move |_| row.findings());
     let member = memo(move |_| Some(place.read().as_ref()?.member.clone()));
 
-    // With one holder, the page's own button releases it.
+    // Only one of several holders gets a release button here. A sole holder is released with the page's own button.
     let is_one_of_several = move || {
         let has_several = state
             .lock

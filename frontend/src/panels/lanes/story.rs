@@ -17,7 +17,7 @@ pub(crate) struct Story {
     pub(crate) blockers: Memo<Vec<Blocker>>,
 }
 
-/// The labels of the `own` marks and of the ensemble's. Only their lines reach into the chart.
+/// Renders the labels of the `own` marks and of the ensemble's marks. The labels stay above the chart, and only their lines reach into it.
 pub(crate) fn marks_row(
     recording: Recording,
     own: impl Fn() -> Option<Vec<ChartMark>> + Send + Sync + 'static,
@@ -41,7 +41,7 @@ pub(crate) fn marks_row(
     view! { <div class="lanes-marks">{mark_labels(recording.range, marks.into())}</div> }.into_any()
 }
 
-/// `blockers` are those of one lane.
+/// Renders the labelled bars for the `blockers` of one lane.
 pub(crate) fn blocker_bars(recording: Recording, blockers: Memo<Vec<Blocker>>) -> AnyView {
     let bars = move || {
         let blockers = blockers.get();

@@ -12,7 +12,7 @@ use crate::state::{ClusterState, Rewind, shows_files};
 use crate::text;
 use crate::timeline::{CHART_WIDTH, RATE_WINDOW_MS, Throughput, bars};
 
-/// The recorder commits once a second.
+/// How far the recording may lag behind. The recorder commits once a second.
 const RECORDING_DELAY_MS: i64 = 1_000;
 
 pub(super) fn use_throughput(state: LockState) -> Memo<Throughput> {
@@ -25,7 +25,7 @@ pub(super) fn use_throughput(state: LockState) -> Memo<Throughput> {
             let delay = if is_recent { RECORDING_DELAY_MS } else { 0 };
             let recorded_until = Timestamp(timeline.to.0 - delay);
 
-            // While one client keeps an exclusive lock, no other acquires it.
+            // While one client keeps an exclusive lock, no other client can acquire it.
             let is_still_held = is_recent
                 && has_evidence.get()
                 && state.lock.read().as_ref().is_some_and(|lock| {
@@ -55,7 +55,7 @@ pub(super) fn use_throughput(state: LockState) -> Memo<Throughput> {
     })
 }
 
-/// The line has the colour of the blocker from the start of its hold.
+/// Renders the throughput chart. From the start of the blocker's hold on, the line has the blocker's colour.
 pub(super) fn throughput_chart(state: LockState, throughput: Memo<Throughput>) -> AnyView {
     let shapes = memo(move |_| throughput.read().shapes(state.recording.range.get()));
     let split = memo(move |_| {
@@ -101,7 +101,7 @@ pub(super) fn line_figures(state: LockState, throughput: Memo<Throughput>) -> An
     let rewind = expect_context::<Rewind>();
 
     let rate = memo(move |_| {
-        // The turns that end out of order are not counted.
+        // In a lock that may be shared, turns that end out of order are not counted.
         if state.may_be_shared() {
             return None;
         }
@@ -109,7 +109,7 @@ pub(super) fn line_figures(state: LockState, throughput: Memo<Throughput>) -> An
             return throughput.read().rate_at(at);
         }
 
-        // The caption names the window of the line, so the figure must have the same one.
+        // The live rate is used only if it averages over the same window as the chart, because the caption names the chart's window.
         let has_live_window = throughput.read().window_ms <= RATE_WINDOW_MS;
         let live = state
             .lock

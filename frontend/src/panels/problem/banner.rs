@@ -20,7 +20,7 @@ use crate::state::OpenProblems;
 
 const MAX_NEXT_PROBLEMS: usize = 3;
 
-/// Empty without open problems.
+/// Renders the banner with the worst problem, or nothing if no problem is open.
 pub(crate) fn problem_banner() -> AnyView {
     let router = expect_context::<Router>();
     let problems = expect_context::<OpenProblems>();
@@ -33,7 +33,7 @@ pub(crate) fn problem_banner() -> AnyView {
     let href = move || Some(router.href(page_of(worst.read().as_ref()?)));
     let is = move |test: fn(&ProblemRow) -> bool| worst.read().as_ref().is_some_and(test);
 
-    // Each fact is said once.
+    // The name of the problem is shown here only if it has a headline of its own. Otherwise the headline already is the name.
     let kind = move || {
         view! {
             {problem_part(worst, problem_level, level_label)}
@@ -43,7 +43,7 @@ pub(crate) fn problem_banner() -> AnyView {
         }
     };
 
-    // Without a fix, the main action opens the lock or queue, which "Open" may do too.
+    // Without a fix, the main action only opens the lock or queue. It is left out if the "Open" link leads there too.
     let has_main_action =
         move || is(|problem| problem.fix.is_some() || sole_subject(problem).is_none());
 

@@ -16,7 +16,7 @@ use crate::panels::problem::parts::{ProblemMemo, page_of, problem_part};
 use crate::router::Router;
 use crate::state::OpenProblems;
 
-/// The name of the problem, unless it has a headline of its own.
+/// Renders the headline of a problem, or its name if it has no headline.
 pub(crate) fn headline(problem: ProblemMemo) -> AnyView {
     let phrases = |problem: &ProblemRow| match problem.summary.headline.as_slice() {
         [] => vec![problem.finding.code().title().into()],
@@ -46,12 +46,12 @@ pub(crate) fn recap_or_headline(problem: ProblemMemo) -> AnyView {
     )
 }
 
-/// The open problem that a session causes, for the page of that session.
+/// Renders the headline of the open problem that a session causes, for the page of that session.
 pub(crate) fn session_headline(session: SessionId) -> AnyView {
     let router = expect_context::<Router>();
     let problems = expect_context::<OpenProblems>();
 
-    // The page has a note of its own about a release.
+    // Problems about a released holder are left out, because the session's page has its own note about them.
     let is_cause = move |problem: &ProblemRow| {
         let blocker = problem
             .blocking_client
@@ -113,7 +113,7 @@ fn sentence(problem: ProblemMemo, select: fn(&ProblemRow) -> Vec<Phrase>) -> Any
     })
 }
 
-/// Keeps a name such as `worker-1` on one line. A text with a timestamp is left to `prose`.
+/// Renders text so that a name such as `worker-1` stays on one line. A text with a timestamp is rendered by `prose` instead.
 fn words(text: &str) -> AnyView {
     if split_timestamps(text) != [TextPart::Text(text)] {
         return prose(text).into_any();

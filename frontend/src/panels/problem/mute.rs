@@ -88,7 +88,7 @@ pub(super) fn mute_control(problem: ProblemMemo) -> AnyView {
             return;
         };
 
-        // The list is a menu, and shows no state.
+        // The drop-down list serves as a menu, so it is reset instead of showing the chosen value.
         if let Some(list) = event.target() {
             let _ = js_sys::Reflect::set(&list, &"value".into(), &"".into());
         }
@@ -113,7 +113,7 @@ pub(super) fn mute_control(problem: ProblemMemo) -> AnyView {
     .into_any()
 }
 
-/// Zero `minutes` unmute. Only the first mute has an undo, because the next one replaces its end.
+/// Mutes an incident, or unmutes it if `minutes` is 0. An undo is offered only if it was not muted before, because a second mute overwrites the end of the first.
 fn send_mute(toasts: Toasts, cluster: String, incident: u64, minutes: u32, was_muted: bool) {
     toasts.run(async move {
         api::send(

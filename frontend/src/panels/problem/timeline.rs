@@ -22,7 +22,7 @@ enum Subject {
     Queue(String),
 }
 
-/// `None` for servers and other directories, of which nothing is recorded. For a deadlock, its first lock.
+/// Returns the lock or queue whose history shows the problem. For a deadlock that is its first lock. Returns `None` for servers and plain directories, which have no such history.
 fn subject(problem: &ProblemRow) -> Option<Subject> {
     let finding = &problem.finding;
 
@@ -35,7 +35,7 @@ fn subject(problem: &ProblemRow) -> Option<Subject> {
     }
 }
 
-/// The waiters of the lock, or the depth of the queue.
+/// Renders a small chart for a problem: the waiters of its lock, or the depth of its queue.
 pub(crate) fn problem_trend(problem: ProblemMemo) -> AnyView {
     problem_part(problem, subject, |subject| match subject {
         Some(Subject::Lock(path)) => waiter_sparkline(path),
@@ -72,7 +72,7 @@ pub(crate) fn timeline(problem: ProblemMemo, detail: Fetch<ProblemDetail>) -> An
     });
     let story = Story { marks, blockers };
 
-    // A deadlock shows its cycle instead.
+    // A deadlock gets no timeline, because its page shows the cycle instead.
     let subject = |problem: &ProblemRow| subject(problem).filter(|_| problem.cycle.is_empty());
 
     problem_part(problem, subject, move |subject| {
@@ -85,7 +85,7 @@ pub(crate) fn timeline(problem: ProblemMemo, detail: Fetch<ProblemDetail>) -> An
     })
 }
 
-/// The problem with a margin on both sides. A lock may have been held for days before anybody waited, so that time is cut.
+/// Returns the period of a problem with a margin on both sides. A lock may have been held for days before anybody waited, so that time is cut off.
 fn range_around(
     problem: Option<&ProblemRow>,
     recorded_since: Option<Timestamp>,
@@ -100,7 +100,7 @@ fn range_around(
     let start = began.map_or(earliest, |began| began.0.max(earliest));
     let margin = ((end - start) / 5).max(MIN_MARGIN_MS);
 
-    // A margin from before the recording would be empty.
+    // The margin does not reach back before the recording, where it would be empty.
     let from = recorded_since.map_or(i64::MIN, |since| since.0.min(start));
     TimeRange::between(
         Timestamp(from.max(start - margin)),
@@ -108,7 +108,7 @@ fn range_around(
     )
 }
 
-/// The actions come first, because labels without room are left out. A step in a gap has no time for a mark.
+/// Returns a mark for each step of a problem. Actions come first, because labels without room are left out. A step in a gap gets no mark, because its time is unknown.
 fn marks(steps: &[ProblemStep]) -> Vec<ChartMark> {
     let kinds = [
         (StepKind::Action, "ok"),

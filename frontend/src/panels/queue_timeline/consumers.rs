@@ -71,7 +71,7 @@ pub(super) fn use_consumers(picture: QueuePicture) -> Memo<Vec<ConsumerLane>> {
         });
         let mut lanes = recorded.unwrap_or_else(|| consumer_lanes(sources));
 
-        // The bars of an earlier answer stay true, but its last minute is over.
+        // After an error, the bars of the last answer are still true. Its rates are not, because they cover a minute that is now over.
         if recording.timeline.last_error().is_some() {
             for lane in &mut lanes {
                 lane.per_minute = None;
@@ -81,7 +81,7 @@ pub(super) fn use_consumers(picture: QueuePicture) -> Memo<Vec<ConsumerLane>> {
     })
 }
 
-/// `head` stays above the lanes while they scroll.
+/// Renders the lanes of the consumers. `head` stays above the lanes while they scroll.
 pub(super) fn consumer_rows(
     picture: QueuePicture,
     lanes: Memo<Vec<ConsumerLane>>,
@@ -199,7 +199,7 @@ fn end_label(end: ContenderEnd) -> Option<&'static str> {
     }
 }
 
-/// Leads to the consumer's item, or else to its session.
+/// Renders the text cells of a consumer's lane. They link to the consumer's item, or else to its session.
 fn consumer_cells(
     picture: QueuePicture,
     lane: LaneMemo,

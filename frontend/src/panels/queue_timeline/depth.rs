@@ -22,7 +22,7 @@ pub(super) struct Figures {
 }
 
 impl Figures {
-    /// Reactive.
+    /// Returns the recorded figures for the time `at`. Reactive.
     pub(super) fn recorded(picture: QueuePicture, at: Timestamp) -> Self {
         let value = |columns: fn(&QueueHistory) -> &Vec<Option<f64>>| {
             picture
@@ -44,7 +44,7 @@ impl Figures {
         }
     }
 
-    /// From the same source as the list of queues. Reactive.
+    /// Returns the current figures, from the same source as the list of queues. Reactive.
     fn present(picture: QueuePicture) -> Self {
         let now = Timestamp(picture.recording.clock.now());
         let queue = picture.sampled.queue.read();
@@ -67,7 +67,7 @@ impl Figures {
     }
 }
 
-/// The line is amber from the start of the problem.
+/// Renders the chart of the queue's depth. The line is amber from the start of the problem on.
 pub(super) fn depth_chart(picture: QueuePicture) -> AnyView {
     let range = picture.recording.range;
     let steps = memo(move |_| {
@@ -77,7 +77,7 @@ pub(super) fn depth_chart(picture: QueuePicture) -> AnyView {
         picture.history.last_value(steps).unwrap_or_default()
     });
 
-    // The recording lags behind, and the figure beside the chart must not exceed its scale.
+    // The scale also covers the live depth. The recording lags behind, and the figure beside the chart must not exceed the scale.
     let top = memo(move |_| {
         let depth = picture
             .sampled
@@ -126,7 +126,7 @@ pub(super) fn depth_chart(picture: QueuePicture) -> AnyView {
     .into_any()
 }
 
-/// At the cursor, or else at the right end.
+/// Renders the figures at the cursor, or else those at the right end of the chart.
 pub(super) fn depth_figures(picture: QueuePicture) -> AnyView {
     let rewind = expect_context::<Rewind>();
     let figures = memo(move |_| match rewind.pointed.get() {

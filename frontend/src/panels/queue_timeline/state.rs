@@ -1,4 +1,4 @@
-//! The data of a queue's picture: the queue from the stream, once a second, and its recorded past.
+//! The data for a queue's timeline: the queue from the stream, sampled once a second, and its recorded past.
 
 use leptos::prelude::*;
 use zooscope_protocol::api::request::{ItemWaitsRequest, QueueHistoryRequest};
@@ -18,7 +18,7 @@ use crate::router::{Page, Router};
 use crate::state::{Fetch, OpenProblems, Stream, ViewHandle, use_view, views};
 use crate::timeline::{TimeRange, range_after_action, range_since};
 
-/// Items a second. From here on, each sample replaces all visible rows, which is expensive and too fast to read.
+/// The rate, in items per second, from which a queue counts as busy. Each sample then replaces all visible rows, which is expensive and too fast to read.
 const BUSY_RATE: f64 = 20.0;
 const MANY_DOTS: usize = 1_000;
 
@@ -26,7 +26,7 @@ const MANY_DOTS: usize = 1_000;
 #[derive(Clone, Copy)]
 pub(crate) struct SampledQueue {
     pub(crate) path: StoredValue<ZnodePath>,
-    /// Changes with every frame. Only for its state of loading.
+    /// The subscription to the queue. Use it only for its loading state, because its content changes with every frame.
     pub(crate) view: ViewHandle<QueueDetail>,
     /// The number of items to load.
     pub(crate) limit: RwSignal<u32>,
@@ -60,7 +60,7 @@ impl SampledQueue {
         }
     }
 
-    /// `None` until the queue has arrived. Reactive.
+    /// Reads the queue, or returns `None` until it has arrived. Reactive.
     pub(crate) fn inspect<T>(self, read: impl FnOnce(&QueueDetail) -> T) -> Option<T> {
         self.detail.read().as_ref().map(read)
     }
@@ -72,7 +72,7 @@ impl SampledQueue {
         memo(move |_| self.inspect(&part).unwrap_or_default())
     }
 
-    /// Reactive.
+    /// Whether the queue is still loading. Reactive.
     pub(crate) fn is_loading(self) -> bool {
         self.detail.read().is_none()
     }
@@ -88,7 +88,7 @@ impl SampledQueue {
         })?
     }
 
-    /// The names of the items with such a finding. Reactive.
+    /// Returns the names of the items that have a finding with this code. Reactive.
     pub(crate) fn items_with(self, code: FindingCode) -> Vec<String> {
         let queue = self.queue.read();
         let findings = queue.iter().flat_map(|queue| &queue.findings);
@@ -98,7 +98,7 @@ impl SampledQueue {
             .collect()
     }
 
-    /// Opens an item on the page of the queue. Reactive.
+    /// Returns the URL that opens an item on the page of the queue. Reactive.
     pub(crate) fn item_href(self, router: Router, item: &str) -> String {
         let page = Page::Queue(self.path.with_value(ToString::to_string));
         router.link(page).with("item", item).href()
@@ -115,7 +115,7 @@ pub(crate) struct QueuePicture {
     pub(crate) level: Memo<Level>,
     /// The oldest claim that has lasted too long.
     pub(crate) stuck_claim: Memo<Option<Claim>>,
-    /// The start of that claim, or else of the problem.
+    /// The start of the stuck claim, or else the start of the problem.
     pub(crate) began: Memo<Option<Timestamp>>,
     /// Whether ZooKeeper shows which consumer has an item.
     pub(crate) has_claims: Memo<bool>,
@@ -126,7 +126,7 @@ pub(crate) struct QueuePicture {
 }
 
 impl QueuePicture {
-    /// Without a `given` range, the user chooses one.
+    /// Follows the queue's problem and its recording. Without a `given` range, the user chooses one.
     pub(crate) fn follow(sampled: SampledQueue, given: Option<Signal<TimeRange>>) -> Self {
         let problems = expect_context::<OpenProblems>();
         let SampledQueue { path, queue, .. } = sampled;
@@ -207,7 +207,7 @@ impl QueuePicture {
         }
     }
 
-    /// The start of the problem, if the timeline shows it and the present. Reactive.
+    /// Returns the start of the problem, if the timeline's range includes both that start and the present. Reactive.
     pub(crate) fn blocked_since(self) -> Option<Timestamp> {
         let is_shown = self.level.get() >= Level::Warn && self.recording.reaches_moment();
         self.began
