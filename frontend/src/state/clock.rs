@@ -10,7 +10,7 @@ use crate::memo::memo;
 use crate::router::Router;
 use crate::timeline::TimeRange;
 
-/// Smaller differences are network latency.
+/// A difference from the server's clock that is smaller than this is put down to network latency.
 const TOLERANCE_MS: i64 = 250;
 
 #[derive(Clone, Copy)]
@@ -78,12 +78,12 @@ impl Clock {
         self.files.get()
     }
 
-    /// The time that the page shows. Reactive.
+    /// Returns the time that the page shows, in milliseconds since 1970. Reactive.
     pub(crate) fn now(self) -> i64 {
         self.moment.get().unwrap_or_else(|| self.present()).0
     }
 
-    /// The real time or the end of the files, also while the page shows the past. Notifies once a second.
+    /// Returns the real time, even while the page shows the past. For a data directory, it returns the end of the files. Readers are notified once a second.
     pub(crate) fn present(self) -> Timestamp {
         let ticking = Timestamp(self.present.get());
         self.files().map_or(ticking, |period| period.to)

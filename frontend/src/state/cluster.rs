@@ -25,7 +25,7 @@ pub(crate) struct ClusterState {
     pub(crate) lacks_subtrees: Memo<bool>,
     /// Why actions are disabled; `None` if they are enabled.
     pub(crate) disabled_reason: Memo<Option<String>>,
-    /// Whether the user may start a draft. A delay or a lost connection only keeps it from being saved.
+    /// Whether the user may start a draft. A delay or a lost connection does not forbid that, and only keeps the draft from being saved.
     pub(crate) allows_drafts: Memo<bool>,
     permissions: Permissions,
 }
@@ -105,12 +105,12 @@ impl ClusterState {
         files.is_some_and(|files| files.has_start_problem)
     }
 
-    /// `None` unless the console is still reading a data directory. Reactive.
+    /// Returns how far the console has got with reading a data directory, or `None` if it is not reading one. Reactive.
     pub(crate) fn opening_stage(self) -> Option<OpeningStage> {
         Some(self.info.read().as_ref()?.opening.as_ref()?.stage)
     }
 
-    /// The holds that remain of the shown moment, if it was thinned out. Reactive.
+    /// Returns which holds the recording has kept for the shown moment, if that moment was thinned out. Reactive.
     pub(crate) fn thinned(self) -> Option<KeptHolds> {
         match *self.status.read() {
             ConnectionStatus::Thinned(kept) => Some(kept),
@@ -118,7 +118,7 @@ impl ClusterState {
         }
     }
 
-    /// Whether the page shows the last known state. What a thinned moment shows is true, but incomplete. Reactive.
+    /// Whether the page shows only the last known state. A thinned moment does not count as outdated, because what it shows is true, only incomplete. Reactive.
     pub(crate) fn is_outdated(self) -> bool {
         !self.has_evidence.get() && self.thinned().is_none()
     }
@@ -169,7 +169,7 @@ fn disabled_reason(stream: Stream, user: CurrentUser, status: ConnectionStatus) 
     }
 }
 
-/// The capabilities and the period of the files stay while there is no status, as for a moment before the files.
+/// Copies the capabilities and the period of the files from the cluster's status. They keep their values while there is no status, for example at a moment before the files begin.
 fn follow_source(stream: Stream, info: Memo<Option<ClusterInfo>>) {
     Effect::new(move || {
         if let Some(info) = &*info.read() {
@@ -223,7 +223,7 @@ fn connection_status(
         .heartbeat(name)
         .and_then(|heartbeat| heartbeat.stale_ms);
 
-    // The data also ages while the console is silent.
+    // The time since the last heartbeat is added, because the data also ages while the console is silent.
     let age = stale_ms.map(|stale_ms| stale_ms + stream.ms_since_heartbeat());
 
     let error = info.error.as_ref().map(ToString::to_string);

@@ -20,11 +20,11 @@ pub(crate) struct UnsavedEdit {
     pub(crate) reviewed: Option<Arc<ReviewedEdit>>,
 }
 
-/// What was last sent to the review dialog.
+/// The edit as it was last sent to the review dialog.
 pub(crate) struct ReviewedEdit {
     pub(crate) draft: Draft,
     pub(crate) data: Vec<u8>,
-    /// Whether `data` also has changes of others.
+    /// Whether `data` also includes changes that others have made.
     pub(crate) is_merged: bool,
 }
 
@@ -63,7 +63,7 @@ pub(crate) struct Drafts {
 }
 
 impl Drafts {
-    /// The browser asks before it closes or reloads a page with drafts. They are discarded when another user signs in.
+    /// Creates the store of drafts. While there are drafts, the browser asks before it closes or reloads the page. All drafts are discarded when another user signs in.
     pub(crate) fn new(router: Router, user: CurrentUser) -> Self {
         let drafts = Self {
             router,
@@ -98,7 +98,7 @@ impl Drafts {
         slot.is_some_and(|slot| slot.edit.read().is_some())
     }
 
-    /// The edit of a znode of the current cluster, for its editor. What the signal holds when the editor closes is kept.
+    /// Returns the signal in which an editor keeps its edit of a znode of the current cluster. The value of the signal is kept after the editor closes.
     pub(crate) fn open(self, path: &str) -> RwSignal<Option<UnsavedEdit>> {
         let key = untrack(|| self.key(path));
 
@@ -117,7 +117,7 @@ impl Drafts {
         slot.edit.clone().into()
     }
 
-    /// Ends the edit that was saved as `data`. An open editor does that itself, when it has the new version to show.
+    /// Ends the edit that was saved as `data`, unless its editor is open. An open editor ends the edit itself, once it has the new version to show.
     pub(crate) fn remove_saved(self, cluster: &str, path: &str, data: &[u8]) {
         let key = Key {
             cluster: cluster.to_owned(),

@@ -25,7 +25,7 @@ pub(super) fn is_loading() -> bool {
     RUNNING_REQUESTS.get() > 0
 }
 
-/// Counts a request until it ends or is abandoned.
+/// A guard that counts a request as running until it ends or is abandoned.
 struct RunningRequest;
 
 impl RunningRequest {
@@ -52,7 +52,7 @@ pub(crate) enum Load<'a, T> {
 /// Data from the HTTP API. All methods that read it are reactive.
 pub(crate) struct Fetch<T: 'static> {
     requests: Requests,
-    /// The last successful response, of any key.
+    /// The last successful response, whichever key it was for.
     last_value: RwSignal<Option<T>>,
 }
 
@@ -64,7 +64,7 @@ impl<T> Clone for Fetch<T> {
 
 impl<T> Copy for Fetch<T> {}
 
-/// Loads the answer to a request about the cluster of the page, and again whenever one of the two changes.
+/// Sends a request about the cluster of the page, and sends it again whenever the request or the cluster changes.
 pub(crate) fn use_request<R>(
     request: impl Fn() -> Option<R> + Send + Sync + 'static,
 ) -> Fetch<R::Answer>
@@ -81,8 +81,7 @@ where
 
 /// Calls `fetch` for each new key, until the calling component is removed. Nothing is loaded while the key is `None`.
 ///
-/// A new key abandons the running request. A signal that `fetch` reads before it returns its future acts like
-/// [`Fetch::refetch`] instead. To debounce a key, start the future with [`crate::browser::sleep`].
+/// A new key abandons the running request. If `fetch` reads a signal before it returns its future, a change of that signal acts like [`Fetch::refetch`] instead. To debounce a key, start the future with [`crate::browser::sleep`].
 pub(crate) fn use_fetch<K, T, F>(
     key: impl Fn() -> Option<K> + Send + Sync + 'static,
     fetch: impl Fn(K) -> F + 'static,
@@ -131,7 +130,7 @@ impl<T: Send + Sync + 'static> Fetch<T> {
         })
     }
 
-    /// `None` unless the last request for the current key succeeded.
+    /// Reads the response for the current key. Returns `None` unless the last request for that key succeeded.
     pub(crate) fn value<U>(self, read: impl FnOnce(&T) -> U) -> Option<U> {
         self.with(|load| match load {
             Load::Ready(value) => Some(read(value)),
@@ -149,7 +148,7 @@ impl<T: Send + Sync + 'static> Fetch<T> {
         self.requests.outcome()?.err()
     }
 
-    /// Like [`Self::error`], but keeps the error while a new key is loading. For keys that move with the clock.
+    /// Like [`Self::error`], but keeps the error while a new key is loading. Use it for keys that change with the clock.
     pub(crate) fn last_error(self) -> Option<ApiError> {
         self.requests.last_finished.get()?.outcome.err()
     }
@@ -177,7 +176,7 @@ impl<T: Send + Sync + 'static> Fetch<T> {
     }
 }
 
-/// Sends a request, and stores its response. If it is dropped, it stores nothing.
+/// A future that sends a request and stores its response. If the future is dropped, it stores nothing.
 type Loading = Pin<Box<dyn Future<Output = Outcome>>>;
 type Outcome = Result<(), ApiError>;
 
@@ -191,14 +190,14 @@ struct FinishedRequest {
 #[derive(Clone, Copy)]
 struct Requests {
     resource: LocalResource<()>,
-    /// Stands for the key: it increases whenever the key changes.
+    /// A number that stands in for the key. It increases whenever the key changes.
     key_number: Memo<u32>,
     last_finished: RwSignal<Option<FinishedRequest>>,
     is_running: RwSignal<bool>,
 }
 
 impl Requests {
-    /// `start` returns `None` without a key.
+    /// Starts running requests. `start` creates the request for the current key, and returns `None` if there is no key.
     fn new(key_number: Memo<u32>, start: Box<dyn Fn() -> Option<Loading>>) -> Self {
         let last_finished = RwSignal::new(None);
         let is_running = RwSignal::new(false);
@@ -241,7 +240,7 @@ impl Requests {
         }
     }
 
-    /// `None` until a request for the current key has finished. Reactive.
+    /// Returns how the last request for the current key ended, or `None` until one has finished. Reactive.
     fn outcome(self) -> Option<Outcome> {
         let current = self.key_number.get();
         let finished = self.last_finished.get()?;
@@ -249,7 +248,7 @@ impl Requests {
     }
 }
 
-/// Drops the request as soon as it is polled and no longer wanted. Leaves the waker of the task in `waker`.
+/// Runs `request` while `is_wanted` returns true, and drops it at the first poll after that. The task's waker is stored in `waker`, so that the caller can force such a poll.
 async fn run_while(
     mut request: Loading,
     is_wanted: impl Fn() -> bool,

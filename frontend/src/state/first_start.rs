@@ -52,7 +52,7 @@ pub(crate) fn follow_setup(
     })
 }
 
-/// Reactive.
+/// Whether the console is still waiting for its first cluster. Reactive.
 pub(crate) fn is_first_start() -> bool {
     expect_context::<Memo<Setup>>().get() == Setup::FirstStart
 }

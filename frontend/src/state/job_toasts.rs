@@ -1,4 +1,4 @@
-//! Toasts about jobs that have succeeded, or whose dialog is closed. The jobs run in the console either way.
+//! Shows toasts for jobs that have succeeded, and for jobs whose dialog is closed. A job keeps running in the console whether or not its dialog is open.
 
 use std::sync::Arc;
 
@@ -22,7 +22,7 @@ use crate::{api, text};
 struct FollowedJob {
     cluster: String,
     id: String,
-    /// The toast that says that it is running.
+    /// The ID of the toast that says that the job is running.
     toast: Option<u32>,
 }
 
@@ -46,7 +46,7 @@ pub(crate) fn show_job_toasts(
         }
     };
 
-    // Returns the cluster whose running jobs are followed.
+    // The effect returns the cluster whose running jobs it follows, so that its next run can compare with it.
     Effect::new(move |known_cluster: Option<Option<String>>| {
         let cluster = router.cluster();
         operations.all.read().as_ref()?;
@@ -120,7 +120,7 @@ fn has_succeeded(progress: &JobProgress) -> bool {
     progress.state == JobState::Done && progress.missing() == 0
 }
 
-/// Waits for the next frame, so that pages see the start of a job that has ended at once.
+/// Closes the dialog of a job at the next animation frame. The delay lets pages notice the start of a job that has ended immediately.
 fn close_dialog(reviews: Reviews, id: String) {
     request_animation_frame(move || {
         if reviews.shown_job.get_untracked() == Some(id) {
@@ -129,7 +129,7 @@ fn close_dialog(reviews: Reviews, id: String) {
     });
 }
 
-/// Only the plan says whether the job can be undone. Without it, the toast still leads to the results.
+/// Shows the toast for a successful job. It loads the plan, which alone says whether the job can be undone. If that fails, the toast still links to the results.
 async fn show_success(job: Operation, done: u32, reviews: Reviews, router: Router, toasts: Toasts) {
     let stored = api::stored_plan(&job.cluster, &job.id).await.ok();
     let can_undo = done > 0
@@ -162,7 +162,7 @@ async fn show_success(job: Operation, done: u32, reviews: Reviews, router: Route
     });
 }
 
-/// The new place of the open znode. `None` unless the plan has moved it within `cluster`.
+/// Returns the route to the new path of the open znode. Returns `None` unless the plan has moved that znode within `cluster`.
 fn moved_route(open: &Route, cluster: &str, plan: &OperationPlan) -> Option<Route> {
     let work = plan
         .job()
@@ -188,7 +188,7 @@ fn moved_route(open: &Route, cluster: &str, plan: &OperationPlan) -> Option<Rout
     Some(open.link(Page::Tree(Some(moved.to_string()))))
 }
 
-/// Leads to the target of an import, a copy or a move. Empty for other jobs.
+/// Returns the links to the target of an import, a copy or a move. Other jobs have none.
 pub(crate) fn transfer_links(cluster: &str, plan: &OperationPlan) -> Vec<ToastLink> {
     let transfer = plan
         .job()
@@ -216,7 +216,7 @@ pub(crate) fn transfer_links(cluster: &str, plan: &OperationPlan) -> Vec<ToastLi
     links
 }
 
-/// The stream may be behind, so only the console can say that a job is unknown.
+/// Stops following a job if the console no longer knows it. The console must be asked, because a job that is missing from the stream may only be late.
 async fn forget_if_unknown(
     followed: StoredValue<Vec<FollowedJob>>,
     cluster: String,
@@ -246,7 +246,7 @@ impl FollowedJob {
         }
     }
 
-    /// Returns whether the job must still be followed.
+    /// Shows or updates the toast of a job, and returns whether the job must still be followed.
     fn announce(
         &mut self,
         job: &Operation,
@@ -254,7 +254,7 @@ impl FollowedJob {
         router: Router,
         toasts: Toasts,
     ) -> bool {
-        // The answer to the execution can arrive before the stream has the start.
+        // The response to the execution can arrive before the stream reports that the job has started.
         let Some(progress) = &job.progress else {
             return true;
         };

@@ -6,11 +6,11 @@ use zooscope_protocol::action::operation::{Operation, OperationState};
 use crate::memo::memo;
 use crate::state::{Clock, CurrentUser, ViewHandle, use_view, views};
 
-/// All methods are reactive.
+/// The requests for approval and the jobs of all clusters. All methods read signals.
 #[derive(Clone, Copy)]
 pub(crate) struct Operations {
     view: ViewHandle<Vec<Operation>>,
-    /// The newest first, without expired requests. `None` until the stream has sent them.
+    /// All operations except expired requests, the newest first. It is `None` until the stream has sent them.
     pub(crate) all: Memo<Option<Vec<Operation>>>,
     user: CurrentUser,
 }
@@ -31,7 +31,7 @@ impl Operations {
         Self { view, all, user }
     }
 
-    /// Why the server has refused to send them.
+    /// Returns why the server has refused to send the operations, if it has.
     pub(crate) fn refusal(self) -> Option<String> {
         self.view.refusal()
     }
@@ -61,7 +61,7 @@ impl Operations {
         has_requests || self.user.with(|session| session.has_approval_rule) == Some(true)
     }
 
-    /// Counts the requests of others that the user may decide, and own ones that were approved.
+    /// Counts the requests that need the user's attention: other people's requests that the user may decide, and the user's own requests that were approved.
     pub(crate) fn pending_count(self) -> usize {
         let is_approver = self.user.with(|session| session.approver).unwrap_or(false);
 

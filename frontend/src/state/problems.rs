@@ -26,7 +26,7 @@ impl OpenProblems {
         Self { router, view }
     }
 
-    /// `None` unless the list is that of the cluster and the moment that the page shows. Reactive.
+    /// Reads the list of problems. Returns `None` unless the list belongs to the cluster and the moment that the page shows. Reactive.
     pub(crate) fn current<T>(self, read: impl FnOnce(&ProblemList) -> T) -> Option<T> {
         self.view.read_current(read)
     }
@@ -41,7 +41,7 @@ impl OpenProblems {
         self.view.read(read)
     }
 
-    /// The first match, the worst problem first. Reactive.
+    /// Returns the worst open problem that matches. Reactive.
     pub(crate) fn find(self, is_wanted: impl Fn(&ProblemRow) -> bool) -> Option<ProblemRow> {
         self.read(|list| {
             let mut problems = list.items.iter();

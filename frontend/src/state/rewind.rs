@@ -21,7 +21,7 @@ use crate::timeline::{
 };
 use crate::{api, text};
 
-/// How often the newest part of the charts is loaded. Short charts move faster, because each second is a large part of them.
+/// The shortest interval at which the newest part of the charts is reloaded. Charts of a short span are reloaded more often, because each second is a large part of them.
 const MIN_REFRESH_INTERVAL_MS: i64 = 2_000;
 const MAX_REFRESH_INTERVAL_MS: i64 = 10_000;
 const REFRESHES_PER_SPAN: i64 = 60;
@@ -58,7 +58,7 @@ struct ChartRequest {
     cluster: String,
     range: TimeRange,
     by: ContentionBy,
-    /// They can be several times as large as the map, and only the time bar and the timeline of a queue show them.
+    /// Whether to load the incidents too. They can be several times as large as the map, and only the time bar and the timeline of a queue show them.
     with_incidents: bool,
 }
 
@@ -68,11 +68,11 @@ struct Chart {
     axis: TimeRange,
     /// The time before the recording, if the map includes it.
     before_start: Option<RecordingGap>,
-    /// The gaps of the recording. The map may have more, because it is saved separately.
+    /// The gaps of the recording. The contention map may have more gaps, because it is saved separately.
     recording_gaps: Vec<RecordingGap>,
     thinned: Vec<ThinnedPeriod>,
     incidents: Vec<Incident>,
-    /// The start of the recording, if the map is shorter than requested because of it.
+    /// The start of the recording, if it is the reason why the map is shorter than requested.
     start: Option<Timestamp>,
 }
 
@@ -131,7 +131,7 @@ impl Chart {
         })
     }
 
-    /// The highest average of any row and column.
+    /// Returns the highest average number of waiters in any cell of the map.
     fn most_waiters(&self) -> f64 {
         let rows = self
             .map
@@ -144,9 +144,9 @@ impl Chart {
     }
 }
 
-/// The present, in steps that depend on the `start` of the recording. It stands still in a hidden tab, so that nothing is loaded there.
+/// Returns the present time, which advances in steps whose length depends on the `start` of the recording. It stands still in a hidden tab, so that nothing is loaded there.
 fn recent_time(clock: Clock, start: StoredValue<Option<Timestamp>>) -> Memo<Timestamp> {
-    /// The clock of the page does not tick exactly.
+    /// The tolerance for the page's clock, which does not tick at exact intervals.
     const TOLERANCE_MS: i64 = 200;
 
     memo(move |before: Option<&Timestamp>| {
@@ -155,7 +155,7 @@ fn recent_time(clock: Clock, start: StoredValue<Option<Timestamp>>) -> Memo<Time
             return now;
         };
 
-        // A step abandons the running requests, so a slow server gets the longest interval.
+        // Each step abandons the running requests. If one is still running, the server is slow and gets the longest interval.
         let interval = match start.get_value().filter(|_| !is_loading()) {
             Some(start) => (now.0 - start.0) / REFRESHES_PER_SPAN,
             None => MAX_REFRESH_INTERVAL_MS,
@@ -177,7 +177,7 @@ pub(crate) struct Rewind {
     clock: Clock,
     toasts: Toasts,
     range: Memo<TimeRange>,
-    /// The present, in steps at which charts are loaded again.
+    /// The present time, advancing only in the steps at which charts are reloaded.
     pub(crate) recent: Memo<Timestamp>,
     /// The part of the time axis that the user has zoomed to.
     pub(crate) zoom: Memo<Option<TimeRange>>,
@@ -270,14 +270,14 @@ impl Rewind {
         self.chart.last_value(|chart| read(&chart.map))
     }
 
-    /// Reads the last chart, unless it is of the cluster that was shown before. Reactive.
+    /// Reads the last loaded chart, unless it belongs to a cluster that was shown earlier. Reactive.
     fn with_chart<T>(self, read: impl FnOnce(&Chart) -> T) -> Option<T> {
         let cluster = self.router.cluster();
         self.chart
             .last_value(|chart| (chart.request.cluster == cluster).then(|| read(chart)))?
     }
 
-    /// Reads the newest incidents. Empty unless the page has the time bar, or may have the timeline of a queue. Reactive.
+    /// Reads the newest incidents. They are loaded only on pages that have the time bar or may have the timeline of a queue. Reactive.
     pub(crate) fn with_incidents<T: Default>(self, read: impl FnOnce(&[Incident]) -> T) -> T {
         self.with_chart(|chart| read(&chart.incidents))
             .unwrap_or_default()
@@ -288,7 +288,7 @@ impl Rewind {
         self.with_chart(|chart| chart.start)?
     }
 
-    /// Why there is no map. Reactive.
+    /// Returns why the contention map could not be loaded. Reactive.
     pub(crate) fn error(self) -> Option<String> {
         self.chart.last_error().map(|error| error.message())
     }
@@ -298,13 +298,13 @@ impl Rewind {
         self.clock.moment.get()
     }
 
-    /// The acquisitions per second of all locks, at the moment in the past that the page shows. A rewound view has no rates. Reactive.
+    /// Returns the acquisitions per second of all locks at the past moment that the page shows. They come from the map, because a rewound view has no rates. Reactive.
     pub(crate) fn recorded_rate(self) -> Option<f64> {
         let at = self.moment()?;
         self.with_map(|map| acquisition_rate_at(map, &map.acquisitions, at))?
     }
 
-    /// The chosen span or zoom, up to this second. Reactive.
+    /// Returns the range of the chosen span or zoom, exact to the current second. Reactive.
     pub(crate) fn chosen_range(self) -> TimeRange {
         let (range, now) = (self.range.get(), self.clock.present());
         match self.zoom.read().is_none() && range.to >= self.recent.get() {
@@ -336,7 +336,7 @@ impl Rewind {
             return;
         };
 
-        // Back returns to the whole span, not through each step.
+        // Only the first zoom adds a history entry, so that Back returns to the whole span at once.
         match self.zoom.get_untracked() {
             None => self.router.navigate(route.with(ZOOM, &zoom)),
             Some(_) => self.router.replace(route.with(ZOOM, &zoom)),
@@ -363,7 +363,7 @@ impl Rewind {
             .unwrap_or_default()
     }
 
-    /// The parts of the axis in which waits were not counted. Reactive.
+    /// Returns the left and right edge of each part of the axis in which waits were not counted. Reactive.
     pub(crate) fn unrecorded_sides(self) -> Vec<(f64, f64)> {
         let axis = self.axis();
         let sides = self.with_map(|map| {
@@ -374,7 +374,7 @@ impl Rewind {
         sides.unwrap_or_default()
     }
 
-    /// Reactive.
+    /// Returns the gap of the recording that contains the time `at`, if any. Reactive.
     pub(crate) fn gap_at(self, at: Timestamp) -> Option<RecordingGap> {
         self.with_chart(|chart| {
             let mut gaps = chart.recording_gaps.iter();
@@ -417,7 +417,7 @@ impl Rewind {
         self.open(untrack(|| self.clock.present()));
     }
 
-    /// Returns to the present. `false` if the page is live.
+    /// Returns the page to the present. The result is `false` if the page was already live.
     pub(crate) fn leave(self) -> bool {
         let route = self.router.route_untracked();
         let Some(route) = route.filter(|route| route.rewound_to().is_some()) else {

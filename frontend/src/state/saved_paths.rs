@@ -14,10 +14,10 @@ use crate::state::{CurrentUser, Toasts, browser_time_ms};
 
 #[derive(Clone, Copy)]
 pub(crate) struct SavedPaths {
-    /// `None` until the user is known.
+    /// The key in local storage, or `None` until the user is known.
     storage_key: Memo<Option<String>>,
     history: Memo<PathHistory>,
-    /// What the browser has refused to store, by key. Notifies after every change of the storage, too.
+    /// The histories that the browser has refused to store, by their storage key. This signal also notifies after every change of the storage.
     unstored: RwSignal<HashMap<String, PathHistory>>,
     router: Router,
     toasts: Toasts,
@@ -25,7 +25,7 @@ pub(crate) struct SavedPaths {
 
 impl SavedPaths {
     pub(crate) fn follow(router: Router, user: CurrentUser, toasts: Toasts) -> Self {
-        // The key names the user, because paths may be hidden from the next one who signs in.
+        // The key includes the user, because a path may be hidden from the next user who signs in.
         let storage_key = memo(move |_| {
             let subject = user.with(|session| session.subject.clone())?;
             let scope = serde_json::json!([console_url("/"), subject, router.cluster()]);
@@ -54,17 +54,17 @@ impl SavedPaths {
         self.storage_key.read().is_some()
     }
 
-    /// Reactive.
+    /// Returns the bookmarks, in the order in which they were added. Reactive.
     pub(crate) fn bookmarks(self) -> Vec<ZnodePath> {
         self.history.read().bookmarks().to_vec()
     }
 
-    /// Reactive.
+    /// Whether `path` has a bookmark. Reactive.
     pub(crate) fn is_bookmarked(self, path: &ZnodePath) -> bool {
         self.history.read().bookmarks().contains(path)
     }
 
-    /// The newest first, without bookmarks and without the znode that is open. Reactive.
+    /// Returns the recent visits, the newest first. Bookmarked paths and the open znode are left out. Reactive.
     pub(crate) fn recent(self, limit: usize) -> Vec<Visit> {
         let open_path = match self.router.route().map(|route| route.page) {
             Some(Page::Tree(path)) => path,
@@ -97,7 +97,7 @@ impl SavedPaths {
         self.change(|history| history.visit(path, Timestamp(browser_time_ms())));
     }
 
-    /// Starts from the stored history, which another tab may just have changed. Returns whether the result was stored.
+    /// Applies `change` to the history, and returns whether the result was stored. It reads the stored history first, because another tab may just have changed it.
     fn change(self, change: impl FnOnce(&mut PathHistory)) -> bool {
         let Some(key) = self.storage_key.get_untracked() else {
             return false;

@@ -25,9 +25,9 @@ pub(crate) struct ZnodeSearch {
     limit: usize,
     /// The merged results of all pages so far.
     pub(crate) found: RwSignal<SearchPage>,
-    /// Only a data directory knows them.
+    /// The deleted znodes that match. Only a data directory can report them.
     pub(crate) deleted: Fetch<Vec<Deletion>>,
-    /// Whether the search has paused before its end. Stays true while it continues.
+    /// Whether the search has paused before reaching its end. The flag stays set while the search is being continued.
     pub(crate) can_continue: RwSignal<bool>,
     /// Whether the data of large znodes is searched completely.
     pub(crate) all_data: RwSignal<bool>,
@@ -80,7 +80,7 @@ impl PageRequest {
 #[derive(Clone, Copy, PartialEq)]
 struct Budget {
     matches: usize,
-    /// Large znodes to read, and their bytes.
+    /// The number of large znodes that may still be read.
     znodes: u64,
     bytes: u64,
 }
@@ -94,7 +94,7 @@ impl Budget {
         }
     }
 
-    /// `None` if nothing is left after a page.
+    /// Returns the budget that remains after `page`, or `None` if it is used up.
     fn after(self, page: &SearchPage) -> Option<Self> {
         let left = Self {
             matches: self.matches.saturating_sub(page.items.len()),
@@ -153,12 +153,12 @@ impl ZnodeSearch {
         search
     }
 
-    /// Reactive.
+    /// Whether any results are still being loaded. Reactive.
     pub(crate) fn is_running(self) -> bool {
         self.request.with(Option::is_some) || self.deleted.is_running()
     }
 
-    /// Searches again, with all data of large znodes or only its beginning.
+    /// Switches between searching all data of large znodes and only its beginning, and searches again.
     pub(crate) fn toggle_all_data(self) {
         self.all_data.update(|all_data| *all_data = !*all_data);
         self.refresh();
@@ -214,7 +214,7 @@ impl ZnodeSearch {
     }
 }
 
-/// Deleted znodes are found only by their path.
+/// Searches for deleted znodes. They can be found only by their path.
 fn follow_deletions(query: Memo<Query>, limit: usize) -> Fetch<Vec<Deletion>> {
     let key = move || {
         let Query { cluster, text } = query.get();

@@ -14,12 +14,12 @@ use crate::router::{Page, Route, Router};
 
 const MAX_TOASTS: usize = 4;
 const MESSAGE_LIFETIME: Duration = Duration::from_secs(6);
-/// For a toast with a button or a link.
+/// How long a toast stays if it has a button or a link.
 const OFFER_LIFETIME: Duration = Duration::from_secs(20);
 
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Toasts {
-    /// With their IDs, the oldest first.
+    /// The visible toasts with their IDs, the oldest first.
     pub(crate) shown: RwSignal<Vec<(u32, Toast)>>,
     next: StoredValue<u32>,
 }
@@ -27,7 +27,7 @@ pub(crate) struct Toasts {
 #[derive(Clone)]
 pub(crate) struct ToastAction {
     pub(crate) label: &'static str,
-    /// Not a `Callback`, because a toast outlives the component or effect that shows it.
+    /// The function that the button runs. It is not a `Callback`, because a toast outlives the component or effect that shows it.
     pub(crate) run: Arc<dyn Fn() + Send + Sync>,
 }
 
@@ -36,7 +36,7 @@ pub(crate) struct ToastLink {
     pub(crate) label: &'static str,
     pub(crate) testid: &'static str,
     pub(crate) route: Route,
-    /// Of the audit entry.
+    /// The ID of the audit entry, if the link leads to one.
     pub(crate) id: Option<String>,
 }
 
@@ -67,7 +67,7 @@ pub(crate) struct Toast {
     pub(crate) caution: Option<String>,
     pub(crate) action: Option<ToastAction>,
     pub(crate) links: Vec<ToastLink>,
-    /// Opens the results of a job.
+    /// The button that opens the results of a job.
     pub(crate) details: Option<ToastAction>,
 }
 
@@ -83,7 +83,7 @@ impl Toast {
         }
     }
 
-    /// `None` if it does not expire on its page: only a plain success may be missed.
+    /// Returns how long the toast stays, or `None` if it stays as long as its page is open. Only a plain success expires, because the user must not miss anything else.
     fn lifetime(&self) -> Option<Duration> {
         if self.level != Level::Ok || self.caution.is_some() {
             return None;
@@ -98,7 +98,7 @@ impl Toast {
 }
 
 impl Toasts {
-    /// Warnings expire after the user has left their page. They don't go at once, because an action may itself open another page.
+    /// Creates the toasts, and lets warnings expire after the user has left their page. They don't disappear at once, because an action may itself open another page.
     pub(crate) fn follow(router: Router) -> Self {
         let toasts = Self::default();
         let page = memo(move |_| router.route().map(|route| (route.cluster, route.page)));
@@ -153,7 +153,7 @@ impl Toasts {
         });
     }
 
-    /// Returns the ID for [`Toasts::dismiss`].
+    /// Shows a toast with a message and an optional button, and returns its ID for [`Toasts::dismiss`].
     pub(crate) fn show(self, level: Level, message: String, action: Option<ToastAction>) -> u32 {
         self.push(Toast {
             action,
@@ -161,7 +161,7 @@ impl Toasts {
         })
     }
 
-    /// Returns the ID for [`Toasts::dismiss`].
+    /// Shows a toast, and returns its ID for [`Toasts::dismiss`].
     pub(crate) fn push(self, toast: Toast) -> u32 {
         let id = self.next.get_value();
         self.next.set_value(id.wrapping_add(1));
@@ -171,7 +171,7 @@ impl Toasts {
         }
 
         self.shown.update(|shown| {
-            // Successes make room first, so that they don't push out a warning.
+            // If there are too many toasts, a success is removed first, so that no warning is pushed out.
             if shown.len() >= MAX_TOASTS {
                 let success = shown.iter().position(|(_, old)| old.lifetime().is_some());
                 shown.remove(success.unwrap_or(0));
@@ -181,7 +181,7 @@ impl Toasts {
         id
     }
 
-    /// Waits for as long as the user points at the toasts, or has the focus in one.
+    /// Dismisses a toast after `delay`. It waits longer while the pointer or the focus is on the toasts.
     fn dismiss_after(self, id: u32, delay: Duration) {
         let expire = move || match find_element(".toasts:is(:hover, :focus-within)") {
             Some(_) => self.dismiss_after(id, MESSAGE_LIFETIME),

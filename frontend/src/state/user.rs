@@ -20,8 +20,7 @@ pub(crate) struct CurrentUser {
 }
 
 impl CurrentUser {
-    /// Reloads the user when permissions may have changed and when the stream was lost, because browsers don't tell
-    /// why a connection was refused.
+    /// Loads the user, and reloads it when permissions may have changed. It also reloads it when the stream is lost, because browsers don't tell why a connection was refused.
     pub(crate) fn follow(stream: Stream) -> Self {
         let user = Self {
             session: RwSignal::new(None),
@@ -45,7 +44,7 @@ impl CurrentUser {
             }
         });
 
-        // The browser may restore a page of a user who has signed out.
+        // The browser may restore this page from its cache after the user has signed out.
         let _ = window_event_listener_untyped("pageshow", move |event| {
             let restored = js_sys::Reflect::get(event.unchecked_ref(), &"persisted".into());
             if restored.is_ok_and(|restored| restored.is_truthy()) {
@@ -70,7 +69,7 @@ impl CurrentUser {
         self.session.read().as_ref().map(read)
     }
 
-    /// `false` until the user is known. Reactive.
+    /// Whether the user is an administrator. Returns `false` until the user is known. Reactive.
     pub(crate) fn is_administrator(self) -> bool {
         self.with(|session| session.role) == Some(Role::Admin)
     }
@@ -94,7 +93,7 @@ impl CurrentUser {
             .map(|ms| ms.saturating_add(since))
     }
 
-    /// Changes when permissions may have changed. Reactive.
+    /// Returns a number that changes whenever the user's permissions may have changed. Reactive.
     pub(crate) fn version(self) -> u64 {
         self.version.get()
     }

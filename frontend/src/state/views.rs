@@ -12,7 +12,7 @@ pub(crate) struct MatchingOverview {
 impl TypedView for MatchingOverview {
     type Content = Box<view::Overview>;
 
-    /// An empty query shares the view of the sidebar, which the server has made already.
+    /// Without a query, this is the same view that the sidebar uses, which the server has already computed.
     fn into_view(self) -> Option<View> {
         Some(match self.query.is_empty() {
             true => View::Overview,
