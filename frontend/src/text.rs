@@ -41,7 +41,7 @@ pub use self::tree::*;
 pub use self::users::*;
 pub use self::waits::*;
 
-// Connection.
+// Texts about the connection.
 pub const CONNECTING_BODY: &str = "The console has no ZooKeeper session yet. This page updates when it is connected. If the address is wrong, correct it where it was set: on the tab Clusters under Settings, with --zookeeper, or in the configuration file.";
 
 pub const OFFLINE_CAUSE: &str = "This page reconnects when the network is back.";
@@ -54,7 +54,7 @@ pub const NO_EVIDENCE_BODY: &str = "Nothing to show yet.";
 pub const READ_ONLY_ACTIONS: &str = "Read-only mode: actions are disabled.";
 pub const NO_EVIDENCE_NOTE: &str = "Unknown without live data.";
 
-// The files of a data directory.
+// Texts about the files of a data directory.
 pub const FILES_ACTIONS: &str = "The console shows files, so there are no actions.";
 pub const NEEDS_CLUSTER_BODY: &str =
     "The console shows the files of a data directory. This page needs a running cluster.";
@@ -67,7 +67,7 @@ pub const NO_CLIENTS_IN_FILES: &str = "The files have no client addresses.";
 
 pub const UPDATED: &str = "The console was updated. Reload this page to use the new version.";
 
-// Locks.
+// Texts about locks.
 pub const NO_LOCKS_BODY: &str = "Locks of kazoo, Curator and the ZooKeeper recipes are detected automatically. You can add others under Settings.";
 pub const FIRST_STEPS_BODY: &str = "Zooscope detects the locks and queues of kazoo, Curator and the ZooKeeper recipes by the names of their znodes. They appear here as soon as a client uses one. If your clients use other names, declare a recipe.";
 pub const NO_LOCK_BODY: &str = "No client holds or waits for this lock, or the path is not a lock. This page updates when a client arrives.";
@@ -78,7 +78,7 @@ pub const UNCERTAIN_RECIPE: &str =
     "The recipe is uncertain. To enable all actions, confirm on its page what it is.";
 pub const NOT_HOLDING: &str = "This client no longer holds the lock.";
 
-// Queues.
+// Texts about queues.
 pub const NO_QUEUES_BODY: &str = "Queues of kazoo, Curator and the ZooKeeper recipes are detected once they contain an item. Add one under Settings to see it while it is empty.";
 pub const ITEM_RETURNS: &str = "This item keeps coming back under new names.";
 pub const ITEM_GONE: &str = "This item is no longer in the queue.";
@@ -86,7 +86,7 @@ pub const ITEM_TAKEN: &str = "A consumer is processing this item.";
 pub const NO_QUEUE_BODY: &str =
     "No queue was detected at this path. This page updates when one is.";
 
-// Tree.
+// Texts about the tree.
 pub const NO_NODE_BODY: &str =
     "It was deleted or never created. This page updates when it is created.";
 pub const SORTED_BY_NAME: &str = "More than 10,000 children are sorted by name.";
@@ -102,7 +102,7 @@ pub const STAT_WITHHELD: &str = "Unknown. Without READ permission, ZooKeeper wit
 pub const PERSISTENT_HINT: &str = "ZooKeeper reports container and TTL znodes as persistent, too.";
 pub const NO_EARLIER_VALUES: &str = "The console has no earlier value of this znode.";
 
-// Editor.
+// Texts of the editor.
 pub const MEMBER_NOT_EDITABLE: &str =
     "This znode belongs to a lock or queue. Use the actions on its page.";
 pub const TOO_LARGE_TO_EDIT: &str = "Data of more than 16 MB cannot be edited.";
@@ -115,7 +115,7 @@ pub const COPY_UNSAVED: &str = "Copy your text to keep it.";
 pub const CONFLICT: &str = "You both changed the same lines. Choose which version to keep.";
 pub const MERGED: &str = "Both changes are merged.";
 
-/// `author` is unknown if the znode was not changed with this console.
+/// Says that a new version was saved during an edit. `author` is `None` if the znode was not changed with this console.
 pub fn saved_meanwhile(author: Option<&str>, new: i32, edited: i32) -> String {
     match author {
         Some(author) => {
@@ -125,11 +125,11 @@ pub fn saved_meanwhile(author: Option<&str>, new: i32, edited: i32) -> String {
     }
 }
 
-// Search.
+// Texts of the search.
 pub const SEARCH_LIMITS: &str = "All terms must match. The first 4 KiB of a znode's data are searched, and the rest on request. Compressed data is not searched.";
 pub const ALL_DATA_LIMITS: &str = "A search of all data pauses after 10,000 large znodes or 256 MiB. Compressed data is not searched.";
 
-// Review dialog.
+// Texts of the review dialog.
 pub const CHANGED_BODY: &str = "Nothing was changed. Review the new plan below, then accept it.";
 pub const GONE_BODY: &str = "The znode was deleted by someone else. This console did nothing.";
 pub const OUTCOME_UNKNOWN_BODY: &str = "The connection was lost during the action. It may have succeeded. It is safe to retry: the action never runs twice.";
@@ -169,7 +169,7 @@ pub fn queue_kind(kind: QueueKind) -> &'static str {
     }
 }
 
-/// A word and its explanation.
+/// Returns the word for a confidence level, and its explanation.
 pub fn confidence(confidence: Confidence) -> (&'static str, &'static str) {
     match confidence {
         Confidence::Declared => (
@@ -210,7 +210,7 @@ pub fn and_more(count: u32) -> String {
     format!("+{count}")
 }
 
-/// `19 clients are waiting`
+/// Returns a text such as `19 clients are waiting`.
 pub fn clients_wait(count: u32) -> String {
     many(u64::from(count), "client is waiting", "clients are waiting")
 }
@@ -231,7 +231,7 @@ pub fn shown_of(shown: usize, total: u32) -> String {
     )
 }
 
-/// The link to a list: `All 14 locks`.
+/// Returns the label of a link to a list, such as `All 14 locks`.
 pub fn all_of(count: u32, plural: &str) -> String {
     match count {
         0 | 1 => format!("All {plural}"),
@@ -266,7 +266,7 @@ pub fn search_progress(found: &SearchPage) -> String {
     }
 }
 
-/// `None` if no left-out subtree could have a match.
+/// Says which left-out subtrees were not searched. Returns `None` if none of them could have a match.
 pub fn not_searched(found: &SearchPage) -> Option<String> {
     let first = found.first_left_out.as_ref()?;
     let others = match found.left_out.saturating_sub(1) {
@@ -288,7 +288,7 @@ pub fn partly_searched(count: u64) -> String {
     format!("{large} Only the beginning was searched.")
 }
 
-/// `truncated` counts the znodes that were not searched completely.
+/// Returns the label of the button that searches all data. `truncated` is the number of znodes that were not searched completely.
 pub fn search_all_data(truncated: u64) -> String {
     match truncated {
         0 => "Search all data".to_owned(),
@@ -303,7 +303,7 @@ pub const NO_EVENTS_BODY: &str =
     "The console has no recent event here. New ones appear as they happen.";
 pub const OLDER_EVENTS_DROPPED: &str = "Older events are no longer kept.";
 
-/// The largest blind spot of the watch events.
+/// Returns a sentence about the most important changes that the watch events miss, if any.
 pub fn missing_events(info: &ClusterInfo) -> Option<&'static str> {
     if !info.capabilities.events {
         Some("These are the last changes in the files.")
@@ -337,12 +337,12 @@ pub fn needs_confirm(expected: &str, typed: &str) -> String {
     }
 }
 
-/// A sentence without the backticks around its code, for a tooltip or a cell of one line. Anywhere else, `prose` renders them.
+/// Removes the backticks around code from a sentence, for a tooltip or a one-line cell. Everywhere else, use `prose`, which renders the code.
 pub fn plain(sentence: &str) -> String {
     split_code(sentence).concat()
 }
 
-/// Text and code in turns, beginning with text. A backtick within a word, or without a partner, belongs to a name and stays.
+/// Splits a sentence into parts that alternate between text and code, beginning with text. A backtick inside a word or without a partner is part of a name, and is kept.
 pub fn split_code(sentence: &str) -> Vec<&str> {
     let opens = |at: usize| !sentence[..at].ends_with(char::is_alphanumeric);
     let closes = |at: usize| {
@@ -369,7 +369,7 @@ pub fn split_first_sentence(sentences: &str) -> Option<(&str, &str)> {
     (lead.matches('`').count() % 2 == 0).then(|| (&sentences[..=lead.len()], rest))
 }
 
-/// The verb, and the rest of the line.
+/// Describes one step of a plan. Returns its verb, and the rest of its line.
 pub fn step(step: &Step) -> (&'static str, String) {
     match step {
         Step::Pin { path, czxid } => (
@@ -450,7 +450,7 @@ pub fn step(step: &Step) -> (&'static str, String) {
     }
 }
 
-/// In words, and with the letters of `zkCli`.
+/// Describes ACL permissions in words and with the letters that `zkCli` uses.
 pub fn permissions(bits: u32) -> String {
     const PERMISSIONS: [(u32, char, &str); 5] = [
         (4, 'c', "create"),
@@ -471,7 +471,7 @@ pub fn permissions(bits: u32) -> String {
     }
 }
 
-/// As in `zkCli`, but without the hash of a password.
+/// Formats the scheme and the ID of an ACL entry as `zkCli` does, but without the password hash.
 pub fn grantee(scheme: &str, id: &str) -> String {
     match id.split_once(':') {
         Some((user, _)) if scheme == "digest" => format!("{scheme}:{user}"),
@@ -479,11 +479,11 @@ pub fn grantee(scheme: &str, id: &str) -> String {
     }
 }
 
-// Earlier values.
+// Texts about the earlier values of a znode.
 pub const INCOMPLETE_VALUE: &str = "Only the first 4,096 bytes of the earlier value are known.";
 pub const CHANGE_NOT_KEPT: &str = "The console no longer has the values before and after this change. It keeps them in limited memory, until it restarts or the znode is created again.";
 
-/// Between two values of a znode.
+/// Says which versions the console has missed between two known values of a znode.
 pub fn missed_versions(before: i32, after: i32) -> Option<String> {
     match after - before {
         ..=1 => None,

@@ -1,4 +1,4 @@
-//! Actions on locks and items, and the audit log.
+//! Texts about actions on locks and items, and about the audit log.
 
 use zooscope_protocol::ActionKind;
 use zooscope_protocol::action::audit::{AuditEntry, AuditKind, AuditOutcome, AuditPhase};
@@ -10,7 +10,7 @@ use zooscope_protocol::action::{Due, ExecutionResult, ReturnPosition, WarningCod
 use crate::format::{format_duration_seconds, format_number};
 use crate::text::{many, plain, split_first_sentence};
 
-/// The path or the session follows it.
+/// Returns the title of the review dialog. The dialog appends the path or the session to it.
 pub fn review_title(kind: ActionKind) -> &'static str {
     match kind {
         ActionKind::Requeue | ActionKind::GiveBack | ActionKind::Replay => "Requeue an item in",
@@ -79,7 +79,7 @@ pub fn result_message(kind: ActionKind, path: &str) -> String {
     template.replace("{}", path)
 }
 
-/// Says what an action that is done has not achieved. `None` for a complete success.
+/// Says what a completed action has not achieved. Returns `None` for a complete success.
 pub fn shortfall(result: &ExecutionResult, excluded: u32) -> Option<String> {
     match result.gone {
         Some(false) => Some(STILL_HOLDS.to_owned()),
@@ -101,7 +101,7 @@ pub fn displaced_client(kind: ActionKind, name: Option<&str>) -> Option<String> 
     })
 }
 
-/// For a job that has processed all its `count` items.
+/// Returns the message for a job that has processed all of its `count` items.
 pub fn job_result(kind: ActionKind, count: u32, scope: &str) -> String {
     let items = many(count.into(), "item", "items");
     let znodes = many(count.into(), "znode", "znodes");
@@ -117,15 +117,14 @@ pub fn job_result(kind: ActionKind, count: u32, scope: &str) -> String {
     }
 }
 
-/// The part of a warning that a dialog shows above its folded details, which have all of it. `None` for a warning that
-/// is the same for most plans, or only elaborates on another one.
+/// Returns the part of a warning that a dialog shows outside its folded details. The details have the whole text. Returns `None` for a warning that is the same for most plans, or only elaborates on another one.
 pub fn risk(code: WarningCode, warning: &str) -> Option<&str> {
     match code {
         WarningCode::AgeResets
         | WarningCode::SequenceNumberReused
         | WarningCode::UnknownApplication
         | WarningCode::UnknownConsumers => None,
-        // These state the risk first, and then explain it.
+        // These warnings state the risk in their first sentence, and then explain it.
         WarningCode::CopiesGone
         | WarningCode::CopiesSecrets
         | WarningCode::EphemeralsBecomePersistent
@@ -217,7 +216,7 @@ pub fn is_destructive(kind: ActionKind) -> bool {
     }
 }
 
-// Asking a holder to release.
+// Texts about asking a holder to release its lock.
 pub const WAITING_FOR_HOLDER: &str =
     "The holder has been asked. Waiting up to ten seconds for it to release the lock.";
 const STILL_HOLDS: &str = "The holder still has the lock after ten seconds. Stop its client, or release the lock by force.";
@@ -231,7 +230,7 @@ pub fn remedy_title(kind: RemedyKind) -> &'static str {
     }
 }
 
-/// The safest first. A holder that can be asked finishes its work, so that is safer than stopping it.
+/// Returns the remedies, the safest first. Asking a holder is safer than stopping it, because it can then finish its work.
 pub fn remedy_order(can_ask: bool) -> Vec<RemedyKind> {
     match can_ask {
         true => vec![RemedyKind::Revoke, RemedyKind::Stop, RemedyKind::Release],
@@ -276,7 +275,7 @@ pub fn pod_warning(remedy: &Remedy) -> Option<String> {
     }
 }
 
-/// All of the advice, for the tooltip of its line.
+/// Returns the full advice of a remedy, for the tooltip of its one-line summary.
 pub fn remedy_advice(remedy: &Remedy) -> String {
     plain(&as_sentence(&remedy.why.to_string()))
 }
@@ -313,11 +312,11 @@ pub fn capitalized(text: &str) -> String {
     first.chain(characters).collect()
 }
 
-// Adding an item.
+// Texts about adding an item.
 pub const PUT_BODY: &str =
     "Consumers process it like any other item. You can review the plan before it is added.";
 
-// Editing an ACL.
+// Texts about editing an ACL.
 pub const ACL_UNKNOWN: &str = "The console is not allowed to read this ACL.";
 pub const ACL_WITHOUT_ADMIN: &str = "At least one entry needs the ADMIN permission.";
 
@@ -328,10 +327,10 @@ pub fn znode_and_below(below: u64) -> String {
     format!("This znode and the {} below it", format_number(below))
 }
 
-// Dead letters.
+// Texts about dead letters.
 pub const NO_DEAD_LETTERS_BODY: &str = "Dead letters stay here until they are requeued or deleted.";
 
-// Jobs.
+// Texts about jobs.
 pub const JOB_UNKNOWN: &str = "The console no longer tracks this job. It may have restarted. See the audit log for the results.";
 
 pub fn searched_items(shown: usize, depth: u32) -> String {
@@ -356,7 +355,7 @@ pub fn job_action_title(action: &JobAction) -> &'static str {
     }
 }
 
-/// The path of the queue or subtree follows it.
+/// Returns the title of a job. The caller appends the path of the queue or subtree to it.
 pub fn job_title(kind: ActionKind) -> &'static str {
     match kind {
         ActionKind::Requeue => "Requeue items in",
@@ -429,7 +428,7 @@ pub fn job_toast(job: &Operation, progress: &JobProgress) -> String {
 
 pub const NULL_DATA: &str = "The data is null. ZooKeeper keeps this apart from empty data.";
 
-/// Replaces "Unchanged" for a znode whose stat is withheld.
+/// The text that replaces "Unchanged" for a znode whose stat is withheld.
 pub const CHANGES_UNKNOWN: &str = "Changes of its data are unknown";
 pub const DATA_MASKED: &str =
     "The configuration hides this data. It is stored, so that the znode can be restored.";

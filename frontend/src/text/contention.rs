@@ -1,4 +1,4 @@
-//! The words of the ranking of locks, and of a slow lock's page.
+//! Texts for the ranking of locks, and for the page of a slow lock.
 
 use zooscope_protocol::Timestamp;
 use zooscope_protocol::fact::wait_cause::{WaitCauseCode, format_factor};
@@ -18,7 +18,7 @@ pub const POSSIBLE_STANDBYS: &str =
 pub const UNSEEN_WAITERS: &str =
     "Waits at a lock of one znode cannot be seen, and are not included.";
 
-/// A smaller change of an average is mostly chance.
+/// The smallest factor that is reported as a change. A smaller change of an average is mostly chance.
 const MIN_FACTOR: f64 = 1.3;
 
 /// Formats times as briefly as a chart of `range` allows.
@@ -41,7 +41,7 @@ impl ChartTimes {
         time.get(part).unwrap_or_default().to_owned()
     }
 
-    /// `since 14:40`, or `from 14:40 to 14:46`.
+    /// Describes a period as `since 14:40` or `from 14:40 to 14:46`.
     pub fn period(self, from: Timestamp, to: Option<Timestamp>) -> String {
         match to.or((!self.is_present).then_some(self.range.to)) {
             Some(to) => format!("from {} to {}", self.time(from), self.time(to)),
@@ -53,7 +53,7 @@ impl ChartTimes {
         self.period(change.since, change.until)
     }
 
-    /// `in the last 12 min`, or `from 14:00 to 15:00`.
+    /// Describes the whole range as `in the last 12 min` or `from 14:00 to 15:00`.
     pub fn whole(self) -> String {
         match self.is_present {
             true => format!("in the last {}", chart_span(self.range.span_ms())),
@@ -62,7 +62,7 @@ impl ChartTimes {
     }
 }
 
-/// `52%`. Only nothing is `0%`, and only everything is `100%`.
+/// Formats a share as a percentage, such as `52%`. It never rounds a share to `0%` or to `100%`.
 pub fn share(share: f64) -> String {
     match share * 100.0 {
         ..=0.0 => "0%".to_owned(),
@@ -72,7 +72,7 @@ pub fn share(share: f64) -> String {
     }
 }
 
-/// `↑ 15×` or `↓ 2×`, and whether it is a rise. `None` if the two hardly differ.
+/// Returns the factor of a change, such as `↑ 15×` or `↓ 2×`, and whether it is a rise. Returns `None` if the two values hardly differ.
 pub fn change(before: f64, after: f64) -> Option<(String, bool)> {
     let is_rise = after > before;
     let (low, high) = (before.min(after), before.max(after));
@@ -89,7 +89,7 @@ pub fn change(before: f64, after: f64) -> Option<(String, bool)> {
     Some((text, is_rise))
 }
 
-/// `Since 14:40, 6.7 clients waited on average, up from 2.6.`
+/// Returns a sentence such as `Since 14:40, 6.7 clients waited on average, up from 2.6.`
 pub fn average_waiting(period: &str, average: Option<f64>, before: Option<f64>) -> String {
     let period = capitalized(period);
     let Some(average) = average else {
@@ -114,7 +114,7 @@ pub fn give_up_share(figures: &TurnFigures) -> Option<f64> {
     Some(figures.gave_up? as f64 / figures.requests?.max(1) as f64)
 }
 
-/// The headline of a page, which lacks the column title that explains the short one.
+/// Returns the headline for the page of a slow lock. It can be longer than the one in the table, where the column title supplies the context.
 pub fn slow_headline(explanation: &WaitExplanation) -> String {
     match explanation.main_code() {
         Some(WaitCauseCode::MainHolder) => format!("{} of the waiting", explanation.headline),
@@ -123,7 +123,7 @@ pub fn slow_headline(explanation: &WaitExplanation) -> String {
     }
 }
 
-/// The sentences below that headline. `waiting` is the average of the whole range.
+/// Returns the sentences below the headline of a slow lock. `waiting` is the average number of waiters over the whole range.
 pub fn slow_sentences(
     explanation: &WaitExplanation,
     waiting: Option<f64>,
@@ -134,7 +134,7 @@ pub fn slow_sentences(
         None => waiting.map(|_| average_waiting(&times.whole(), waiting, None)),
     };
 
-    // The sentence about a main holder would only repeat its headline.
+    // The sentence about a main holder is left out, because it would only repeat the headline.
     let causes = explanation.causes.iter();
     let causes = causes.filter(|cause| cause.code() != WaitCauseCode::MainHolder);
     let sentences = start.into_iter().chain(causes.map(ToString::to_string));

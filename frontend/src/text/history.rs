@@ -1,4 +1,4 @@
-//! The past: the time bar, timelines and incidents.
+//! Texts about the past, for the time bar, timelines and incidents.
 
 use zooscope_protocol::history::event::ContenderEnd;
 use zooscope_protocol::history::{Direction, FamilyStatistics, ThinnedPeriod};
@@ -28,7 +28,7 @@ pub fn full_detail_since(time: &str) -> String {
     format!("Every recorded hold is kept since {time}.")
 }
 
-/// What a timeline lacks. `None` without thinned periods.
+/// Says what a timeline lacks because it was thinned out. Returns `None` if there are no thinned periods.
 pub fn thinned_periods(
     periods: &[ThinnedPeriod],
     time: impl Fn(Timestamp) -> String,
@@ -43,7 +43,7 @@ pub fn thinned_periods(
     ))
 }
 
-/// The rate of a family, and what its percentiles cover. `path` is that of the page.
+/// Describes the acquisition rate of a family, and what its percentiles cover. `path` is the path that the page is about.
 pub fn family_statistics(all: &FamilyStatistics, path: &ZnodePath) -> String {
     if all.recorded_ms == 0 {
         return "No figures are available for this period.".to_owned();
@@ -73,7 +73,7 @@ pub fn no_further_change(direction: Direction) -> &'static str {
     }
 }
 
-/// `today, 7h 02m ago` or `2026-03-04, 2d 05h ago`
+/// Formats a day and its age, such as `today, 7h 02m ago` or `2026-03-04, 2d 05h ago`.
 pub fn day_and_age(at: Timestamp, now: Timestamp, offset_minutes: i64) -> String {
     let day = |at: Timestamp| format_timestamp(at.0, offset_minutes)[..10].to_owned();
     let day = if day(at) == day(now) {
@@ -84,7 +84,7 @@ pub fn day_and_age(at: Timestamp, now: Timestamp, offset_minutes: i64) -> String
     format!("{day}, {} ago", format_duration(at.millis_until(now)))
 }
 
-/// `start` is the beginning of the recording.
+/// Says how long ago the recording began. `start` is its beginning.
 pub fn history_start(start: Timestamp, now: Timestamp) -> String {
     match start.millis_until(now) {
         ..60_000 => "Recording has just started.".to_owned(),
@@ -92,7 +92,7 @@ pub fn history_start(start: Timestamp, now: Timestamp) -> String {
     }
 }
 
-/// `03:00 – 03:15`, with seconds for short ranges and with the day for long ones.
+/// Formats a range such as `03:00 – 03:15`. A short range also has seconds, and a long one has the date.
 pub fn time_range(range: TimeRange, offset_minutes: i64) -> String {
     let part = match range.span_ms() {
         ..600_000 => 11..19,
@@ -113,7 +113,7 @@ pub fn chart_span(millis: i64) -> String {
     }
 }
 
-/// `40 s`, `5 min` or `2 h`, for round values.
+/// Formats a round duration in one unit, such as `40 s`, `5 min` or `2 h`.
 pub fn round_duration(millis: u64) -> String {
     match millis / 1_000 {
         seconds if seconds >= 3_600 && seconds % 3_600 == 0 => format!("{} h", seconds / 3_600),
@@ -156,7 +156,7 @@ pub fn contender_end(end: ContenderEnd) -> String {
     text.to_owned()
 }
 
-/// `others` is the number of earlier holders that ended the same way.
+/// Says that a holder lost the lock when its session expired. `others` is the number of earlier holders that lost it the same way.
 pub fn expired_holder(client: &str, time: &str, others: usize) -> String {
     let earlier = match others {
         0 => String::new(),
@@ -171,7 +171,7 @@ pub fn expired_holder(client: &str, time: &str, others: usize) -> String {
     )
 }
 
-/// `None` is a moment without data.
+/// Describes the state of a lock at one moment. `moment` is `None` if there is no data for it.
 pub fn lock_moment(moment: Option<&LockMoment>) -> String {
     let Some(moment) = moment else {
         return "No data.".to_owned();
@@ -204,7 +204,7 @@ mod tests {
     use super::*;
     use crate::timeline::HOUR_MS;
 
-    /// 2026-03-04 05:00:00 UTC.
+    /// The current time in these tests, which is 2026-03-04 05:00:00 UTC.
     const NOW: Timestamp = Timestamp(1_772_600_400_000);
 
     #[test]

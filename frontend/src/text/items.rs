@@ -45,7 +45,7 @@ pub fn item_suffix(name: &str) -> String {
     }
 }
 
-/// `at 14:21:05`, or the bounds of a change in a gap.
+/// Formats the time of a change, such as `at 14:21:05`. For a change in a gap of the recording, it gives the earliest and latest possible time.
 pub fn change_time(
     at: Timestamp,
     bounds: Option<TimeBounds>,
@@ -61,7 +61,7 @@ pub fn change_time(
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ItemStep {
     pub at: Timestamp,
-    /// Replaces `at` if the step happened in a gap.
+    /// The earliest and latest possible time, if the step happened in a gap of the recording. They are shown instead of `at`.
     pub between: Option<TimeBounds>,
     pub label: String,
     pub note: Option<String>,
@@ -111,7 +111,7 @@ pub fn item_action(action: &ItemAction) -> String {
     )
 }
 
-/// Never says that the item was processed.
+/// Says how an item has left the queue. The text never claims that the item was processed.
 pub fn item_departure(item: &LeftItem) -> String {
     match (&item.removed_by, item.returns) {
         (Some(action), _) => item_action(action),
@@ -123,7 +123,7 @@ pub fn item_departure(item: &LeftItem) -> String {
     }
 }
 
-/// The names of the consumers that had the item, the first one first.
+/// Returns the names of the consumers that had the item, in the order in which they took it.
 pub fn item_consumers(item: &LeftItem) -> Vec<String> {
     let names = item
         .claims
@@ -134,7 +134,7 @@ pub fn item_consumers(item: &LeftItem) -> Vec<String> {
         .collect()
 }
 
-/// `znodes` are those of one item, the oldest first. Of many, only the first and the last have lines of their own.
+/// Returns the steps in the life of one item. `znodes` are the znodes that it has had, the oldest first. If there are many, only the first and the last get their own steps.
 pub fn item_story(znodes: &[LeftItem]) -> Vec<ItemStep> {
     let mut steps = Vec::new();
 

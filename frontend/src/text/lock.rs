@@ -1,4 +1,4 @@
-//! The words of a lock's page.
+//! Texts for the page of a lock.
 
 use zooscope_protocol::finding::holds::HoldDoubt;
 use zooscope_protocol::text::duration::format_usual_hold;
@@ -34,7 +34,7 @@ pub enum HeadlinePart {
     WaiterCount(String),
 }
 
-/// Who holds the lock, and how many clients wait. `lock` must have its first holders.
+/// Returns the headline that says who holds the lock and how many clients wait. `lock` must include its first holders.
 pub fn lock_headline(lock: &Lock, blame: &Blame) -> Vec<HeadlinePart> {
     let words = |text: &str| HeadlinePart::Words(text.to_owned());
     // In a shared lock, only some of the contenders behind the holder may be blocked.
@@ -55,7 +55,7 @@ pub fn lock_headline(lock: &Lock, blame: &Blame) -> Vec<HeadlinePart> {
         (None, None) => None,
     };
 
-    // The other holders of a shared directory have other resources.
+    // If several resources share one lock directory, the other holders hold other resources.
     let others = match blocker.is_some() && lock.kind == LockKind::Mutex && lock.capacity.is_none()
     {
         true => 0,
@@ -119,8 +119,7 @@ pub fn lock_headline(lock: &Lock, blame: &Blame) -> Vec<HeadlinePart> {
     parts
 }
 
-/// `1.6 s`, or `under 0.5 s, estimated`. `None` without evidence, and for a lock with shared holds: there it measures how long the first
-/// holder stays first.
+/// Formats the usual hold time, such as `1.6 s` or `under 0.5 s, estimated`. Returns `None` if it is unknown. It also returns `None` for a lock with shared holds, where the figure only measures how long the first holder stays first.
 pub fn usual_hold(lock: &Lock) -> Option<String> {
     if lock.kind.has_shared_holds() {
         return None;
@@ -132,7 +131,7 @@ pub fn usual_hold(lock: &Lock) -> Option<String> {
     ))
 }
 
-/// The label of the blocker's bar. `None` unless both the hold and the usual one were measured.
+/// Returns the label of the blocker's bar, which compares its hold with the usual hold. Returns `None` unless both were measured.
 pub fn overdue_hold(lock: &Lock, now: Timestamp) -> Option<String> {
     let is_measured = lock.held_seen && !lock.usual_hold_estimated && !lock.kind.has_shared_holds();
     let usual_ms = lock.usual_hold_ms.filter(|_| is_measured)?;
@@ -149,12 +148,12 @@ pub fn overdue_hold(lock: &Lock, now: Timestamp) -> Option<String> {
 pub struct LockWords {
     pub holding: &'static str,
     pub waiting: &'static str,
-    /// The title of the present line.
+    /// The title above the current holders and waiters.
     pub line: &'static str,
     pub throughput: &'static str,
-    /// What the throughput counts.
+    /// The word for the events that the throughput counts.
     pub acquisitions: &'static str,
-    /// Before the duration of the present hold.
+    /// The words before the duration of the current hold.
     pub held_for: &'static str,
     pub hold_time: &'static str,
     pub wait_time: &'static str,
@@ -196,7 +195,7 @@ pub fn lock_words(kind: LockKind) -> LockWords {
     }
 }
 
-/// Why it was detected as a lock or an election. `None` if an operator cannot know better.
+/// Says why the path was detected as a lock or as an election. Returns `None` if there is nothing that an operator could correct.
 pub fn kind_reason(lock: &Lock) -> Option<&'static str> {
     Some(match (lock.kind, lock.kind_evidence) {
         (LockKind::Mutex, KindEvidence::Layout) => "Detected as a lock from its znodes.",
@@ -241,7 +240,7 @@ mod tests {
         }
     }
 
-    /// The blocker is in brackets.
+    /// Returns the headline as plain text, with the blocker in square brackets.
     fn headline(lock: &Lock, blame: &Blame) -> String {
         let text = |part| match part {
             HeadlinePart::Blocker(name) => format!("[{name}]"),

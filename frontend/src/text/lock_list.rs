@@ -11,9 +11,9 @@ pub const WAITERS_UNKNOWN_HINT: &str =
 pub const NO_FAMILY_BODY: &str =
     "No lock with this pattern exists. ZooKeeper may have removed their empty directories.";
 
-/// The headline of the list. The first part has the colour of the problem, and is empty without one.
+/// Returns the headline of the list in two parts. The first part is shown in the colour of the problem, and is empty if there is no problem.
 pub fn locks_headline(overview: &Overview) -> (String, String) {
-    // The waiters at an overloaded lock come and go every second.
+    // Overloaded locks are counted separately, because their waiters come and go every second.
     let overloaded = overview.top_locks.iter().filter(|lock| {
         let problems = lock
             .findings
@@ -67,7 +67,7 @@ pub fn kind_note(lock: &Lock) -> String {
     parts.join(", ")
 }
 
-/// `31 held, 2 contended`
+/// Describes the use of a family, such as `31 held, 2 contended`.
 pub fn family_use(family: &LockFamily) -> String {
     let held = format_number(family.held.into());
 

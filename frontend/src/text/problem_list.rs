@@ -6,13 +6,13 @@ use super::many;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct OpenCount {
     pub all: usize,
-    /// `None` if it is not known.
+    /// The number of critical problems, or `None` if it is not known.
     pub critical: Option<usize>,
-    /// Whether more may match than were loaded.
+    /// Whether more problems may match than were loaded.
     pub is_lower_bound: bool,
 }
 
-/// The first part has the colour of the worst problem.
+/// Returns the headline in two parts. The first part is shown in the colour of the worst problem.
 pub fn problems_headline(count: OpenCount) -> (String, String) {
     let bound = if count.is_lower_bound {
         "At least "

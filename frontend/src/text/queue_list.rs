@@ -9,7 +9,7 @@ use zooscope_protocol::{FindingCode, Queue, QueueKind, QueueState};
 use super::{capitalized, many, queue_kind, queue_state};
 use crate::format::format_rate;
 
-/// The line below the state of a queue. A running duration stands between its two texts.
+/// The line below the state of a queue. It consists of two texts with a running duration between them.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct QueueRowDetail {
     pub before: String,
@@ -17,7 +17,7 @@ pub struct QueueRowDetail {
     pub after: String,
 }
 
-/// The headline of the list. The first part has the colour of the problem, and is empty without one.
+/// Returns the headline of the list in two parts. The first part is shown in the colour of the problem, and is empty if there is no problem.
 pub fn queues_headline(totals: &QueueTotals) -> (String, String) {
     if totals.with_problem == 0 {
         return (String::new(), "No queue problems detected".to_owned());
@@ -70,7 +70,7 @@ pub fn queue_row_detail(queue: &Queue, problem: Option<&ProblemRow>) -> QueueRow
         return detail;
     }
 
-    // The pause may have begun before the console started.
+    // The consumers may have stopped before the console started.
     if let (Some(QueueState::Stopped | QueueState::NotKnownYet), Some(since)) =
         (queue.state, queue.stalled_since)
     {
@@ -127,7 +127,7 @@ fn problem_detail(queue: &Queue, problem: &ProblemRow) -> Option<QueueRowDetail>
     }
 }
 
-/// Without the unit.
+/// Converts a rate per second to items per minute, and formats it without the unit.
 pub fn items_per_minute(per_second: Option<f64>) -> String {
     format_rate(per_second.map(|rate| rate * 60.0))
 }

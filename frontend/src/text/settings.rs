@@ -1,4 +1,4 @@
-//! The limits of a path, and the receivers of alerts.
+//! Texts about the limits of a path, and about the receivers of alerts.
 
 use zooscope_protocol::Severity;
 use zooscope_protocol::api::settings::{
@@ -26,7 +26,7 @@ fn seconds(value: u32) -> String {
     format_duration_seconds(u64::from(value) * 1_000).replace(' ', "\u{a0}")
 }
 
-/// The highest value, and whether it still grows. `None` without a usable measurement.
+/// Returns the highest value seen for a limit, with a sentence that says whether it is still growing. Returns `None` without a usable measurement.
 pub fn highest_seen(seen: SeenValue) -> Option<(u32, String)> {
     let highest = seen.present.max(seen.earlier).filter(|value| *value > 0)?;
 
@@ -41,7 +41,7 @@ pub fn highest_seen(seen: SeenValue) -> Option<(u32, String)> {
     Some((highest, sentence))
 }
 
-/// `stated` gives the seconds of each limit. `None` if there are no incidents to compare with.
+/// Says how many past incidents the entered limits would have prevented. `stated` returns each limit in seconds. Returns `None` if there are no incidents to compare with.
 pub fn spared_incidents(
     incidents: &[PastIncident],
     stated: impl Fn(Limit) -> Option<u32>,

@@ -1,4 +1,4 @@
-//! Comparisons, imports, copies and moves.
+//! Texts about comparisons, imports, copies and moves.
 
 use zooscope_protocol::tree::compare::{ShownData, TreeSource, Upload};
 
@@ -35,7 +35,7 @@ pub fn upload_summary(upload: &Upload) -> String {
     }
 }
 
-/// `null`, `empty` or `1.5 kB`.
+/// Formats the size of a value as `null`, `empty` or `1.5 kB`.
 pub fn data_size(data: &ShownData) -> String {
     match (&data.bytes, data.size) {
         (None, _) => "null".to_owned(),

@@ -1,39 +1,39 @@
-//! Users, permissions and approvals.
+//! Texts about users, permissions and approvals.
 
 use zooscope_protocol::access::auth::SignInError;
 use zooscope_protocol::action::operation::{Operation, OperationState};
 use zooscope_protocol::{AuthMode, Environment, Role};
 
-// Sign-in.
+// Texts of the sign-in page.
 pub const SIGN_IN_PROXY_BODY: &str = "This console expects its reverse proxy to sign users in. Open it through the proxy and try again.";
 pub const KEY_REQUIRED_BODY: &str =
     "The user who started this console can print a link with the key: `zooscope link`.";
 
-// User menu.
+// Texts of the user menu.
 pub const STEP_UP_BODY: &str =
     "Some actions require that you have confirmed your identity recently.";
 pub const STEP_UP_PROVIDER_BODY: &str =
     "Confirm your identity in the new tab, then come back and continue.";
 
-// Sessions.
+// Texts about the user's sign-in sessions.
 pub const SIGN_INS_BODY: &str =
     "These are your active sessions. If you don't recognise one, end it and change your password.";
 
-// Stopped actions.
+// Texts about stopping all actions.
 pub const FREEZE_BODY: &str = "Nobody can change any cluster until an administrator resumes actions. All users see your name and reason. Live data continues.";
 
-// Review dialog.
+// Texts of the review dialog.
 pub const NEEDS_ANOTHER_BODY: &str = "After an administrator or another approver has approved your request, you can execute the action.";
 pub const REQUEST_WAITS_BODY: &str = "An administrator or another approver decides. You can close this dialog: the request stays on the Approvals page.";
 pub const REJECTED_REQUEST: &str =
     "This request was rejected. Change the reason to make a new request.";
 
-// Approvals.
+// Texts of the Approvals page.
 pub const NO_APPROVALS_BODY: &str = "Actions and jobs that need the approval of a second person appear here. Requests expire after ten minutes.";
 pub const CHANGED_SINCE_REQUEST: &str =
     "This has changed since the request and cannot be approved. The requester must ask again.";
 
-/// Errors of the identity provider's redirect.
+/// Returns the message for an error in the redirect from the identity provider.
 pub fn sign_in_error(reason: SignInError) -> &'static str {
     match reason {
         SignInError::Unreachable => {

@@ -1,4 +1,4 @@
-//! Sessions, waits, findings and recipes.
+//! Texts about sessions, waits, findings and recipes.
 
 use zooscope_protocol::FindingCode;
 use zooscope_protocol::stream::view::WaitEdge;
@@ -7,7 +7,7 @@ use zooscope_protocol::tree::recipe::{DeclaredKind, IdentityDecoder, RecipeKind}
 use crate::format::format_number;
 use crate::text::{lock_kind, many, queue_kind};
 
-// Sessions.
+// Texts about sessions.
 pub const NO_SESSIONS_BODY: &str =
     "Sessions appear here when they create an ephemeral znode, for example to acquire a lock.";
 pub const NO_SESSION_BODY: &str =
@@ -21,7 +21,7 @@ pub const TIMEOUT_HINT: &str = "The session ends if its client sends no heartbea
 pub const NOT_CONNECTED_HINT: &str =
     "This session is not connected to any server. It ends after its timeout.";
 
-// Waits.
+// Texts about waits.
 pub const NO_WAITS_BODY: &str =
     "Clients appear here when they wait for a lock that another client holds.";
 pub const GRAPH_KEYS: &str =
@@ -29,7 +29,7 @@ pub const GRAPH_KEYS: &str =
 pub const ROOT_BLOCKER_HINT: &str =
     "Blocks other clients and waits for no lock itself. Start here.";
 
-// Problems.
+// Texts about problems.
 pub const NO_SUCH_PROBLEM: &str = "This problem was not found. Very brief problems are not recorded, and all others are kept for 14 \
                                    days.";
 pub const NO_PROBLEMS_BODY: &str =
@@ -40,7 +40,7 @@ pub const PROBLEM_UNCONFIRMED: &str =
 pub const PROBLEM_UNWATCHED: &str = "Zooscope can no longer see it, so it may still exist.";
 pub const PROBLEM_TOO_NEW: &str = "This problem is too new to trigger alerts.";
 
-// Recipes.
+// Texts about recipes.
 pub const LIKELY_LOCK: &str =
     "The console knows this only by the shape of its znodes, so it proposes no release.";
 pub const LIKELY_QUEUE: &str =
@@ -59,7 +59,7 @@ pub fn blocked_count(count: u32) -> String {
     format!("{} blocked", format_number(u64::from(count)))
 }
 
-/// Has the placeholder `{age}`.
+/// Returns the title of a deadlock. It contains the placeholder `{age}`, which the caller replaces.
 pub fn deadlock_title(clients: usize) -> String {
     match clients {
         ..=2 => "Deadlock for {age}".to_owned(),
@@ -91,7 +91,7 @@ pub fn omitted_sessions(count: u32) -> String {
     )
 }
 
-/// For screen readers.
+/// Describes a node of the wait graph for screen readers.
 pub fn node_label(name: &str, holds: usize, waits: usize) -> String {
     let mut parts = vec![name.to_owned()];
     if holds > 0 {
@@ -115,7 +115,7 @@ pub fn recipe_kind(kind: RecipeKind) -> &'static str {
     }
 }
 
-/// Each kind with its value in a form, and its label.
+/// The kinds that a setting can declare, each with its value in the form and its label.
 pub const DECLARED_KINDS: [(Option<DeclaredKind>, &str, &str); 10] = [
     (None, "detected", "As detected"),
     (Some(DeclaredKind::Mutex), "mutex", "Lock"),
@@ -140,10 +140,10 @@ pub const DECLARED_KINDS: [(Option<DeclaredKind>, &str, &str); 10] = [
         "Priority queue",
     ),
 ];
-/// So many of [`DECLARED_KINDS`] need no names of members.
+/// The number of entries at the start of [`DECLARED_KINDS`] for which the user need not give the names of members.
 pub const SIMPLE_KINDS: usize = 5;
 
-/// Each decoder with its value in a form, and its label.
+/// The decoders for client names, each with its value in the form and its label.
 pub static IDENTITIES: [(IdentityDecoder, &str, &str); 4] = [
     (IdentityDecoder::Utf8, "utf8", "znode data (text)"),
     (
