@@ -1,23 +1,23 @@
-//! The means and rates of the contention map, and its levels.
+//! Computes averages, rates and colour levels from the contention map.
 
 use zooscope_protocol::Timestamp;
 use zooscope_protocol::history::ContentionMap;
 
 use crate::timeline::{RATE_WINDOW_MS, Shape, Steps, TimeRange, columns};
 
-/// The lowest scale, so that a single waiter does not fill a row.
+/// The smallest upper end of the scale, so that a single waiter does not fill a row.
 const MIN_TOP: f64 = 8.0;
-/// The share of a row that keeps short waits visible.
+/// The smallest height of a bar, as a share of its row. It keeps short waits visible.
 const MIN_HEIGHT: f64 = 0.1;
 /// The newest waits reach the map within this time.
 const MAX_DELAY_MS: u64 = 2_000;
 
-/// A colour of the map.
+/// One colour level of the contention map.
 #[derive(Debug)]
 pub struct HeatLevel {
     pub class: &'static str,
     pub label: &'static str,
-    /// The lowest average number of waiters.
+    /// The lowest average number of waiters that gets this colour.
     from: f64,
 }
 
@@ -29,7 +29,7 @@ pub const HEAT_LEVELS: [HeatLevel; 4] = [
     HeatLevel { class: "heat-4", label: "16+", from: 15.5 },
 ];
 
-/// The part of the `requested` range that a map shows. It ends with the recorded columns, if only the last moment is missing.
+/// Returns the part of the `requested` range that a map shows. If only the last few moments are not recorded yet, the axis ends with the recorded columns.
 pub fn map_axis(map: &ContentionMap, requested: TimeRange) -> TimeRange {
     let recorded = map.recorded_ms.iter().rposition(|millis| *millis > 0);
     let end = recorded.map(|last| Timestamp(map.from.0 + (last as i64 + 1) * map.column_ms as i64));
@@ -47,7 +47,7 @@ pub fn average_waiters(map: &ContentionMap, blocked_ms: &[u64]) -> Steps {
     per_recorded_time(map, blocked_ms, 1, 1.0)
 }
 
-/// The same for all locks. Like the present number of waiters, it includes those at possible elections.
+/// Returns the average number of waiters at all locks in each column. Like the live number of waiters, it includes the waiters at possible elections.
 pub fn all_waiters(map: &ContentionMap) -> Steps {
     let mut blocked_ms = map.total.clone();
     for row in &map.possible_elections {
@@ -58,7 +58,7 @@ pub fn all_waiters(map: &ContentionMap) -> Steps {
     average_waiters(map, &blocked_ms)
 }
 
-/// Acquisitions per second. Each value covers some seconds, because the count in a short column is mostly chance.
+/// Returns the acquisitions per second. Each value is averaged over several seconds, because the count in a short column is mostly chance.
 pub fn acquisition_rates(map: &ContentionMap, acquisitions: &[u64]) -> Steps {
     const MIN_WINDOW_MS: u64 = 5_000;
     const WINDOWS_PER_MAP: u64 = 40;
@@ -67,7 +67,7 @@ pub fn acquisition_rates(map: &ContentionMap, acquisitions: &[u64]) -> Steps {
     per_recorded_time(map, acquisitions, window_ms, 1_000.0)
 }
 
-/// Acquisitions per second in the window of a live rate that ends at `at`. `None` if the columns are wider than that window.
+/// Returns the acquisitions per second just before `at`, averaged over the same window as a live rate. Returns `None` if the columns are wider than that window.
 pub fn acquisition_rate_at(
     map: &ContentionMap,
     acquisitions: &[u64],
@@ -82,8 +82,9 @@ pub fn acquisition_rate_at(
     (millis > 0).then(|| sum as f64 * 1_000.0 / millis as f64)
 }
 
-/// The sum for each `unit_ms` of recorded time. A column with less than `window_ms` of it takes in its neighbours, the earlier
-/// ones first, but never across an unrecorded column.
+/// Converts the `sums` of the columns to values per `unit_ms` of recorded time.
+///
+/// A column with less than `window_ms` of recorded time is averaged with its neighbours, the earlier ones first. The average never reaches across an unrecorded column.
 fn per_recorded_time(map: &ContentionMap, sums: &[u64], window_ms: u64, unit_ms: f64) -> Steps {
     let recorded = |column: usize| {
         let millis = *map.recorded_ms.get(column).filter(|millis| **millis > 0)?;
@@ -109,7 +110,7 @@ fn per_recorded_time(map: &ContentionMap, sums: &[u64], window_ms: u64, unit_ms:
     Steps::of_columns(map.from, map.column_ms, &values)
 }
 
-/// Height and colour both show the waiters. `highest` is that of all rows, which share one linear scale.
+/// Returns the bars of one row, whose height and colour both show the number of waiters. `highest` is the maximum of all rows, because they share one linear scale.
 pub fn heat_shapes(waiters: &Steps, range: TimeRange, highest: f64) -> Vec<Shape> {
     let class_of = |waiters: f64| {
         let level = HEAT_LEVELS.iter().rfind(|level| waiters >= level.from);

@@ -1,4 +1,4 @@
-//! The findings of a lock that its timeline shows by itself.
+//! Identifies the findings of a lock that its timeline already makes visible.
 
 use zooscope_protocol::finding::FindingRole;
 use zooscope_protocol::{Finding, FindingCode};

@@ -28,7 +28,7 @@ pub struct HistogramScale {
 }
 
 impl HistogramScale {
-    /// From 0.1 s to a minute, and further for the buckets that are not empty and for the longest mark.
+    /// Creates a scale from 0.1 s to one minute. It is extended to include all buckets that are not empty, and the longest mark.
     pub fn new(counts: &[u32], longest_mark_ms: u64) -> Self {
         const MARGIN: usize = 3;
 
@@ -43,7 +43,7 @@ impl HistogramScale {
         }
     }
 
-    /// From 0 to [`CHART_WIDTH`].
+    /// Returns the horizontal position of a duration, from 0 to [`CHART_WIDTH`].
     pub fn position(self, millis: u64) -> f64 {
         self.place(histogram_position(millis))
             .clamp(0.0, CHART_WIDTH)
@@ -53,7 +53,7 @@ impl HistogramScale {
         (bucket - self.first as f64) / (self.end - self.first) as f64 * CHART_WIDTH
     }
 
-    /// Positions and texts.
+    /// Returns the position and the text of each label of the axis.
     pub fn labels(self) -> Vec<(f64, &'static str)> {
         let labels = LABELS
             .iter()
@@ -82,7 +82,7 @@ impl HistogramScale {
         format!("{path}V{HEIGHT}")
     }
 
-    /// One path with all bars. A single duration among many stays visible.
+    /// Returns one SVG path with all bars. Bars have a minimum height, so that a single duration among many stays visible.
     pub fn bars(self, counts: &[u32]) -> String {
         const MIN_HEIGHT: f64 = 0.8;
 

@@ -1,4 +1,4 @@
-//! One lane for each client of a lock. The present line comes from the stream, and everything before it from the recording.
+//! Builds one lane for each client of a lock. The current holders and waiters come from the stream, and everything before them from the recording.
 
 use std::collections::HashMap;
 
@@ -13,32 +13,32 @@ use crate::timeline::{DAY_MS, Span, TimeRange, without_gaps};
 
 const MIN_AUTO_SPAN_MS: i64 = 5 * 60_000;
 const MAX_AUTO_SPAN_MS: i64 = 7 * DAY_MS;
-/// The time before a long hold that shows how the lock worked until then.
+/// How much time before a long hold is included, to show how the lock worked until then.
 const CONTEXT_MS: i64 = 10 * 60_000;
 
 /// The name of a client, and a number that tells apart the members with that name, such as the threads of one process.
 pub type LaneKey = (String, usize);
 
-/// The row of one client. Its spans are over, and sorted by their start.
+/// The row of one client in the timeline. Its spans have all ended, and are sorted by their start.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Lane {
     pub key: LaneKey,
-    /// With the port.
+    /// The client's address, including the port.
     pub address: Option<String>,
     pub session: Option<SessionId>,
-    /// `None` if the client neither holds nor waits now.
+    /// The client's place in the current line, or `None` if it neither holds nor waits now.
     pub place: Option<Place>,
     pub waits: Vec<Span>,
-    /// Waits that reached the threshold.
+    /// The waits that reached the threshold for a long wait.
     pub long_waits: Vec<Span>,
     pub holds: Vec<Span>,
-    /// Unusually long holds that made a client wait until the threshold.
+    /// The unusually long holds during which another client's wait reached the threshold for a long wait.
     pub long_holds: Vec<Span>,
-    /// An empty span at the end of each wait that the client gave up.
+    /// The moments at which the client gave up a wait, each as a span of zero length.
     pub failed_attempts: Vec<Span>,
 }
 
-/// A client's place in the present line.
+/// A client's place in the current line of holders and waiters.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Place {
     pub member: Member,
@@ -48,7 +48,7 @@ pub struct Place {
     pub since: Timestamp,
     /// Whether `since` is from the recording. The lock itself only knows when its first holder acquired it.
     pub is_acquisition_recorded: bool,
-    /// The lane of the member for which it waits.
+    /// The lane of the member that this client waits for.
     pub waits_for: Option<LaneKey>,
 }
 
@@ -61,7 +61,7 @@ impl Place {
     }
 }
 
-/// The holders, then the waiters in their order.
+/// Returns the holders, followed by the waiters in their order.
 fn places(line: &LockDetail) -> impl Iterator<Item = (&Member, usize, Timestamp)> {
     let lock = line.lock.as_deref();
     let held_since = lock.and_then(|lock| lock.held_since);
@@ -78,7 +78,7 @@ fn places(line: &LockDetail) -> impl Iterator<Item = (&Member, usize, Timestamp)
     holders.chain(waiters.map(|(index, waiter)| (waiter, index, waiter.created)))
 }
 
-/// The last five minutes, or more to show the present holds and waits from their start. `recorded_since` cuts off an empty beginning.
+/// Returns the automatic range: the last five minutes, or more if that is needed to show the current holds and waits from their start. The empty time before `recorded_since` is cut off.
 pub fn auto_range(
     line: &LockDetail,
     recorded_since: Option<Timestamp>,
@@ -88,7 +88,7 @@ pub fn auto_range(
     range_since(oldest, recorded_since, now)
 }
 
-/// The last five minutes, or more to show the time since `oldest` and some time before it.
+/// Returns the last five minutes, or a longer range if that is needed to show `oldest` and some time before it.
 pub fn range_since(
     oldest: Option<Timestamp>,
     recorded_since: Option<Timestamp>,
@@ -100,7 +100,7 @@ pub fn range_since(
     let start = recorded_since.map_or(now, |since| since.min(now));
     let recorded = TimeRange::ending_at(now, with_context).fitted(Some(start));
 
-    // A line that is older than the recording is still shown whole.
+    // Holds and waits that began before the recording are still shown in full.
     let span = match recorded.span_ms() >= age {
         true => recorded.span_ms(),
         false => age + age / 10,
@@ -108,10 +108,10 @@ pub fn range_since(
     TimeRange::ending_at(now, span.max(recorded.span_ms()))
 }
 
-/// Gives half of the picture to the work after a recent action, until the usual range does so. `None` at other times.
+/// Returns a short range after a recent action, so that the time since the action fills half of the chart. Returns `None` if there is no such action, or once the usual range shows as much.
 pub fn range_after_action(acted_at: Option<Timestamp>, now: Timestamp) -> Option<TimeRange> {
     const MIN_SPAN_MS: i64 = 20_000;
-    /// The clock of the page ticks once a second, so a new mark may be ahead of it.
+    /// How far a new mark may be ahead of the page's clock, which ticks only once a second.
     const MAX_LEAD_MS: i64 = 2_000;
 
     let age = now.0 - acted_at?.0;
@@ -120,18 +120,18 @@ pub fn range_after_action(acted_at: Option<Timestamp>, now: Timestamp) -> Option
         .then(|| TimeRange::ending_at(now, (2 * age).max(MIN_SPAN_MS)))
 }
 
-/// What the lanes are made of.
+/// The data from which the lanes are built.
 #[derive(Clone, Copy, Debug)]
 pub struct LaneSources<'a> {
     /// The lock at `now`. `None` if the range ends earlier.
     pub line: Option<&'a LockDetail>,
     pub timeline: Option<&'a LockTimeline>,
-    /// For its kind and its usual hold.
+    /// The lock, from which its kind and its usual hold time are taken.
     pub lock: Option<&'a Lock>,
     pub now: Timestamp,
 }
 
-/// The holders and waiters in their order. The other clients follow: former blockers, those that they blocked, and the rest by name.
+/// Builds the lanes. The current holders and waiters come first, in their order. They are followed by former blockers, then by the clients that those blocked, and then by the rest, sorted by name.
 pub fn lanes(sources: LaneSources<'_>) -> Vec<Lane> {
     let mut lanes = sources.line.map(present_lanes).unwrap_or_default();
     let present = lanes.len();
@@ -217,7 +217,7 @@ impl LaneIndex {
         index
     }
 
-    /// Adds a lane for a new client. The session comes first, because the recording may not know the address that names a client.
+    /// Returns the index of a contender's lane, and adds a lane if the client is new. The session is looked up before the name, because the recording may not know the address after which a client is named.
     fn row_of(&mut self, contender: &RecordedContender, lanes: &mut Vec<Lane>) -> usize {
         let session = contender
             .session
@@ -266,7 +266,7 @@ fn add_recording(lanes: &mut Vec<Lane>, timeline: &LockTimeline, sources: LaneSo
             place.is_acquisition_recorded = true;
         }
 
-        // The stream is ahead of the recording, so it decides where the present bar begins.
+        // The stream is ahead of the recording, so the stream decides where the bar of the current hold or wait begins.
         let present = lane.place.as_ref().filter(|_| present_row.is_some());
         let end = present.map_or_else(|| limits.end(contender), |place| place.since);
         let is_present = present.is_some();
@@ -286,7 +286,7 @@ fn add_recording(lanes: &mut Vec<Lane>, timeline: &LockTimeline, sources: LaneSo
         }
 
         match acquired.map(|acquired| (acquired, end.max(acquired))) {
-            // One of several holders may have acquired the lock before it became the first.
+            // One of several holders may have acquired the lock before it became the first holder.
             Some((start, end)) if is_present && start == end => {}
             Some(hold) if limits.is_long_hold(hold) => lane.long_holds.extend(recorded(hold)),
             Some(hold) => lane.holds.extend(recorded(hold)),
@@ -303,9 +303,9 @@ fn add_recording(lanes: &mut Vec<Lane>, timeline: &LockTimeline, sources: LaneSo
     }
 }
 
-/// Whether a waiter left by itself while the holders stayed. One that left together with a holder may have held the lock briefly.
+/// Whether a waiter gave up, which means that it left while the holders stayed. A waiter that left together with a holder does not count, because it may have held the lock briefly.
 fn has_given_up(waiter: &RecordedContender, timeline: &LockTimeline, kind: LockKind) -> bool {
-    /// A client that gets a lease at once also looks like a waiter for a moment.
+    /// The shortest wait for a lease that can count as giving up. A client that gets a lease at once also looks like a waiter for a moment.
     const MIN_LEASE_WAIT_MS: u64 = 500;
 
     let Some(left) = waiter.ended.filter(|_| waiter.ended_between.is_none()) else {
@@ -337,11 +337,11 @@ fn has_given_up(waiter: &RecordedContender, timeline: &LockTimeline, kind: LockK
 
 /// Decides where recorded spans end, and which are too long.
 struct Limits {
-    /// Nothing is known after it about a contender that is not in the present line.
+    /// The time after which nothing is known about a contender, unless it is a current holder or waiter.
     known_until: Timestamp,
-    /// When the present holder acquired the lock, if it excludes all others.
+    /// The time at which the current holder acquired the lock, if that holder excludes all others.
     taken_over: Option<Timestamp>,
-    /// `None` if waiters may be standbys.
+    /// The duration from which a wait counts as long, or `None` if the waiters may be standbys.
     long_wait_ms: Option<u64>,
     usual_hold_ms: u64,
     long_waits: Vec<Span>,
@@ -395,12 +395,12 @@ impl Limits {
     }
 }
 
-/// The members of a group or a barrier are only present. They acquire nothing.
+/// Whether this kind of lock has holds. The members of a group or a barrier are only present, and acquire nothing.
 pub fn has_holds(kind: LockKind) -> bool {
     !matches!(kind, LockKind::Group | LockKind::Barrier)
 }
 
-/// Whether its contenders are known to take turns, unlike standbys and members.
+/// Whether the lock's contenders are known to take turns, unlike the standbys of an election or the members of a group.
 fn has_waiters(lock: &Lock) -> bool {
     let takes_turns = matches!(
         lock.kind,
@@ -409,8 +409,7 @@ fn has_waiters(lock: &Lock) -> bool {
     takes_turns && lock.kind_evidence != KindEvidence::Missing
 }
 
-/// Whether the lock changes hands so quickly that its lanes would jump if they followed the line. Long lists follow it anyway, to keep
-/// the holder in view.
+/// Whether the lock changes hands so quickly that its lanes would jump around if they were sorted by the current line. It returns `false` for a long list, which must follow the line anyway to keep the holder in view.
 pub fn is_line_fleeting(lock: &Lock, lane_count: usize, now: Timestamp) -> bool {
     const SHORT_HOLD_MS: u64 = 3_000;
     const VISIBLE_LANES: usize = 8;
@@ -430,7 +429,7 @@ pub fn is_line_fleeting(lock: &Lock, lane_count: usize, now: Timestamp) -> bool 
         && lane_count <= VISIBLE_LANES
 }
 
-/// The best match, because clients can share a session or a name.
+/// Returns the lane that best matches a client. Several lanes can match, because clients can share a session or a name.
 pub fn lane_of_client(lanes: &[Lane], name: &str, session: Option<SessionId>) -> Option<LaneKey> {
     let likeness = |lane: &&Lane| {
         (
@@ -442,7 +441,7 @@ pub fn lane_of_client(lanes: &[Lane], name: &str, session: Option<SessionId>) ->
     (likeness(&best) != (false, false)).then(|| best.key.clone())
 }
 
-/// Keeps the order of `before` for the lanes that it has. New lanes follow them.
+/// Sorts `keys` in the order that they had in `before`. New lanes come last.
 pub fn in_previous_order(before: &[LaneKey], mut keys: Vec<LaneKey>) -> Vec<LaneKey> {
     let rows: HashMap<&LaneKey, usize> = before.iter().zip(0..).collect();
     keys.sort_by_cached_key(|key| rows.get(key).copied().unwrap_or(usize::MAX));

@@ -1,4 +1,4 @@
-//! The data of a lock's timeline. Contenders that still exist end `now`.
+//! Computes figures from the recorded timeline of a lock. A contender that still exists is treated as if it ended at `now`.
 
 use std::cmp::Reverse;
 
@@ -35,7 +35,7 @@ impl WorstHold {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LockMoment {
     pub holders: Vec<String>,
-    /// The longest time that one of them has had the lock.
+    /// The longest time for which any of the holders has held the lock.
     pub held_ms: u64,
     /// Whether `held_ms` may be too short, because the console did not see the start of a hold.
     pub is_lower_bound: bool,
@@ -64,7 +64,7 @@ fn overlap((start, end): Span, (other_start, other_end): Span) -> u64 {
     length((start.max(other_start), end.min(other_end)))
 }
 
-/// Removes what happened after `moment`. The recording returns each contender whole, also if it outlasts the range.
+/// Removes what happened after `moment`. This is needed because the recording returns each contender in full, even if it outlasts the requested range.
 pub fn clip_at(timeline: &mut LockTimeline, moment: Timestamp) {
     timeline
         .contenders
@@ -81,7 +81,7 @@ pub fn clip_at(timeline: &mut LockTimeline, moment: Timestamp) {
     }
 }
 
-/// When a user of the console took the lock from a holder, with the holder's name. The oldest first.
+/// Returns each time at which a user of the console took the lock from a holder, with that holder's name, the oldest first.
 pub fn forced_releases(timeline: &LockTimeline, range: TimeRange) -> Vec<(Timestamp, String)> {
     let release = |contender: &RecordedContender| {
         let is_forced =
@@ -97,7 +97,7 @@ pub fn forced_releases(timeline: &LockTimeline, range: TimeRange) -> Vec<(Timest
     releases
 }
 
-/// `None` if no client waited for a holder.
+/// Returns the hold that caused the most waiting, or `None` if no client waited for a holder.
 pub fn worst_hold(timeline: &LockTimeline, now: Timestamp) -> Option<WorstHold> {
     let waits: Vec<Span> = timeline
         .contenders
@@ -131,7 +131,7 @@ pub fn worst_hold(timeline: &LockTimeline, now: Timestamp) -> Option<WorstHold> 
     })
 }
 
-/// `None` in a gap.
+/// Returns the state of the lock at the time `at`, or `None` if that time is in a gap of the recording.
 pub fn lock_at(timeline: &LockTimeline, at: Timestamp) -> Option<LockMoment> {
     let in_gap = timeline
         .gaps
@@ -171,7 +171,7 @@ pub fn lock_at(timeline: &LockTimeline, at: Timestamp) -> Option<LockMoment> {
 
 /// The midpoint of the longest peak of waiters. `None` if no client waited.
 pub fn busiest_moment(timeline: &LockTimeline, now: Timestamp) -> Option<Timestamp> {
-    /// Ordered by time, and the end of a wait before the start of another.
+    /// The start or the end of a wait. Changes sort by time, and at the same time an end comes before a start.
     #[derive(PartialEq, Eq, PartialOrd, Ord)]
     struct Change {
         at: Timestamp,
@@ -246,7 +246,7 @@ pub(super) mod tests {
         }
     }
 
-    /// ann holds from 100 to 700; bob waits from 200, cid from 300.
+    /// Builds a timeline in which ann holds the lock from 100 to 700, bob waits from 200, and cid waits from 300.
     pub(in crate::timeline) fn timeline() -> LockTimeline {
         LockTimeline {
             is_queue: false,
@@ -270,7 +270,7 @@ pub(super) mod tests {
         }
     }
 
-    /// Nothing is recorded from 400 to 500.
+    /// Builds the same timeline with a gap in the recording from 400 to 500.
     pub(in crate::timeline) fn timeline_with_gap() -> LockTimeline {
         let gap = RecordingGap {
             since: Timestamp(400),

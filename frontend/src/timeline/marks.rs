@@ -24,8 +24,7 @@ pub fn mark_shapes(range: TimeRange, marks: &[EnsembleMark]) -> Vec<Shape> {
     marks.iter().filter(is_visible).map(shape).collect()
 }
 
-/// The line of each label, or `None` if there is no room for it. Labels are given by their left and right edge; the first
-/// ones are placed first.
+/// Assigns each label to a line of text so that no labels overlap. A label gets `None` if there is no room for it. Each label is given by its left and right edge, and earlier labels take precedence.
 pub fn label_lines(labels: &[(f64, f64)], line_count: usize) -> Vec<Option<usize>> {
     let mut lines: Vec<Option<usize>> = Vec::new();
 

@@ -12,41 +12,41 @@ use crate::format::{contender_name, member_name};
 use crate::timeline::shapes::HEIGHT;
 use crate::timeline::{Shape, Span, TimeRange, without_gaps};
 
-/// The row of one session.
+/// The lane of one consumer's session.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ConsumerLane {
-    /// Stays the same when the console learns the name.
+    /// The key of the lane. It stays the same when the console learns the consumer's name.
     pub key: String,
     pub name: String,
     pub session: Option<SessionId>,
-    /// The item that it has had for the longest, and since when.
+    /// The item that the consumer has held the longest, and the time since when.
     pub item: Option<(String, Timestamp)>,
     pub is_stuck: bool,
     pub claims: Vec<Span>,
     /// Past claims that were an incident.
     pub long_claims: Vec<Span>,
-    /// The end of its last claim, if the cause is known.
+    /// When and how the consumer's last claim ended, if the cause is known.
     pub last_end: Option<(Timestamp, ContenderEnd)>,
-    /// Set if that end was in a gap.
+    /// The earliest and latest possible time of `last_end`, if it was in a gap of the recording.
     pub last_end_between: Option<TimeBounds>,
-    /// The claims that ended in the last minute of the range. `None` if some may be missing.
+    /// The number of claims that ended in the last minute of the range, or `None` if some may be missing.
     pub per_minute: Option<f64>,
 }
 
-/// The present claims come from the stream, and earlier ones from the recording.
+/// The data from which the consumers' lanes are built. The current claims come from the stream, and earlier ones from the recording.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct ConsumerSources<'a> {
-    /// The oldest first.
+    /// The current claims, the oldest first.
     pub claims: &'a [Claim],
     /// The names of the items that have been taken for too long.
     pub stuck_items: &'a [String],
-    /// The name of each claim that was an incident, and a time at which it was.
+    /// For each claim that became an incident, its name and a time during that incident.
     pub incidents: &'a [(String, Timestamp)],
     pub timeline: Option<&'a LockTimeline>,
     pub recorded_since: Timestamp,
 }
 
-/// Stuck consumers come first, then those that were stuck, then the others by name.
+/// Builds one lane for each consumer. Stuck consumers come first, then those that were stuck earlier, then the others by name.
 pub fn consumer_lanes(sources: ConsumerSources<'_>) -> Vec<ConsumerLane> {
     let mut lanes = HashMap::new();
     if let Some(timeline) = sources.timeline {
@@ -134,7 +134,7 @@ fn add_recorded_claims(
     }
 }
 
-/// The last minute, or its part since the last gap. `None` if that is too short, or lacks claims.
+/// Returns the period over which rates are measured: the last minute, or the part of it since the last gap. Returns `None` if that period is too short, or if some of its claims are missing.
 fn rate_window(timeline: &LockTimeline, recorded_since: Timestamp) -> Option<TimeRange> {
     const MIN_WINDOW_MS: u64 = 10_000;
 
@@ -167,7 +167,7 @@ pub struct WaitScale {
 }
 
 impl WaitScale {
-    /// Covers at least 1 to 10 seconds.
+    /// Creates a scale that has room for all dots, and covers at least 1 to 10 seconds.
     pub fn new(dots: &[ItemDot]) -> Self {
         const MARGIN: f64 = 0.3;
 
@@ -178,12 +178,12 @@ impl WaitScale {
         }
     }
 
-    /// From 0 at the top to 1 at the bottom.
+    /// Returns the vertical position of a wait, from 0 at the top to 1 at the bottom.
     fn share(self, millis: u64) -> f64 {
         (self.top - decades(millis)) / (self.top - self.bottom)
     }
 
-    /// The texts, each with its distance from the top as a share of the height.
+    /// Returns the labels of the scale, each with its distance from the top as a share of the height.
     pub fn labels(self) -> Vec<(f64, &'static str)> {
         let labels = WAIT_LABELS
             .iter()
@@ -193,7 +193,7 @@ impl WaitScale {
             .collect()
     }
 
-    /// A dot is a very short line with round ends, so that it stays round in a stretched chart.
+    /// Returns the SVG shapes of the dots. Each dot is a very short line with round ends, so that it stays round in a stretched chart.
     pub fn shapes(self, range: TimeRange, dots: &[ItemDot]) -> Vec<Shape> {
         let mut plain = String::new();
         let mut chains: BTreeMap<u64, Vec<String>> = BTreeMap::new();
@@ -223,7 +223,7 @@ fn decades(millis: u64) -> f64 {
     (millis.max(1) as f64).log10()
 }
 
-/// The chain that a poison item continues: the only one with a znode that left when this one was added.
+/// Returns the chain of returns that a poison item continues. That is the chain with a znode that left at about the time when the item was `added`. Returns `None` unless exactly one chain fits.
 pub fn continued_chain(dots: &[ItemDot], added: Timestamp) -> Option<u64> {
     const MAX_DISTANCE_MS: u64 = 2_000;
 

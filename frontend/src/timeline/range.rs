@@ -47,7 +47,7 @@ impl TimeRange {
         }
     }
 
-    /// The time between two moments in any order, but at least two seconds.
+    /// Returns the range between two moments, which may be given in either order. The range is at least two seconds long.
     pub fn between(one: Timestamp, other: Timestamp) -> Self {
         let span = one.0.saturating_sub(other.0).saturating_abs();
         Self::ending_at(one.max(other), span.clamp(MIN_SPAN_MS, MAX_SPAN_MS))
@@ -76,7 +76,7 @@ impl TimeRange {
         Self::ending_at(Timestamp(at.0 + span_ms / 2).min(now), span_ms)
     }
 
-    /// A range that contains `at`: the one that ends now if possible, otherwise the previous one, otherwise one around `at`.
+    /// Returns a range that contains `at`. It prefers the range that ends now, then the previous range `before`, and otherwise centres a range on `at`.
     pub fn following(before: Option<&Self>, at: Timestamp, span_ms: i64, now: Timestamp) -> Self {
         let latest = Self::ending_at(now, span_ms);
         if latest.from <= at {
@@ -89,7 +89,7 @@ impl TimeRange {
             .unwrap_or_else(|| Self::around(at, span_ms, now))
     }
 
-    /// Leaves out the time before the `start` of the recording. A range that ends before it stays as it is.
+    /// Cuts off the time before the `start` of the recording. A range that ends before that start is not changed.
     pub fn fitted(self, start: Option<Timestamp>) -> Self {
         let Some(start) = start.filter(|start| *start <= self.to) else {
             return self;
@@ -110,7 +110,7 @@ impl TimeRange {
         (self.from..=self.to).contains(&at)
     }
 
-    /// From 0 to [`CHART_WIDTH`].
+    /// Returns the horizontal position of a time, from 0 to [`CHART_WIDTH`].
     pub fn position(self, at: Timestamp) -> f64 {
         let share = (at.0 - self.from.0) as f64 / self.span_ms() as f64;
         share.clamp(0.0, 1.0) * CHART_WIDTH
@@ -121,7 +121,7 @@ impl TimeRange {
         Timestamp(self.from.0 + (share * self.span_ms() as f64).round() as i64)
     }
 
-    /// Keeps the time `at` in place.
+    /// Zooms by `factor`, while the time `at` keeps its position.
     pub fn zoomed(self, factor: f64, at: Timestamp) -> Self {
         let at = at.clamp(self.from, self.to);
         let span = ((self.span_ms() as f64 / factor) as i64).clamp(MIN_SPAN_MS, MAX_SPAN_MS);
@@ -135,7 +135,7 @@ impl TimeRange {
         Self::ending_at(Timestamp(self.to.0 + distance), self.span_ms())
     }
 
-    /// Positions and labels of at most `count` round local times.
+    /// Returns the position and the label of at most `count` ticks, which fall on round local times.
     pub fn ticks(self, count: i64, offset_minutes: i64) -> Vec<(f64, String)> {
         let is_wide = |interval: &i64| self.span_ms() / *interval < count;
         let interval = INTERVALS_MS
@@ -145,7 +145,7 @@ impl TimeRange {
         let offset = offset_minutes * MINUTE_MS;
         let first = ((self.from.0 + offset).div_euclid(interval) + 1) * interval - offset;
 
-        // The day, the time, or the time with seconds.
+        // Depending on the interval, a label shows the date, the time, or the time with seconds.
         let part = match interval {
             DAY_MS.. => 5..10,
             MINUTE_MS.. => 11..16,
@@ -172,7 +172,7 @@ impl TimeRange {
 mod tests {
     use super::*;
 
-    /// 2026-03-04 05:00:00 UTC.
+    /// The current time in these tests, which is 2026-03-04 05:00:00 UTC.
     const NOW: Timestamp = Timestamp(1_772_600_400_000);
 
     fn hours_ago(hours: i64) -> Timestamp {

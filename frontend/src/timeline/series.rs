@@ -7,7 +7,7 @@ use zooscope_protocol::Timestamp;
 use crate::timeline::shapes::HEIGHT;
 use crate::timeline::{CHART_WIDTH, TimeRange};
 
-/// Each value holds from its time until that of the next. `None` is unknown, as is the time before the first value.
+/// A step function over time. Each value applies from its own time until the time of the next. `None` is an unknown value, and the time before the first value is unknown too.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Steps(pub Vec<(Timestamp, Option<f64>)>);
 
@@ -19,7 +19,7 @@ pub struct StepPaths {
 }
 
 impl Steps {
-    /// Columns of equal width, of which the first starts at `from`.
+    /// Creates steps from columns of equal width, the first of which starts at `from`.
     pub fn of_columns(from: Timestamp, column_ms: u64, values: &[Option<f64>]) -> Self {
         let start = |column: usize| Timestamp(from.0 + column as i64 * column_ms as i64);
         let values = values.iter().copied().chain([None]).enumerate();
@@ -31,7 +31,7 @@ impl Steps {
         )
     }
 
-    /// `None` if no value is known.
+    /// Returns the highest value, or `None` if no value is known.
     pub fn highest(&self) -> Option<f64> {
         self.0
             .iter()
@@ -44,7 +44,7 @@ impl Steps {
         self.0.get(later.checked_sub(1)?)?.1
     }
 
-    /// The left and the right side of each value that is in the range.
+    /// Returns each step in the range as its left and right edge, and its value.
     pub fn sides(&self, range: TimeRange) -> impl Iterator<Item = ((f64, f64), Option<f64>)> {
         let steps = self.0.iter().zip(self.0.iter().skip(1));
         steps
@@ -54,7 +54,7 @@ impl Steps {
             .filter(|((left, right), _)| left < right)
     }
 
-    /// The sides of each part of the range that has no value.
+    /// Returns the left and right edge of each part of the range that has no value.
     pub fn unknown_sides(&self, range: TimeRange) -> Vec<(f64, f64)> {
         let known = self
             .sides(range)
@@ -71,7 +71,7 @@ impl Steps {
         unknown
     }
 
-    /// The scale is from 0 to `top`. Both paths break at unknown values.
+    /// Returns the line and the area below it, on a scale from 0 to `top`. Both are interrupted where values are unknown.
     pub fn paths(&self, range: TimeRange, top: f64) -> StepPaths {
         let mut paths = StepPaths::default();
 
@@ -108,7 +108,7 @@ impl Steps {
     }
 }
 
-/// The upper end of a scale that has room for `highest`. Its half is a whole number, for the label in the middle.
+/// Returns the upper end of a scale that has room for `highest`. Half of it is a whole number, so that the label in the middle is round too.
 pub fn scale_top(highest: f64) -> f64 {
     let power = 10_f64.powi(highest.max(1.0).log10() as i32);
     let mut tops = [2.0, 4.0, 6.0, 10.0]

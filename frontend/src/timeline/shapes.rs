@@ -10,14 +10,14 @@ use crate::timeline::range::{CHART_WIDTH, TimeRange};
 pub(super) const HEIGHT: f64 = 20.0;
 const BAR_TOP: f64 = 4.0;
 const BAR_BOTTOM: f64 = 16.0;
-/// Narrower bars, and bars with less space between them, are drawn as one.
+/// Bars that are narrower than this, or have less space between them, are merged into one.
 const MIN_WIDTH: f64 = 2.5;
 const SPACE: f64 = 1.0;
 
 /// The class of a path and its `d` attribute.
 pub type Shape = (&'static str, String);
 
-/// A start and an end.
+/// A period, given by its start and its end.
 pub type Span = (Timestamp, Timestamp);
 
 pub(super) fn add_rectangle(
@@ -32,12 +32,12 @@ pub(super) fn add_rectangle(
     );
 }
 
-/// `spans` are sorted by their start.
+/// Returns one SVG path with a bar for each span. `spans` must be sorted by their start.
 pub fn bars(range: TimeRange, spans: &[Span]) -> String {
     let mut path = String::new();
     let mut add = |sides| add_rectangle(&mut path, sides, (BAR_TOP, BAR_BOTTOM));
 
-    // Neighbours that are too narrow to tell apart.
+    // `block` collects neighbouring bars that are too narrow to tell apart.
     let mut block: Option<(f64, f64)> = None;
 
     for (start, end) in spans
@@ -70,7 +70,7 @@ pub fn bars(range: TimeRange, spans: &[Span]) -> String {
     path
 }
 
-/// Each column has its left and right side, and a height from 0 to 1.
+/// Returns one SVG path with all columns. Each column is given by its left and right edge, and a height from 0 to 1.
 pub fn columns(columns: impl Iterator<Item = ((f64, f64), f64)>) -> String {
     let mut path = String::new();
     for (sides, height) in columns {
@@ -112,7 +112,7 @@ pub fn thinned_shape(range: TimeRange, periods: &[ThinnedPeriod]) -> Shape {
     ("thinned", visible.map(frame).collect())
 }
 
-/// Covers the ends of a range for which no answer has arrived yet. A sliver at the right end is normal, and is left out.
+/// Returns the shape that covers the ends of a range whose data is not loaded yet. A thin strip at the right end is normal, so it is not covered.
 pub fn unloaded_shape(range: TimeRange, loaded: TimeRange) -> Shape {
     const MIN_WIDTH: f64 = 25.0;
 

@@ -8,22 +8,22 @@ use zooscope_protocol::history::{LockThroughput, RecordingGap};
 use crate::timeline::shapes::HEIGHT;
 use crate::timeline::{Shape, Span, TimeRange, scale_top, without_gaps};
 
-/// The same as for the live rate of a lock, so that the line ends at that figure.
+/// The window of the average. It is the same as for the live rate of a lock, so that the chart's line ends at that figure.
 pub const RATE_WINDOW_MS: u64 = 30_000;
 
-/// The console catches up for this long after a gap, and dates what it finds too late.
+/// How long the console needs to catch up after a gap. Changes that it finds in that time get timestamps that are too late.
 const CATCH_UP_MS: u64 = 2_000;
 
-/// A trailing average.
+/// The acquisitions per minute over time, as a trailing average.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Throughput {
     pub window_ms: u64,
-    /// The recorded part of each column, and the rate at its end. `None` if nothing of the column is recorded.
+    /// For each column, its recorded part and the rate at the end of that part. An entry is `None` if nothing of the column is recorded.
     columns: Vec<Option<(Span, f64)>>,
 }
 
 impl Throughput {
-    /// Only the time within `known` and outside the gaps counts. Columns beyond those of `counts` have no acquisitions.
+    /// Computes the rates. Only time that is within `known` and outside the `gaps` counts. Columns after the last one in `counts` have no acquisitions.
     pub fn new(counts: &LockThroughput, known: Span, gaps: &[RecordingGap]) -> Self {
         const MAX_COLUMNS: u64 = 1_000;
 
@@ -68,7 +68,7 @@ impl Throughput {
         let column = |(last, parts): (usize, &Vec<Span>)| {
             let span = (parts.first()?.0, parts.last()?.1);
 
-            // At the beginning the window looks ahead, because an average of a few seconds would only show noise.
+            // At the beginning of the chart, the window extends forwards instead, because an average over a few seconds would only show noise.
             let first = (last + 1).saturating_sub(window);
             let length = (last + 1 - first).max(window / 3);
             let averaged = samples.iter().skip(first).take(length).flatten();
@@ -84,14 +84,14 @@ impl Throughput {
         }
     }
 
-    /// `None` if that time is not recorded.
+    /// Returns the rate at the time `at`, or `None` if that time is not recorded.
     pub fn rate_at(&self, at: Timestamp) -> Option<f64> {
         let mut columns = self.columns.iter().flatten();
         let (_, rate) = columns.find(|((start, end), _)| (*start..=*end).contains(&at))?;
         Some(*rate)
     }
 
-    /// `None` if the last column is not recorded.
+    /// Returns the rate in the last column, or `None` if that column is not recorded.
     pub fn last_rate(&self) -> Option<f64> {
         self.columns.last()?.map(|(_, rate)| rate)
     }
@@ -113,7 +113,7 @@ impl Throughput {
         scale_top(rates.fold(0.0, f64::max))
     }
 
-    /// An area and its line, on a scale from zero. Both break where nothing is recorded.
+    /// Returns the area and the line of the chart, on a scale from zero. Both are interrupted where nothing is recorded.
     pub fn shapes(&self, range: TimeRange) -> Vec<Shape> {
         let top = self.top();
         let y = |rate: f64| HEIGHT * (1.0 - rate / top);
@@ -145,7 +145,7 @@ impl Throughput {
     }
 }
 
-/// An empty span in the middle of each column with failed attempts that were too short to record.
+/// Returns a marker for each column that has failed attempts too short to be recorded individually. A marker is a span of zero length in the middle of its column.
 pub fn unrecorded_failures(counts: &LockThroughput) -> Vec<Span> {
     let middle = |(column, _): (u64, _)| {
         let offset = column * counts.column_ms + counts.column_ms / 2;

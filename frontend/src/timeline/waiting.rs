@@ -11,16 +11,16 @@ use crate::timeline::{CHART_WIDTH, Shape, Steps, TimeRange, scale_top};
 /// The share of a bar's width that stays free on each side.
 const BAR_MARGIN: f64 = 0.08;
 
-/// One colour of a stacked chart.
+/// One layer of a stacked chart, drawn in its own colour.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Layer {
     pub name: String,
     pub class: &'static str,
-    /// The waiting in each bar.
+    /// The waiting time in each bar, in milliseconds.
     pub millis: Vec<u64>,
 }
 
-/// A part of the time axis. Without an end, it grows with the present.
+/// A selected part of the time axis. A selection without an end grows as time passes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Selection {
     pub from: Timestamp,
@@ -76,7 +76,7 @@ pub fn average_in(chart: &WaitingChart, millis: &[u64], bars: Range<usize>) -> O
     (recorded_ms > 0).then(|| waited_ms as f64 / recorded_ms as f64)
 }
 
-/// The averages before the selection and in it.
+/// Returns the average number of waiters before the selection, and within it.
 pub fn before_and_selected(chart: &WaitingChart, millis: &[u64]) -> Option<[Option<f64>; 2]> {
     let (start, end) = chart.selected?;
     Some([0..start, start..end].map(|bars| average_in(chart, millis, bars)))
@@ -87,7 +87,7 @@ pub fn bar_averages(chart: &WaitingChart, millis: &[u64]) -> Steps {
     Steps::of_columns(chart.from, chart.bar_ms, &Vec::from_iter(averages))
 }
 
-/// The averages of three bars each, because a small chart has no room for the noise of single ones.
+/// Returns the averages over groups of three bars, because single bars would be too noisy for a small chart.
 pub fn coarse_averages(chart: &WaitingChart, millis: &[u64]) -> Steps {
     const BARS: usize = 3;
 
@@ -103,9 +103,9 @@ pub fn coarse_averages(chart: &WaitingChart, millis: &[u64]) -> Steps {
     Steps::of_columns(from, chart.bar_ms * BARS as u64, &Vec::from_iter(averages))
 }
 
-/// The upper end of the scale. Most locks have less than one waiter on average.
+/// Returns the upper end of the scale. It can be a fraction, because most locks have less than one waiter on average.
 pub fn waiting_top(chart: &WaitingChart, millis: &[u64]) -> f64 {
-    // A bar that has just begun is mostly chance, and would make the scale jump.
+    // A bar that has just begun is ignored, because its value is mostly chance and would make the scale jump.
     let is_young = millis.len() > 1 && chart.recorded_ms.last() < Some(&(chart.bar_ms / 2));
     let settled = &millis[..millis.len() - usize::from(is_young)];
     let highest = bar_averages(chart, settled).highest().unwrap_or_default();
@@ -113,7 +113,7 @@ pub fn waiting_top(chart: &WaitingChart, millis: &[u64]) -> f64 {
         return 2.0;
     }
 
-    // From one waiter on, finer steps still have a round middle.
+    // From an average of one waiter upwards, the scale can use finer steps and still have a round number in the middle.
     let top = scale_top(highest * 100.0) / 100.0;
     let power = 10_f64.powi(highest.log10() as i32);
     let mut finer = [1.2, 1.6, 3.0, 8.0].into_iter().map(|it| it * power);
@@ -121,7 +121,7 @@ pub fn waiting_top(chart: &WaitingChart, millis: &[u64]) -> f64 {
     finer.map_or(top, |finer| finer.min(top))
 }
 
-/// The rest of the total, after `layers`.
+/// Returns, for each bar, the waiting time that none of the `layers` accounts for.
 pub fn remaining_waiting(chart: &WaitingChart, layers: &[Layer]) -> Vec<u64> {
     let mut rest = chart.total.clone();
     for layer in layers {
@@ -132,7 +132,7 @@ pub fn remaining_waiting(chart: &WaitingChart, layers: &[Layer]) -> Vec<u64> {
     rest
 }
 
-/// The last layer is at the bottom.
+/// Returns one shape for each layer of the stacked bars. The last layer is at the bottom.
 pub fn stacked_shapes(chart: &WaitingChart, layers: &[Layer], top: f64) -> Vec<Shape> {
     let mut bottoms = vec![HEIGHT; chart.total.len()];
 
@@ -155,7 +155,7 @@ pub fn stacked_shapes(chart: &WaitingChart, layers: &[Layer], top: f64) -> Vec<S
     shapes.collect()
 }
 
-/// One bar for each value above zero. The smallest stays visible.
+/// Returns an SVG path with one bar for each value above zero. Bars have a minimum height, so that even the smallest is visible.
 pub fn value_bars(values: &[u64], top: u64) -> String {
     const MIN_HEIGHT: f64 = 1.0;
 
