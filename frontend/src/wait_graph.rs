@@ -30,7 +30,7 @@ pub enum Node {
 /// The visible nodes and edges.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Diagram {
-    /// The sessions that block the most come first.
+    /// The nodes, beginning with the sessions that block the most others.
     pub nodes: Vec<Node>,
     pub groups: BTreeMap<Node, Vec<SessionId>>,
     pub edges: Vec<Edge>,
@@ -44,7 +44,7 @@ pub struct Edge {
     pub from: Node,
     pub to: Node,
     pub lock: String,
-    /// Whether the blocker holds the lock. Otherwise it is ahead in the queue.
+    /// Whether the blocker holds the lock. Otherwise the blocker is only ahead of the waiter in the lock's line.
     pub held: bool,
     /// Whether the waiter continues when any one of several blockers releases.
     pub any: bool,
@@ -68,7 +68,7 @@ pub struct Layout {
 type OutgoingEdges<'a> = HashMap<&'a Node, Vec<&'a Edge>>;
 
 impl Diagram {
-    /// Sorted, so that the result does not depend on the order of the edges.
+    /// Returns the outgoing edges of each node. They are sorted, so that the layout does not depend on the order of the input.
     fn outgoing_edges(&self) -> OutgoingEdges<'_> {
         let mut outgoing = OutgoingEdges::new();
         for edge in &self.edges {
@@ -83,7 +83,7 @@ impl Diagram {
             .collect();
 
         for edges in outgoing.values_mut() {
-            // Follow the deadlock before other waiters.
+            // Edges into a deadlock come before the edges to other waiters.
             edges.sort_by_key(|edge| {
                 (
                     !self.deadlocked.contains(&edge.to),

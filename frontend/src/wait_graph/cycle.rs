@@ -5,7 +5,7 @@ use zooscope_protocol::finding::HarmLevel;
 use zooscope_protocol::history::problem::CycleWait;
 use zooscope_protocol::stream::view::{WaitEdge, WaitGraph, WaitNode};
 
-/// The cycle does not tell how many clients each session blocks, so `blocked_total` is 0.
+/// Builds the wait graph of a deadlock's cycle. `blocked_total` is always 0, because the cycle does not tell how many clients each session blocks.
 pub fn cycle_graph(cycle: &[CycleWait], since: Timestamp) -> WaitGraph {
     let node = |wait: &CycleWait| WaitNode {
         session: wait.session,
@@ -19,7 +19,7 @@ pub fn cycle_graph(cycle: &[CycleWait], since: Timestamp) -> WaitGraph {
         harm_level: HarmLevel::Deadlock,
     };
 
-    // A long cycle is cut, so its last session may wait for one that is missing.
+    // A long cycle is truncated, so its last session may wait for a session that is not included.
     let edge = |wait: &CycleWait| {
         let holder = cycle.iter().find(|other| other.holds == wait.waits_for)?;
 

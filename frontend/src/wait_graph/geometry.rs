@@ -5,7 +5,7 @@ use crate::wait_graph::{Cell, Layout};
 pub const NODE_WIDTH: f64 = 184.0;
 pub const NODE_HEIGHT: f64 = 46.0;
 const CELL_WIDTH: f64 = 320.0;
-/// An edge begins straight for so long. Its label stands there, where no other edge passes.
+/// The length of the straight part at the start of an edge. The edge's label stands there, because no other edge crosses that part.
 const LABEL_LENGTH: f64 = 100.0;
 const ARROW_LENGTH: f64 = 8.0;
 const CELL_HEIGHT: f64 = 66.0;
@@ -45,13 +45,13 @@ pub fn edge_path(blocker: Cell, waiter: Cell, is_back_edge: bool) -> (String, (f
     let (waiter_x, waiter_y) = node_position(waiter);
 
     if is_back_edge {
-        // Run below both nodes, so that the cycle is visible.
+        // A back edge runs below both nodes, so that the cycle is visible.
         let from = waiter_x + NODE_WIDTH / 2.0;
         let to = blocker_x + NODE_WIDTH / 2.0;
         let start_y = waiter_y + NODE_HEIGHT;
         let end_y = blocker_y + NODE_HEIGHT;
 
-        // Between two rows.
+        // The horizontal part of the edge runs between two rows of nodes.
         let lane = start_y.max(end_y) + BACK_EDGE_DEPTH;
         let above_lane = lane - 5.0;
         let radius = corner_radius(from, to);
@@ -141,7 +141,7 @@ impl PanZoom {
         }
     }
 
-    /// Keeps the point `(x, y)` of the window in place.
+    /// Zooms by `factor`, while the point `(x, y)` of the window stays in place.
     pub fn zoomed(self, factor: f64, (x, y): (f64, f64)) -> Self {
         let scale = (self.scale * factor).clamp(Self::MIN_SCALE, Self::MAX_SCALE);
         let ratio = scale / self.scale;

@@ -6,14 +6,14 @@ use zooscope_protocol::SessionId;
 
 use crate::wait_graph::{Diagram, Edge, Node, WaitEdge, WaitGraph};
 
-/// Nodes that stay visible before a group.
+/// The number of nodes that stay visible before the rest are collapsed into a group.
 const MAX_VISIBLE: usize = 3;
-/// A group takes as much space as a node.
+/// The smallest group that saves space, because a group takes as much space as one node.
 const MIN_GROUP_SIZE: usize = 2;
 
 type EdgesBySession<'a> = HashMap<SessionId, Vec<&'a WaitEdge>>;
 
-/// Only the groups in `expanded` are expanded. Selected and deadlocked sessions are always visible.
+/// Builds the diagram, with all groups collapsed except those in `expanded`. Selected and deadlocked sessions are always visible.
 pub fn build_diagram(
     graph: &WaitGraph,
     expanded: &BTreeSet<Node>,
@@ -103,7 +103,7 @@ struct Grouping<'a> {
 }
 
 impl<'a> Grouping<'a> {
-    /// The edges of a session in a simple chain: one blocker and at most one waiter, at the same lock.
+    /// Returns the edges to a session's blocker and to its waiter, if the session is a link in a simple chain. Such a link has one blocker and at most one waiter, both at the same lock.
     fn chain_link(&self, session: SessionId) -> Option<(&'a WaitEdge, Option<&'a WaitEdge>)> {
         let [before] = self.waits.get(&session)?.as_slice() else {
             return None;
@@ -116,7 +116,7 @@ impl<'a> Grouping<'a> {
         }
     }
 
-    /// Groups the end of each chain.
+    /// Collapses the tail of each long chain of waiters into a group.
     fn group_chains(&mut self) {
         let mut heads: Vec<&WaitEdge> = self.waits.values().flatten().copied().collect();
         heads.retain(|edge| {
@@ -176,7 +176,7 @@ impl<'a> Grouping<'a> {
 
     fn add_group(&mut self, sessions: &[SessionId], group: &Node) {
         let rest = sessions.get(MAX_VISIBLE..).unwrap_or_default();
-        // A pinned session keeps the whole group open.
+        // No group is formed if one of its sessions must stay visible.
         if rest.len() < MIN_GROUP_SIZE || rest.iter().any(|session| self.pinned.contains(session)) {
             return;
         }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
 use crate::wait_graph::{Cell, Diagram, Edge, Layout, Node, OutgoingEdges};
 
-/// Nodes of the previous layout keep their row if possible.
+/// Assigns a column and a row to each node. Nodes that were in the `previous` layout keep their row if possible.
 pub fn compute_layout(diagram: &Diagram, previous: Option<&Layout>) -> Layout {
     let outgoing = diagram.outgoing_edges();
     let Traversal {
@@ -15,7 +15,7 @@ pub fn compute_layout(diagram: &Diagram, previous: Option<&Layout>) -> Layout {
     let column = columns(&topological, &outgoing, &back_edges);
 
     let mut grid = Grid::default();
-    // Place known nodes first, so that new ones don't move them. Start again if most cells are empty.
+    // Known nodes are placed first, so that new nodes don't move them. The previous layout is ignored if most of its cells would be empty.
     let is_dense = |previous: &&Layout| previous.rows <= 2 * diagram.nodes.len().max(4);
 
     if let Some(previous) = previous.filter(is_dense) {
@@ -69,7 +69,7 @@ pub fn compute_layout(diagram: &Diagram, previous: Option<&Layout>) -> Layout {
 
 struct Traversal<'a> {
     preorder: Vec<&'a Node>,
-    /// Blockers come before their waiters.
+    /// The nodes in an order in which each blocker comes before its waiters.
     topological: Vec<&'a Node>,
     back_edges: BTreeSet<&'a Edge>,
 }
@@ -81,7 +81,7 @@ fn depth_first<'a>(diagram: &'a Diagram, outgoing: &OutgoingEdges<'a>) -> Traver
     let mut on_path: HashSet<&Node> = HashSet::new();
     let mut seen: HashSet<&Node> = HashSet::new();
 
-    // Start a cycle at its smallest session, so that the layout is stable.
+    // A cycle is entered at its smallest session ID, so that the layout is stable.
     let mut by_session: Vec<&Node> = diagram.nodes.iter().collect();
     by_session.sort_unstable();
 
@@ -126,7 +126,7 @@ fn depth_first<'a>(diagram: &'a Diagram, outgoing: &OutgoingEdges<'a>) -> Traver
     }
 }
 
-/// Each node is one column to the right of its last blocker.
+/// Assigns the columns. Each node is one column to the right of its rightmost blocker.
 fn columns<'a>(
     topological: &[&'a Node],
     outgoing: &OutgoingEdges<'a>,
@@ -166,7 +166,7 @@ impl Grid {
         }
     }
 
-    /// Uses the first row, starting at the blocker's, that is empty from `column` on.
+    /// Places a node in the first row that is empty from `column` on. The search starts at the row of the node's blocker.
     fn place_new(&mut self, node: &Node, column: usize, blocker_row: Option<usize>) {
         let first = blocker_row.unwrap_or(0);
         let is_used = |row: &usize| {

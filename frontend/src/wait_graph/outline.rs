@@ -5,7 +5,7 @@ use crate::wait_graph::{Cell, Layout, NODE_HEIGHT, NODE_WIDTH};
 const MARGIN: f64 = 12.0;
 const ROW_HEIGHT: f64 = 70.0;
 const INDENT: f64 = 16.0;
-/// Deeper nodes would leave the screen.
+/// The deepest level of indentation. Deeper nodes would be off the screen.
 const MAX_DEPTH: usize = 7;
 
 /// Gives each node a row of its own, in reading order.
@@ -40,7 +40,7 @@ pub fn outline_edge(blocker: Cell, waiter: Cell) -> (String, (f64, f64)) {
     let from_y = waiter_y + NODE_HEIGHT / 2.0;
 
     if waiter.row < blocker.row {
-        // Run along the right side, so that a cycle is visible.
+        // An edge to a blocker further down runs along the right side, so that a cycle is visible.
         let lane = waiter_x.max(blocker_x) + NODE_WIDTH + INDENT;
         let from_x = waiter_x + NODE_WIDTH;
         let to_x = blocker_x + NODE_WIDTH + 3.0;
