@@ -25,7 +25,7 @@ pub(crate) fn sibling(element: &Element, forward: bool) -> Option<Element> {
     }
 }
 
-/// The target of the event or its nearest ancestor that matches.
+/// Returns the target of the event, or its nearest ancestor, that matches `selector`.
 pub(crate) fn closest_target(event: &Event, selector: &str) -> Option<Element> {
     event
         .target()?
@@ -34,7 +34,7 @@ pub(crate) fn closest_target(event: &Event, selector: &str) -> Option<Element> {
         .ok()?
 }
 
-/// `false` if the container was removed.
+/// Whether `target` is inside the container. Returns `false` if the container has been removed.
 pub(crate) fn is_inside(container: NodeRef<Div>, target: Option<EventTarget>) -> bool {
     let node = target.as_ref().and_then(|target| target.dyn_ref());
     container
@@ -62,7 +62,7 @@ fn matches_media(query: &str) -> bool {
     result.is_some_and(|result| result.matches())
 }
 
-/// Shift does not count.
+/// Whether Ctrl, Meta or Alt is pressed. Shift does not count.
 pub(crate) fn has_modifier(event: &KeyboardEvent) -> bool {
     event.ctrl_key() || event.meta_key() || event.alt_key()
 }
@@ -73,12 +73,12 @@ pub(crate) fn set_focus(element: Option<impl JsCast>) {
     }
 }
 
-/// The state of the `details` element after its `toggle` event.
+/// Whether a `details` element is open after its `toggle` event.
 pub(crate) fn is_toggled_open(event: &Event) -> bool {
     event_target::<Element>(event).has_attribute("open")
 }
 
-/// Safari does not focus a button that is clicked.
+/// Focuses the button that was clicked, because Safari does not do that itself.
 pub(crate) fn focus_clicked_button(event: &Event) {
     set_focus(closest_target(event, "button"));
 }
@@ -114,19 +114,19 @@ fn focus_in_place(element: &HtmlElement) {
     let _ = element.focus_with_options(&options);
 }
 
-/// Waits until a closing dialog has restored the focus, so that the next one can restore it too.
+/// Calls `then` after a closing dialog has restored the focus. A dialog that `then` opens can then remember the right element to return the focus to.
 pub(crate) fn after_dialog_closes(then: impl FnOnce() + 'static) {
     request_animation_frame(move || request_animation_frame(then));
 }
 
-/// Cancelled when the calling effect runs again or its component is removed.
+/// Calls `run` after `delay`. The timer is cancelled when the calling effect runs again or its component is removed.
 pub(crate) fn scoped_timeout(run: impl FnOnce() + 'static, delay: Duration) {
     if let Ok(timer) = set_timeout_with_handle(run, delay) {
         on_cleanup(move || timer.clear());
     }
 }
 
-/// Ends when the calling component is removed.
+/// Calls `run` at each `interval` until the calling component is removed.
 pub(crate) fn scoped_interval(run: impl Fn() + 'static, interval: Duration) {
     if let Ok(timer) = set_interval_with_handle(run, interval) {
         on_cleanup(move || timer.clear());
@@ -141,7 +141,7 @@ pub(crate) async fn sleep(delay: Duration) {
     let _ = JsFuture::from(timer).await;
 }
 
-/// Combines all calls within a quarter of a second into one at its end.
+/// Returns a function that calls `run` a quarter of a second later. Further calls during that time are merged into the first.
 pub(crate) fn throttled(run: impl Fn() + Copy + 'static) -> impl Fn() + Copy {
     let is_scheduled = StoredValue::new(false);
     let run_if_mounted = move || {

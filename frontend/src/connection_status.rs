@@ -6,42 +6,42 @@ use zooscope_protocol::fact::gap::KeptHolds;
 use crate::format::{format_duration, format_number};
 use crate::text;
 
-/// The console probes ZooKeeper and sends a heartbeat once a second each, so healthy data is at most about half as old.
+/// The highest age at which data still counts as live. The console probes ZooKeeper once a second and sends a heartbeat once a second, so healthy data is at most about half this old.
 const MAX_LIVE_AGE_MS: u64 = 5_000;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ConnectionStatus {
     Offline,
     Connecting,
-    /// Milliseconds since the last message from the console.
+    /// The connection to the console is lost. The value is the number of milliseconds since its last message.
     Disconnected(u64),
     ConnectingToZooKeeper,
     Scanning {
-        /// Znodes so far.
+        /// The number of znodes read so far.
         read: u64,
-        /// 0 if it is unknown.
+        /// The total number of znodes, or 0 if it is unknown.
         total: u64,
     },
-    /// The page shows a moment in the past. In a gap it shows the last known state before it.
+    /// The page shows a moment in the past. If that moment is in a gap of the recording, the page shows the last known state before the gap.
     Past {
         in_gap: bool,
     },
     /// The page shows a moment in the past from which short holds were removed.
     Thinned(KeptHolds),
-    /// The page shows the files of a data directory. `None` if they do not have the shown moment.
+    /// The page shows the files of a data directory. The certainty is `None` if the files do not cover the shown moment.
     Files(Option<Certainty>),
-    /// The age of the state on the screen, in milliseconds.
+    /// The page is live. The value is the age of the state on the screen, in milliseconds.
     Live(u64),
     Stale {
-        /// Since the last answer of ZooKeeper, if it is known.
+        /// The time since ZooKeeper last answered, if it is known.
         age_ms: Option<u64>,
-        /// The server's sentence: ZooKeeper is lost, or the console is catching up.
+        /// The server's explanation: either ZooKeeper is unreachable, or the console is catching up.
         cause: String,
     },
     /// ZooKeeper has lost its quorum.
     ReadOnly,
     Failed(String),
-    /// With the server's sentence.
+    /// The tree does not fit into the console's memory. The value is the server's explanation.
     TooLarge(String),
 }
 
@@ -51,7 +51,7 @@ impl ConnectionStatus {
         matches!(self, Self::Live(age_ms) if *age_ms > MAX_LIVE_AGE_MS)
     }
 
-    /// The value of `data-state`, which tests read.
+    /// Returns the name of the state for the `data-state` attribute, which tests read.
     pub fn name(&self) -> &'static str {
         match self {
             Self::Offline => "offline",
@@ -149,7 +149,7 @@ impl ConnectionStatus {
 
 const DELAYS_MS: [u32; 6] = [0, 2_000, 5_000, 10_000, 20_000, 30_000];
 
-/// The backoff. The jitter `random` (0 to 1) keeps browsers from reconnecting all at once after a restart.
+/// Returns the delay before the next connection attempt. The jitter `random`, from 0 to 1, keeps browsers from reconnecting all at once after a restart.
 pub fn reconnect_delay_ms(attempt: usize, random: f64) -> u32 {
     let step = DELAYS_MS[attempt.min(DELAYS_MS.len() - 1)];
     let random = random.clamp(0.0, 1.0);

@@ -1,5 +1,5 @@
 #![cfg_attr(doc, doc = include_str!("../README.md"))]
-// The component macro makes component properties public.
+// The `#[component]` macro makes the properties of components public, which this lint would report.
 #![cfg_attr(target_arch = "wasm32", allow(unreachable_pub))]
 
 pub mod connection_status;
@@ -13,7 +13,7 @@ pub mod wait_graph;
 #[cfg(any(target_arch = "wasm32", test))]
 mod memo;
 
-// Modules that need a browser.
+// The following modules need a browser.
 #[cfg(target_arch = "wasm32")]
 mod api;
 #[cfg(target_arch = "wasm32")]

@@ -1,10 +1,12 @@
-//! Memos whose changes always reach the page.
+//! Provides memos whose changes always reach the page.
 //!
-//! With the plain memos of reactive_graph 0.2.16, an effect can stay stale. Say it reads `has_children` and then `is_open`, and the first
-//! memo depends on the second. While the effect asks whether `has_children` has changed, `is_open` is updated without telling the effect,
-//! which is the current observer. If `has_children` keeps its value, the effect finds both unchanged (`MemoInner::update_if_necessary`).
+//! With the plain memos of reactive_graph 0.2.16, an effect can miss a change. Suppose that an effect reads the memos `has_children` and `is_open` in this order, and that `has_children` depends on `is_open`:
 //!
-//! So these memos examine their inputs under an observer of their own.
+//! 1. The effect asks whether `has_children` has changed, which updates `is_open`.
+//! 2. `is_open` does not notify the effect, because the effect is the current observer.
+//! 3. If `has_children` keeps its value, the effect finds both memos unchanged and does not run (`MemoInner::update_if_necessary`).
+//!
+//! The memos of this module avoid that by checking their inputs under an observer of their own.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
@@ -15,9 +17,9 @@ use reactive_graph::graph::{
 };
 use reactive_graph::traits::Get as _;
 
-/// Use it in place of `Memo::new`. `compute` gets the previous value, and runs when the memo is read after a change of its inputs.
+/// Creates a memo. Use it in place of `Memo::new`. `compute` gets the previous value, and runs when the memo is read after a change of its inputs.
 ///
-/// To follow a memo without using its value, call `with(|_| ())`. `track` does not run it, and a memo that has never run has no inputs.
+/// To depend on a memo without using its value, call `with(|_| ())`. `track` is not enough: it does not run the memo, and a memo that has never run has no inputs.
 #[track_caller]
 #[expect(clippy::disallowed_methods)]
 pub(crate) fn memo<T: PartialEq + Send + Sync + 'static>(
@@ -30,9 +32,9 @@ pub(crate) fn memo<T: PartialEq + Send + Sync + 'static>(
 /// Subscribes to the signals and memos that one memo reads.
 struct Inputs {
     sources: Mutex<Vec<AnySource>>,
-    /// Whether one of them is known to have changed since they were read.
+    /// Whether an input is known to have changed since the memo last read its inputs.
     has_changed: AtomicBool,
-    /// Grows when one has changed. It is the memo's only direct source.
+    /// A number that grows whenever an input has changed. It is the memo's only direct source.
     version: ArcMemo<u32>,
 }
 
@@ -53,7 +55,7 @@ impl Inputs {
         })
     }
 
-    /// Subscribes the running memo to the version, and forgets the old inputs. Returns the observer that collects the new ones.
+    /// Subscribes the running memo to `version`, and forgets the memo's old inputs. Returns the observer that collects its new inputs.
     fn renew(self: &Arc<Self>) -> AnySubscriber {
         self.version.get();
 
@@ -84,7 +86,7 @@ impl ReactiveNode for Inputs {
 
     fn mark_subscribers_check(&self) {}
 
-    /// Stops at the first change, because the memo may no longer read the later inputs.
+    /// Checks whether an input has changed. It stops at the first change, because the memo may no longer read the later inputs.
     fn update_if_necessary(&self) -> bool {
         let has_changed = || self.has_changed.load(Ordering::Relaxed);
         if has_changed() {

@@ -24,14 +24,14 @@ pub const EVENT_FILTER: &str = "events";
 pub const SPAN: &str = "span";
 /// The query parameter with the part of the time axis that the charts of a page are zoomed to.
 pub const ZOOM: &str = "zoom";
-/// The span of a lock's lanes. It is apart from that of the other charts, which is much longer by default.
+/// The query parameter with the time span of a lock's lanes. It is separate from [`SPAN`], because the other charts cover a much longer time by default.
 pub const LOCK_SPAN: &str = "last";
 /// The query parameter with the panel that a link leads to.
 pub const PANEL: &str = "panel";
 pub const CLUSTERS_PANEL: &str = "clusters";
 pub const RECIPES_PANEL: &str = "recipes";
 pub const WATCHES_PANEL: &str = "watches";
-/// The server rejects longer URLs.
+/// The longest return URL that is passed to the sign-in page. The server rejects longer URLs.
 const MAX_BACK_LENGTH: usize = 1_000;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -39,21 +39,21 @@ pub enum Page {
     Overview,
     Locks,
     Lock(String),
-    /// Its pattern, such as `/locks/order-*`.
+    /// The page of a family of locks, with its pattern, such as `/locks/order-*`.
     Family(String),
     Queues,
     Queue(String),
     Waits,
     Sessions,
-    /// `0x10000a1b2c30001`
+    /// The page of a session, with its ID, such as `0x10000a1b2c30001`.
     Session(String),
     Problems,
-    /// The key of its cause.
+    /// The page of a problem, with the key of its cause.
     Problem(String),
-    /// Its number.
+    /// The page of an incident, with its number.
     Incident(String),
     Applications,
-    /// Its key.
+    /// The page of an application, with its key.
     Application(String),
     Settings,
     Tree(Option<String>),
@@ -65,7 +65,7 @@ pub enum Page {
     Audit(Option<String>),
 }
 
-/// An entry of the sidebar. Its pages are its tabs.
+/// An entry of the sidebar. The pages of a place are shown as tabs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Place {
     Overview,
@@ -81,7 +81,7 @@ pub enum Place {
 }
 
 impl Place {
-    /// In the order of the sidebar.
+    /// All places, in the order of the sidebar.
     pub const ALL: [Self; 10] = [
         Self::Overview,
         Self::Problems,
@@ -110,7 +110,7 @@ impl Place {
         }
     }
 
-    /// The sidebar leads to the first one.
+    /// Returns the pages of this place. The sidebar links to the first one.
     pub fn pages(self) -> impl Iterator<Item = &'static ListPage> {
         PAGES.iter().filter(move |known| known.page.place() == self)
     }
@@ -125,7 +125,7 @@ pub struct Audience {
 }
 
 impl Audience {
-    /// Empty if the place is not offered.
+    /// Returns the pages of a place that the navigation offers. The list is empty if the place is not offered at all.
     pub fn pages(self, place: Place) -> Vec<&'static ListPage> {
         let is_offered = |known: &&ListPage| match known.page {
             _ if !known.page.is_available(self.capabilities) => false,
@@ -135,7 +135,7 @@ impl Audience {
         place.pages().filter(is_offered).collect()
     }
 
-    /// Empty if there is nothing to choose, and on the pages that need the whole height: a single lock, and the tree.
+    /// Returns the tabs to show above a page. There are none if there is nothing to choose. A single lock and the tree have none either, because they need the whole height.
     pub fn tabs(self, page: &Page) -> Vec<&'static ListPage> {
         let tabs = self.pages(page.place());
         let list = page.clone().list_page();
@@ -150,16 +150,16 @@ impl Audience {
     }
 }
 
-/// A page without a selected object.
+/// A page that has its own entry in the navigation, as opposed to the page of one selected object.
 #[derive(Debug, PartialEq, Eq)]
 pub struct ListPage {
     pub page: Page,
     pub name: &'static str,
-    /// The key that opens the page after `g`.
+    /// The second key of the shortcut that opens the page. The first key is `g`.
     pub key: &'static str,
 }
 
-/// In the order of the sidebar and of the tabs.
+/// All pages of the navigation, in the order of the sidebar and of the tabs.
 #[rustfmt::skip]
 pub static PAGES: [ListPage; 15] = [
     ListPage { page: Page::Overview, name: "Overview", key: "o" },
@@ -196,7 +196,7 @@ impl Page {
         }
     }
 
-    /// The list from which the page is opened, even if it is not shown beside it.
+    /// Returns the list from which this page is opened, even if the page is not shown beside that list.
     pub fn origin(&self) -> &'static ListPage {
         let list = self.clone().list_page();
         let own = PAGES.iter().find(|known| known.page == list);
@@ -204,7 +204,7 @@ impl Page {
             .unwrap_or(&PAGES[0])
     }
 
-    /// A path may exist in another cluster too. IDs and keys belong to one cluster, so their list opens instead.
+    /// Returns the page to open after a switch to another cluster. A page about a path stays, because the path may exist there too. IDs and keys belong to one cluster, so their list opens instead.
     pub fn in_other_cluster(self) -> Self {
         match self {
             Self::Tree(_) | Self::Lock(_) | Self::Family(_) | Self::Queue(_) => self,
@@ -243,7 +243,7 @@ impl Page {
         }
     }
 
-    /// The query parameter that selects one object.
+    /// Returns the name and the value of the query parameter that selects this page's object.
     pub fn parameter(&self) -> Option<(&'static str, &str)> {
         match self {
             Self::Lock(path) | Self::Queue(path) | Self::Tree(Some(path)) => Some(("path", path)),
@@ -254,7 +254,7 @@ impl Page {
         }
     }
 
-    /// What to ask the server for, on the page of a problem or an incident.
+    /// Returns the key with which the page of a problem or an incident requests it from the server.
     pub fn problem_key(&self) -> Option<String> {
         match self {
             Self::Problem(key) => Some(key.clone()),
@@ -286,7 +286,7 @@ impl Page {
         }
     }
 
-    /// The other pages always show the present.
+    /// Whether this page can show a moment in the past. All other pages always show the present.
     pub fn has_past(&self) -> bool {
         match self {
             Self::Overview
@@ -319,7 +319,7 @@ impl Page {
 pub struct Route {
     pub cluster: String,
     pub page: Page,
-    /// Filters and sort order.
+    /// The query parameters, such as filters and the sort order.
     pub query: Vec<(String, String)>,
 }
 
@@ -332,12 +332,12 @@ impl Route {
         }
     }
 
-    /// One panel of the page Settings.
+    /// Returns the route to one panel of the Settings page.
     pub fn settings(cluster: &str, panel: &str) -> Self {
         Self::new(cluster, Page::Settings).with(PANEL, panel)
     }
 
-    /// The znode of an event, with the change of its data opened.
+    /// Returns the route to the znode of an event. If the event changed the data, the route opens that change.
     pub fn of_event(cluster: &str, event: &Event) -> Option<Self> {
         let path = event.path.as_ref()?.to_string();
         let route = Self::new(cluster, Page::Tree(Some(path)));
@@ -348,7 +348,7 @@ impl Route {
         }
     }
 
-    /// `None` if there is no such page.
+    /// Parses the path and the query of a URL. Returns `None` if there is no such page.
     pub fn parse(path: &str, query: &str) -> Option<Self> {
         let path = path.strip_prefix(&console_url("/"))?;
         let mut segments = path.trim_matches('/').split('/');
@@ -443,7 +443,7 @@ impl Route {
         }
     }
 
-    /// Another page of the cluster, at the same moment.
+    /// Returns the route to another page of the same cluster, at the same moment.
     pub fn link(&self, page: Page) -> Self {
         let kept = self
             .query
@@ -523,12 +523,12 @@ const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC
     .remove(b'~');
 const ESCAPED_IN_QUERY: &AsciiSet = &ESCAPED.remove(b'/').remove(b':').remove(b'*');
 
-/// For a segment of a path, or the name of a query parameter.
+/// Percent-encodes a segment of a URL path, or the name of a query parameter.
 pub fn encode_segment(text: &str) -> String {
     utf8_percent_encode(text, ESCAPED).to_string()
 }
 
-/// For the value of a query parameter. Slashes are allowed there, and stay readable.
+/// Percent-encodes the value of a query parameter. Slashes are allowed there, so they stay readable.
 pub fn encode_value(text: &str) -> String {
     utf8_percent_encode(text, ESCAPED_IN_QUERY).to_string()
 }
@@ -539,7 +539,7 @@ fn decode(text: &str) -> String {
         .into_owned()
 }
 
-/// The sign-in page returns to the page `back`.
+/// Returns the URL of the sign-in page, which afterwards returns to the page `back`.
 pub fn sign_in_url(back: Option<&str>) -> String {
     match back.filter(|back| back.len() <= MAX_BACK_LENGTH) {
         Some(back) => format!("{}?back={}", console_url(SIGN_IN_PATH), encode_value(back)),
@@ -547,7 +547,7 @@ pub fn sign_in_url(back: Option<&str>) -> String {
     }
 }
 
-/// The `back` parameter is parsed as a page and written again, so it can never leave the site.
+/// Returns the URL to open after signing in. The `back` parameter is parsed as a route and printed again, so it can never lead to another site.
 pub fn return_url(query: &str) -> String {
     let route = query_value(query, "back").and_then(|back| {
         let (path, query) = back.split_once('?').unwrap_or((&back, ""));
@@ -556,7 +556,7 @@ pub fn return_url(query: &str) -> String {
     route.map_or_else(|| console_url("/"), |route| route.href())
 }
 
-/// The error of the identity provider's redirect.
+/// Reads the error that the redirect from the identity provider has put into the query.
 pub fn parse_sign_in_error(query: &str) -> Option<SignInError> {
     query_value(query, "why")?.parse().ok()
 }

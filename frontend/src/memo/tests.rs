@@ -24,7 +24,7 @@ struct Page {
 
 impl Page {
     fn new() -> Self {
-        // It fails from the second call on.
+        // The executor can be set only once, so the error of later calls is ignored.
         Executor::init_tokio().ok();
 
         let owner = Owner::new();
@@ -35,7 +35,7 @@ impl Page {
         }
     }
 
-    /// The last value that an effect has read.
+    /// Starts an effect that calls `read`, and returns a signal with the last value that the effect has read.
     fn show<T: Send + Sync + 'static>(
         &self,
         read: impl Fn() -> T + 'static,
@@ -55,7 +55,7 @@ impl Page {
 
 type Compute = Box<dyn Fn(Option<&bool>) -> bool + Send + Sync>;
 
-/// What a row shows after its folder was closed.
+/// Closes a folder, and returns the two values that its row shows afterwards.
 fn row_of_closed_folder(new_memo: fn(Compute) -> Memo<bool>) -> Option<(bool, bool)> {
     let page = Page::new();
     let open_folders = RwSignal::new(1);
@@ -100,7 +100,7 @@ fn memo_runs_only_after_a_change_of_its_inputs() {
     }
 }
 
-/// Reads its first input, and according to that one of the two others.
+/// The three inputs of a generated memo. The memo reads the first, and depending on its value one of the other two.
 type Choice = [Index; 3];
 
 fn choose(choice: &Choice, inputs: usize, read: impl Fn(usize) -> bool) -> bool {

@@ -9,7 +9,7 @@ use crate::router::{Page, Route, SIGN_IN_PATH, console_url, sign_in_url};
 /// One choice for a query parameter.
 pub(crate) struct UrlOption<T> {
     pub(crate) value: T,
-    /// Empty for the default.
+    /// The value of the parameter in the URL. It is empty for the default option.
     pub(crate) in_url: &'static str,
     pub(crate) label: &'static str,
 }
@@ -78,7 +78,7 @@ impl Router {
         self.link(page).href()
     }
 
-    /// For the `href` attribute: it follows the moment that the page shows.
+    /// Returns a closure for an `href` attribute, so that the link follows the moment that the page shows.
     pub(crate) fn live_href(self, page: Page) -> impl Fn() -> String + Clone {
         move || self.href(page.clone())
     }
@@ -90,7 +90,7 @@ impl Router {
         chosen.unwrap_or(&options[0]).value
     }
 
-    /// Adds an entry to the browser's history.
+    /// Opens a route, and adds an entry to the browser's history.
     pub(crate) fn navigate(self, route: Route) {
         if self.route_untracked().as_ref() != Some(&route) {
             write_history(&route, HistoryEntry::New);
