@@ -1,5 +1,6 @@
-//! No link in a Markdown file is dead, and a test runs the commands of each page for operators.
+//! No link in a Markdown file is dead, the documents for developers name only files that exist, and a test runs the commands of each page for operators.
 
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -93,6 +94,89 @@ fn no_link_is_dead() {
     }
 
     assert!(dead.is_empty(), "dead links: {dead:#?}");
+}
+
+/// Returns the files and folders of the repository that a line names in backticks, such as `judge/stall.rs` or `server/docs`.
+///
+/// A name counts if it has the extension of a source file, ends with a slash, or begins with a top-level folder. Names with capitals in place of a word (`TOPIC.rs`) or with wildcards are examples.
+fn named_files(line: &str) -> impl Iterator<Item = &str> {
+    const EXTENSIONS: [&str; 8] = [".rs", ".md", ".py", ".sh", ".css", ".js", ".java", "/"];
+    const TOP_FOLDERS: [&str; 6] = [
+        "server/",
+        "frontend/",
+        "tests/",
+        "assets/",
+        ".ci/",
+        ".github/",
+    ];
+
+    line.split('`').skip(1).step_by(2).filter(|name| {
+        let is_plain = name
+            .chars()
+            .all(|c| c.is_ascii_alphanumeric() || "/._-".contains(c));
+        let is_example = name.contains("TOPIC") || name.contains("NAME");
+        let is_elsewhere = name.starts_with(['/', '-']) || name.starts_with("target/");
+        let is_file = EXTENSIONS
+            .iter()
+            .any(|extension| name.ends_with(extension) && name != extension)
+            || TOP_FOLDERS.iter().any(|folder| name.starts_with(folder));
+        is_plain && is_file && !is_example && !is_elsewhere
+    })
+}
+
+/// A document may leave out the folders that its context gives, so the name only has to be the end of a path.
+#[test]
+fn files_named_for_developers_exist() {
+    let repository = package_file("..");
+    let files = files_below(&repository);
+    let paths: HashSet<&Path> = files.iter().flat_map(|file| file.ancestors()).collect();
+
+    let mut missing = Vec::new();
+    for page in pages_below(&repository) {
+        // The pages for operators name files on their machines.
+        if page.starts_with(repository.join("server/docs")) {
+            continue;
+        }
+
+        for name in prose(&read(&page)).flat_map(named_files) {
+            if !paths.iter().any(|path| path.ends_with(name)) {
+                missing.push(format!("{}: {name}", page.display()));
+            }
+        }
+    }
+
+    assert!(missing.is_empty(), "missing files: {missing:#?}");
+}
+
+#[test]
+fn readme_of_the_protocol_lists_its_modules() {
+    let source = package_file("../server/crates/protocol/src");
+    let readme = read(&source.join("../README.md"));
+
+    let mut listed = BTreeMap::new();
+    for row in readme.lines().filter(|line| line.starts_with("| `")) {
+        let cells: Vec<&str> = row.split('|').map(str::trim).collect();
+        let modules = cells[3].split('`').skip(1).step_by(2).map(str::to_owned);
+        listed.insert(cells[1].trim_matches('`').to_owned(), modules.collect());
+    }
+
+    let mut declared = BTreeMap::new();
+    for folder in declared_modules(&source.join("lib.rs"), &["pub mod ", "mod "]) {
+        let modules = declared_modules(&source.join(format!("{folder}.rs")), &["pub mod "]);
+        declared.insert(folder, modules);
+    }
+
+    assert_eq!(listed, declared);
+}
+
+/// Returns the modules whose declaration in a file begins with one of the `keywords`.
+fn declared_modules(file: &Path, keywords: &[&str]) -> BTreeSet<String> {
+    let code = read(file);
+    let names = code.lines().filter_map(|line| {
+        let name = keywords.iter().find_map(|start| line.strip_prefix(start))?;
+        name.strip_suffix(';')
+    });
+    names.map(str::to_owned).collect()
 }
 
 #[test]
