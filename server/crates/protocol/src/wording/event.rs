@@ -165,7 +165,7 @@ fn action_names(kind: AuditKind) -> Option<(&'static str, &'static str)> {
         AuditKind::Evict => ("Evicted", "Eviction"),
         AuditKind::Fix => ("Lock unblocked", "Fix"),
         AuditKind::Requeue => ("Requeued", "Requeue"),
-        AuditKind::GiveBack => ("Returned", "Return"),
+        AuditKind::GiveBack => ("Requeued", "Requeue"),
         AuditKind::DeadLetter => ("Moved to dead-letter queue", "Move to dead-letter queue"),
         AuditKind::Replay => ("Replayed", "Replay"),
         AuditKind::Delete => ("Deleted", "Deletion"),
