@@ -382,7 +382,7 @@ pub fn common_lines<T: PartialEq>(before: &[T], after: &[T]) -> Vec<(usize, usiz
 
 /// The algorithm of Myers, “An O(ND) difference algorithm and its variations” (1986).
 ///
-/// The crate `similar` (3.3) has no limit like [`MAX_EDITS`]: it takes seconds for two different texts of 1 MB.
+/// The crate `similar` (3.3) can limit its work only by a clock. For two unrelated texts of 1 MB with short lines it took 2 to 13 seconds, where this search gives up after 10 ms.
 fn common_lines_between<T: PartialEq>(before: &[T], after: &[T]) -> Vec<(usize, usize)> {
     // `reached[edits][removed]` is the furthest line of `before` after `edits` edits, of which `removed` are removals.
     let mut reached: Vec<Vec<usize>> = Vec::new();
