@@ -14,7 +14,7 @@ use zooscope_cluster::Removal;
 use zooscope_cluster::zookeeper::{CommitError, Error, SessionHandle, Write};
 use zooscope_model::{Revision, views};
 use zooscope_protocol::action::refusal::ExecutionRefusal;
-use zooscope_protocol::action::{ActionKind, CreateMode, ExpectedZnode};
+use zooscope_protocol::action::{ActionKind, CreateMode};
 use zooscope_protocol::{Plan, ZnodePath, Zxid};
 
 use super::commit_marker;

@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, HashSet};
 
 use tokio::time::Instant;
-use zooscope_model::{Record, Znode, has_unique_name};
+use zooscope_model::{Record, has_unique_name};
 use zooscope_protocol::ZnodePath;
 
 use super::apply::{self, MAX_SMALL_DIRECTORY, Update};
