@@ -5,7 +5,7 @@ use serde::de::DeserializeOwned;
 
 use crate::{RevisionId, SubscriptionId};
 
-/// The encoding of a connection. Its name is that of the WebSocket subprotocol.
+/// The encoding of a connection, negotiated as the WebSocket subprotocol.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Codec {
     /// `zooscope.v1`: postcard in binary messages.
@@ -21,7 +21,7 @@ pub enum Message {
     Binary(Vec<u8>),
 }
 
-/// The bytes of a frame before and after its last field. With it, many subscribers share one encoding of that field.
+/// The bytes of a frame before and after its last field, which is the content or the delta. The server encodes that large field once, and wraps it in a small envelope for each subscriber.
 #[derive(Debug)]
 pub struct Envelope {
     pub head: Vec<u8>,
@@ -59,15 +59,16 @@ impl Message {
 }
 
 impl Envelope {
-    /// `head` is the number of the frame's variant, and its first fields.
+    /// Encodes `head`, a tuple of the frame's variant index and its leading fields. Postcard writes nothing after the last field, so the tail is empty.
     fn postcard(head: &impl Serialize) -> Self {
-        // Encoding numbers cannot fail.
+        // The head consists only of numbers, so encoding it cannot fail.
         Self {
             head: postcard::to_stdvec(head).unwrap_or_default(),
             tail: b"",
         }
     }
 
+    /// Takes the JSON up to the last field's value. The tail closes the two objects that `head` opens.
     fn json(head: String) -> Self {
         Self {
             head: head.into_bytes(),
@@ -99,9 +100,10 @@ impl Codec {
         })
     }
 
-    /// The envelope that turns encoded content into a [`ServerFrame::Snapshot`](crate::ServerFrame::Snapshot).
+    /// Returns the envelope that turns encoded content into a [`ServerFrame::Snapshot`](crate::ServerFrame::Snapshot).
     pub fn snapshot_envelope(self, id: SubscriptionId, revision: RevisionId) -> Envelope {
         match self {
+            // `Snapshot` has the variant index 1 in `ServerFrame`.
             Self::Postcard => Envelope::postcard(&(1_u32, id, revision)),
             Self::Json => Envelope::json(format!(
                 r#"{{"snapshot":{{"id":{},"revision":{},"content":"#,
@@ -110,9 +112,10 @@ impl Codec {
         }
     }
 
-    /// The envelope that turns an encoded delta into a [`ServerFrame::Delta`](crate::ServerFrame::Delta).
+    /// Returns the envelope that turns an encoded delta into a [`ServerFrame::Delta`](crate::ServerFrame::Delta).
     pub fn delta_envelope(self, id: SubscriptionId, from: RevisionId, to: RevisionId) -> Envelope {
         match self {
+            // `Delta` has the variant index 2 in `ServerFrame`.
             Self::Postcard => Envelope::postcard(&(2_u32, id, from, to)),
             Self::Json => Envelope::json(format!(
                 r#"{{"delta":{{"id":{},"from":{},"to":{},"delta":"#,
@@ -121,8 +124,10 @@ impl Codec {
         }
     }
 
+    /// Decodes the frame in a WebSocket message.
+    ///
     /// # Errors
-    /// If the message is malformed, has trailing bytes, or is of the wrong kind: postcard needs binary, JSON needs text.
+    /// Fails if the message is malformed, has trailing bytes, or is of the wrong kind: postcard needs binary, JSON needs text.
     pub fn decode<F: DeserializeOwned>(self, message: &Message) -> Result<F, DecodeError> {
         match (self, message) {
             (Self::Postcard, Message::Binary(bytes)) => {
@@ -143,10 +148,10 @@ impl Codec {
         }
     }
 
-    /// Decodes a frame from a client.
+    /// Decodes a frame from a client, after checking its size.
     ///
     /// # Errors
-    /// If it is longer than [`Self::MAX_CLIENT_BYTES`], and those of [`Self::decode`].
+    /// Fails if the message is longer than [`Self::MAX_CLIENT_BYTES`], or if [`Self::decode`] fails.
     pub fn decode_client<F: DeserializeOwned>(self, message: &Message) -> Result<F, DecodeError> {
         let length = match message {
             Message::Text(text) => text.len(),

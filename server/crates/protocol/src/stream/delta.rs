@@ -1,6 +1,6 @@
-//! The differences between two contents of a view.
+//! Computes and applies deltas, so that the stream sends only the parts of a view that have changed.
 //!
-//! After `a.apply(Delta::between(&a, &b))`, `a` equals `b`.
+//! Applying `Delta::between(&a, &b)` to `a` gives `b`. A delta does not include the positions of rows: the receiver places each row by the order of its list, so both sides must sort the same way.
 
 use std::borrow::Cow;
 use std::cmp::Ordering;
@@ -19,11 +19,11 @@ use crate::tree::recipe::DetectionReason;
 use crate::tree::session::{Session, SessionSource};
 use crate::{Child, Content, Event, Item, Lock, LockFamily, Member, Queue};
 
-/// The changes of a content.
+/// The difference between two successive contents of a view. Lists are sent as [`RowChanges`], and the other fields carry their new values.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Delta {
-    /// The whole new content, for small views.
+    /// The complete new content. It is sent for small views, and whenever the change cannot be expressed row by row.
     Replace(Content),
     /// Changes in a list of locks.
     Locks {
@@ -38,7 +38,7 @@ pub enum Delta {
         lock: Box<Lock>,
         holders: RowChanges<Member>,
         waiters: RowChanges<Member>,
-        /// How it was recognised.
+        /// Why the directory was recognised as a lock.
         detection_reason: Option<Statement<DetectionReason>>,
         remedies: RowChanges<HolderRemedies>,
         /// Remedies for known causes of a stuck lock.
@@ -56,7 +56,7 @@ pub enum Delta {
         items: RowChanges<Item>,
         claims: RowChanges<Claim>,
         remedies: RowChanges<HolderRemedies>,
-        /// How it was recognised.
+        /// Why the directory was recognised as a queue.
         detection_reason: Option<Statement<DetectionReason>>,
     },
     /// Changes in a list of sessions.
@@ -89,22 +89,22 @@ pub enum Delta {
     },
 }
 
-/// The changes among rows that have a key and an order.
+/// The difference between two sorted lists whose rows have unique keys.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct RowChanges<T> {
     /// The keys of removed rows.
     pub remove: Vec<String>,
-    /// The new and changed rows, in their order.
+    /// The new and changed rows, in the order of the list.
     pub upsert: Vec<T>,
 }
 
-/// A delta does not fit a content. The client must subscribe again.
+/// The error for a delta that belongs to another kind of view than the content. The client must subscribe again.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("the delta belongs to another kind of view")]
 pub struct DeltaMismatch;
 
 impl Delta {
-    /// The changes from `before` to `after`, if any.
+    /// Returns the delta that turns `before` into `after`, or `None` if they are equal.
     pub fn between(before: &Content, after: &Content) -> Option<Self> {
         if before == after {
             return None;
@@ -112,7 +112,7 @@ impl Delta {
         Some(Self::rows_between(before, after).unwrap_or_else(|| Self::Replace(after.clone())))
     }
 
-    /// The changes row by row, if both contents are of the same kind.
+    /// Compares two contents row by row. Returns `None` if the content must be replaced as a whole: the view has no row-wise delta, or the contents differ in their kind, sort order or range.
     fn rows_between(before: &Content, after: &Content) -> Option<Self> {
         match (before, after) {
             (Content::Locks(a), Content::Locks(b)) if a.sort == b.sort => Some(Self::Locks {
@@ -122,6 +122,7 @@ impl Delta {
                 counts: b.counts,
             }),
             (Content::Lock(a), Content::Lock(b)) => Some(Self::Lock {
+                // If the lock is missing on either side, the whole content is replaced.
                 lock: a.lock.as_ref().and(b.lock.clone())?,
                 holders: RowChanges::between(&a.holders, &b.holders),
                 waiters: RowChanges::between(&a.waiters, &b.waiters),
@@ -135,6 +136,7 @@ impl Delta {
                 rows: RowChanges::between(&a.rows, &b.rows),
             }),
             (Content::Queue(a), Content::Queue(b)) if a.start == b.start => Some(Self::Queue {
+                // If the queue is missing on either side, the whole content is replaced.
                 queue: a.queue.as_ref().and(b.queue.clone())?,
                 items: RowChanges::between(&a.items, &b.items),
                 claims: RowChanges::between(&a.claims, &b.claims),
@@ -175,8 +177,10 @@ impl Delta {
 }
 
 impl Content {
+    /// Applies a delta in place. Lists are updated row by row and keep their order; the other fields of the delta overwrite the old values.
+    ///
     /// # Errors
-    /// If the delta belongs to another kind of view. The content then stays as it is.
+    /// Fails if the delta belongs to another kind of view. The content is then unchanged.
     pub fn apply(&mut self, delta: Delta) -> Result<(), DeltaMismatch> {
         match (self, delta) {
             (content, Delta::Replace(after)) => *content = after,
@@ -292,6 +296,7 @@ impl Content {
 }
 
 impl Journal {
+    /// Appends new events, then drops the oldest events that exceed the limit.
     fn advance(&mut self, has_dropped: bool, total: u64, append: Vec<Event>) {
         self.has_dropped = has_dropped;
         self.total = total;
@@ -302,11 +307,13 @@ impl Journal {
     }
 }
 
-/// The events of `after` that follow those of `before`. `None` if some are missing.
+/// Returns a delta with the events that are new in `after`, or `None` if appending them to `before` would not reproduce `after`.
 fn journal_between(before: &Journal, after: &Journal) -> Option<Delta> {
     let last_seq = before.events.last().map_or(0, |event| event.seq);
     let first_new = after.events.partition_point(|event| event.seq <= last_seq);
     let (kept, append) = after.events.split_at(first_new);
+
+    // The receiver only appends events and trims the oldest to the limit. So the kept events must be the end of the old list, and old events may be missing only if the new list is full.
     let continues = before.events.ends_with(kept)
         && (kept.len() == before.events.len() || after.events.len() == after.limit as usize);
 
@@ -323,19 +330,22 @@ pub trait Row: Clone + PartialEq {
 }
 
 impl<T: Row> RowChanges<T> {
+    /// Returns the changes that turn `before` into `after`. Rows are matched by their keys.
     pub fn between(before: &[T], after: &[T]) -> Self {
         let old: HashMap<Cow<'_, str>, &T> = before.iter().map(|row| (row.key(), row)).collect();
         let kept: HashSet<Cow<'_, str>> = after.iter().map(Row::key).collect();
-        let is_removed = |row: &&T| !kept.contains(&row.key());
-        let differs = |row: &&T| old.get(&row.key()) != Some(row);
 
         Self {
             remove: before
                 .iter()
-                .filter(is_removed)
+                .filter(|row: &&T| !kept.contains(&row.key()))
                 .map(|row| row.key().into_owned())
                 .collect(),
-            upsert: after.iter().filter(differs).cloned().collect(),
+            upsert: after
+                .iter()
+                .filter(|row: &&T| old.get(&row.key()) != Some(row))
+                .cloned()
+                .collect(),
         }
     }
 
@@ -343,6 +353,7 @@ impl<T: Row> RowChanges<T> {
         self.remove.is_empty() && self.upsert.is_empty()
     }
 
+    /// Updates `rows`, which must be sorted by `order`. A changed row may have moved, so its old version is first taken out together with the removed rows. The new and changed rows are then merged in at their sorted positions.
     fn apply(self, rows: &mut Vec<T>, order: impl Fn(&T, &T) -> Ordering) {
         if self.is_empty() {
             return;
@@ -352,11 +363,14 @@ impl<T: Row> RowChanges<T> {
         let replaced: HashSet<Cow<'_, str>> =
             removed.chain(self.upsert.iter().map(Row::key)).collect();
         rows.retain(|row| !replaced.contains(&row.key()));
+
+        // The set borrows keys from `self.upsert`, which the merge consumes.
         drop(replaced);
         *rows = merge_sorted(std::mem::take(rows), self.upsert, order);
     }
 }
 
+/// Merges two lists that are both sorted by `order`.
 fn merge_sorted<T>(left: Vec<T>, right: Vec<T>, order: impl Fn(&T, &T) -> Ordering) -> Vec<T> {
     let mut merged = Vec::with_capacity(left.len() + right.len());
     let mut right = right.into_iter().peekable();
@@ -370,6 +384,7 @@ fn merge_sorted<T>(left: Vec<T>, right: Vec<T>, order: impl Fn(&T, &T) -> Orderi
     merged
 }
 
+/// Implements [`Row`] for types whose key is the named field.
 macro_rules! keyed_by {
     ($key:ident: $($row:ty),*) => {
         $(impl Row for $row {

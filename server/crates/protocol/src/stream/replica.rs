@@ -1,4 +1,4 @@
-//! The client's side of the stream, without I/O: frames in, changes out.
+//! The client's side of the stream: keeps a copy of each subscribed view, and updates it from the server's frames. The caller does the I/O.
 //!
 //! A delta is applied only if it starts at the revision of the previous frame. Otherwise the client must subscribe again.
 
@@ -10,7 +10,7 @@ use crate::{ClientFrame, Content, RevisionId, ServerFrame, SubscriptionId, Times
 #[derive(Debug, Default)]
 pub struct Replica {
     subscriptions: BTreeMap<SubscriptionId, Subscription>,
-    next: u32,
+    last_id: u32,
 }
 
 #[derive(Debug)]
@@ -26,7 +26,7 @@ struct Subscription {
 pub enum FrameOutcome {
     /// The content of a subscription has changed.
     Changed(SubscriptionId),
-    /// A frame was missed. Send this one to subscribe again.
+    /// A delta could not be applied, for example because a frame was missed. The caller must send the enclosed frame to subscribe again.
     Resubscribe(ClientFrame),
     /// The frame has no content: a greeting, a heartbeat, a refusal or a goodbye.
     Other(ServerFrame),
@@ -35,16 +35,15 @@ pub enum FrameOutcome {
 }
 
 impl Replica {
-    /// Starts a subscription to the present, or to the past moment `at`. Send the frame if there is a connection. After a
-    /// reconnect use [`Replica::subscribe_frames`].
+    /// Starts a subscription to the present, or to the past moment `at`, and returns its ID and the frame to send. Without a connection the caller can drop the frame, because [`Replica::subscribe_frames`] returns it again for the next connection.
     pub fn subscribe(
         &mut self,
         cluster: &str,
         view: View,
         at: Option<Timestamp>,
     ) -> (SubscriptionId, ClientFrame) {
-        self.next += 1;
-        let id = SubscriptionId(self.next);
+        self.last_id += 1;
+        let id = SubscriptionId(self.last_id);
         let subscription = Subscription {
             cluster: cluster.to_owned(),
             view,
@@ -56,13 +55,13 @@ impl Replica {
         (id, frame)
     }
 
-    /// Drops the content and returns the frame to send. Later updates for `id` are ignored.
+    /// Ends a subscription and returns the frame that tells the server. Later updates for `id` are ignored.
     pub fn unsubscribe(&mut self, id: SubscriptionId) -> ClientFrame {
         self.subscriptions.remove(&id);
         ClientFrame::Unsubscribe { id }
     }
 
-    /// The frames to send on a new connection. The old contents stay until the new ones arrive.
+    /// Returns the frames that renew all subscriptions on a new connection. The old contents stay available until the new ones arrive.
     pub fn subscribe_frames(&self) -> Vec<ClientFrame> {
         self.subscriptions
             .iter()
@@ -70,7 +69,7 @@ impl Replica {
             .collect()
     }
 
-    /// The content of a subscription. `None` before its first frame.
+    /// Returns the content of a subscription, or `None` while it waits for a snapshot.
     pub fn content(&self, id: SubscriptionId) -> Option<&Content> {
         self.subscriptions
             .get(&id)?
@@ -79,14 +78,14 @@ impl Replica {
             .map(|(_, content)| content)
     }
 
-    /// The cluster and the view of a subscription.
+    /// Returns the cluster name and the view of a subscription.
     pub fn view(&self, id: SubscriptionId) -> Option<(&str, &View)> {
         self.subscriptions
             .get(&id)
             .map(|subscription| (subscription.cluster.as_str(), &subscription.view))
     }
 
-    /// The revision of a subscription. `None` before its first frame.
+    /// Returns the revision of a subscription's content, or `None` while it waits for a snapshot.
     pub fn revision(&self, id: SubscriptionId) -> Option<RevisionId> {
         self.subscriptions
             .get(&id)?
@@ -133,6 +132,7 @@ impl Subscription {
         }
     }
 
+    /// Applies a delta if it starts at the current revision and fits the content.
     fn apply(
         &mut self,
         id: SubscriptionId,
@@ -147,6 +147,8 @@ impl Subscription {
             *revision = to;
             return FrameOutcome::Changed(id);
         }
+
+        // The copy can no longer follow the server, so drop it and ask for a new snapshot.
         self.current = None;
         FrameOutcome::Resubscribe(self.subscribe_frame(id))
     }
