@@ -1,4 +1,4 @@
-//! The HTTP API and the frontend.
+//! Routes HTTP requests to the handlers of the API and to the files of the frontend.
 
 mod assets;
 mod audit_export;
@@ -64,9 +64,9 @@ const MAX_LOGIN_BYTES: usize = 4 * 1024;
 
 /// Every route of the server, grouped by the layers that [`router`] puts around it.
 struct RouteGroups {
-    /// Below [`API`], for callers who are signed in.
+    /// The routes below [`API`] that require a signed-in caller.
     protected: Routes,
-    /// Below [`API`], for everybody.
+    /// The routes below [`API`] that work without signing in.
     public: Routes,
     oidc: Routes,
     metrics: Routes,
@@ -101,13 +101,13 @@ fn protected_routes() -> Routes {
         .merge(audit_routes())
         .merge(permission_routes())
         .merge(user_routes())
-        // For the stream, this limits only the handshake.
+        // For the WebSocket, the timeout applies only to the handshake.
         .with_timeout(REQUEST_TIMEOUT)
         .merge(slow_routes().with_timeout(SLOW_REQUEST_TIMEOUT))
         .merge(export_routes())
 }
 
-/// These have no timeout, because they first read each znode within the read budget.
+/// The routes of exports. They have no timeout, because an export first checks every znode against ZooKeeper, and the read budget limits how fast it can do that.
 fn export_routes() -> Routes {
     Routes::default()
         .get(
@@ -123,7 +123,7 @@ fn export_routes() -> Routes {
         .returns_media(StatusCode::OK, &["application/gzip"])
 }
 
-/// These may transfer a large file, or send a request to ZooKeeper for each znode of a subtree.
+/// The routes that need a longer timeout: they may transfer a large file, or send a request to ZooKeeper for each znode of a subtree.
 fn slow_routes() -> Routes {
     Routes::default()
         .write::<command::CreatePlan, _, _>(plans::create, "Plan an action or a job")
@@ -403,7 +403,7 @@ pub fn router(console: Console) -> Router {
         .fallback(unknown_route)
         .method_not_allowed_fallback(method_not_allowed)
         .layer(from_fn_with_state(app.clone(), freshness::add_headers))
-        // Without authentication, even the existence of routes is not revealed.
+        // This layer also wraps the fallbacks, so that callers who are not signed in cannot find out which routes exist.
         .layer(require_principal());
 
     let open = Router::new()
@@ -434,7 +434,7 @@ pub fn router(console: Console) -> Router {
     below_base_path(router, app)
 }
 
-/// Explains any other request, because it usually comes from a proxy that removes `base_path`.
+/// Serves `router` below `base_path`. A request for any other path gets an error that names `base_path`, because such requests usually come from a proxy that strips the prefix.
 fn below_base_path(router: Router, app: App) -> Router {
     let base_path = app.config.listen.base_path.clone();
     if base_path.is_empty() {
@@ -467,7 +467,7 @@ async fn method_not_allowed() -> HttpError {
     RequestRefusal::UnsupportedMethod.into()
 }
 
-/// If a handler panics, only its request fails.
+/// Logs the panic of a handler and turns it into an error response, so that only that request fails.
 #[expect(
     clippy::needless_pass_by_value,
     reason = "`CatchPanicLayer` requires this signature"

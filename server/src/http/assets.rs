@@ -33,7 +33,7 @@ pub(super) async fn asset(State(app): State<App>, uri: Uri, headers: HeaderMap) 
         .unwrap_or_else(|| (StatusCode::NOT_FOUND, "Page not found.").into_response())
 }
 
-/// The other files refer to each other by relative URLs.
+/// Returns `index.html` with the base path filled in. No other file needs the base path, because they refer to each other by relative URLs.
 fn page(base_path: &str) -> String {
     let Some(page) = frontend_file(PAGE) else {
         return NO_FRONTEND.to_owned();
@@ -85,7 +85,7 @@ fn file(path: &str, headers: &HeaderMap) -> Option<Response> {
     Some((cache_headers, content_type, encoding, body).into_response())
 }
 
-/// Works in chunks, so that a slow client holds little memory.
+/// Decompresses a gzipped file chunk by chunk while it is sent, so that a slow client ties up little memory.
 fn unpack(gzip: Cow<'static, [u8]>) -> Body {
     const CHUNK_BYTES: usize = 64 * 1024;
 
@@ -98,7 +98,7 @@ fn unpack(gzip: Cow<'static, [u8]>) -> Body {
     }))
 }
 
-/// The best of the encodings that the browser accepts and the bundler made.
+/// Returns a precompressed copy of a file and the name of its encoding, if the browser accepts one. Brotli is preferred to gzip.
 fn compressed(path: &str, accepted: &str) -> Option<(&'static str, Cow<'static, [u8]>)> {
     let accepts = |name: &str| {
         accepted

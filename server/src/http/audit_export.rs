@@ -47,7 +47,7 @@ const COLUMNS: [&str; 24] = [
     "undoes",
 ];
 
-/// The media type and the extension of the file.
+/// Returns the media type and the file extension of a format.
 fn file_type(format: AuditFormat) -> (&'static str, &'static str) {
     match format {
         AuditFormat::Csv => ("text/csv; charset=utf-8; header=present", "csv"),
@@ -89,7 +89,7 @@ fn format_entries(format: AuditFormat, entries: &[AuditEntry], first: bool) -> V
     bytes
 }
 
-/// Exports all matching entries. If the log cannot be read to its end, the response breaks off, so a complete file has all entries.
+/// Exports all matching audit entries. If reading the log fails midway, the response is aborted, so a download that completes has every entry.
 pub(super) async fn export(
     State(app): State<App>,
     principal: Principal,
@@ -124,7 +124,7 @@ pub(super) async fn export(
     Ok((headers, body).into_response())
 }
 
-/// The file in chunks. Each is read from the log after the one before was sent.
+/// Streams the export in chunks. Each chunk is read from the audit log only after the previous one was sent.
 fn chunks(
     app: App,
     principal: Principal,
@@ -201,7 +201,7 @@ fn cells(entry: &AuditEntry) -> [String; COLUMNS.len()] {
     ]
 }
 
-/// Records as in RFC 4180, without formulas.
+/// Encodes records as CSV (RFC 4180), and escapes cells that a spreadsheet would run as formulas.
 fn csv<const N: usize>(records: impl Iterator<Item = [String; N]>) -> Vec<u8> {
     let line = |record: [String; N]| {
         let cells = record.map(|cell| format!("\"{}\"", escape_formula(cell).replace('"', "\"\"")));

@@ -1,4 +1,4 @@
-//! Tests, adds, changes and removes clusters.
+//! The handlers that add, change and remove clusters, and test their connections.
 
 use std::sync::Arc;
 

@@ -15,7 +15,7 @@ pub struct HttpError {
 }
 
 impl HttpError {
-    /// A failure of the server whose cause has been logged.
+    /// Returns the response for an internal error. The caller must have logged the cause.
     pub fn internal() -> Self {
         RequestRefusal::InternalError.into()
     }
@@ -26,7 +26,7 @@ impl HttpError {
         Self::internal()
     }
 
-    /// The response contains the new plan.
+    /// Returns the error for a plan that has changed since it was reviewed. The response contains the new plan.
     pub fn plan_changed(plan: Plan) -> Self {
         Self {
             refusal: RequestRefusal::PlanOutdated.into(),

@@ -1,6 +1,6 @@
-//! Exports of subtrees as [files](crate::tree_file).
+//! Exports subtrees as [files](crate::tree_file).
 //!
-//! The znodes come from one revision of the mirror, which first compares each with ZooKeeper. Long data and ACLs are read later.
+//! The mirror first checks the subtrees against ZooKeeper, and all znodes then come from one revision. ACLs, and data that is too long for the mirror, are read from ZooKeeper while the file is sent.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -29,13 +29,13 @@ use crate::compare::check_complete;
 use crate::quota::SharedPermit;
 use crate::tree_file::{FileWriter, Header, Omission, ZnodeLine};
 
-/// Lines are sent as soon as they have this size.
+/// A chunk of the file is sent as soon as its lines add up to this size.
 const CHUNK_BYTES: usize = 64 * 1024;
 
 struct Export {
     cluster: VisibleCluster,
     revision: Arc<VisibleRevision>,
-    /// The parents of a selection that are not written yet. They have no data in the file.
+    /// The ancestors of the selected subtrees that still have to be written. They appear in the file as placeholders without data.
     parents: BTreeSet<ZnodePath>,
     /// The tops of the subtrees that are not started yet.
     pending: VecDeque<StoredZnode>,
@@ -47,7 +47,7 @@ struct Export {
     _permit: SharedPermit,
 }
 
-/// If ZooKeeper does not answer, the response breaks off, so a file with its last line is complete.
+/// Exports one subtree. If ZooKeeper stops answering, the response is aborted before the file's closing line, so a file that has this line is complete.
 pub(super) async fn export(
     context: ClusterContext,
     Query(query): Query<ExportRequest>,
@@ -69,7 +69,7 @@ pub(super) async fn export_selection(
     export_trees(&context, cluster, &tops, request.acl, permit).await
 }
 
-/// No path of `tops` is below another one.
+/// Starts the export of the subtrees at `tops`. None of these paths may be below another.
 async fn export_trees(
     context: &ClusterContext,
     cluster: VisibleCluster,
@@ -118,7 +118,7 @@ async fn export_trees(
     Ok(download(&header, is_incomplete, body))
 }
 
-/// The znodes between `ancestor` and the selected subtrees. In the order of paths, parents come first.
+/// Returns the paths that connect `ancestor` to the selected subtrees, including `ancestor` itself. The set sorts each parent before its children.
 fn parents_within(ancestor: &ZnodePath, tops: &[ZnodePath]) -> BTreeSet<ZnodePath> {
     let parents = tops
         .iter()
@@ -134,7 +134,7 @@ fn lacks_data(top: &Znode) -> bool {
     is_persistent && !top.readable() || top.children().any(|(_, child)| lacks_data(child))
 }
 
-/// Each export keeps an old revision in memory, and adds an entry to the audit log.
+/// Admits an export, unless there are too many. Exports are limited because each keeps an old revision in memory and adds an entry to the audit log.
 pub(super) fn acquire_permit(context: &ClusterContext) -> Result<SharedPermit, Refusal> {
     let ClusterContext { app, principal, .. } = context;
     let permit = app.exports.acquire(principal);
@@ -144,7 +144,7 @@ pub(super) fn acquire_permit(context: &ClusterContext) -> Result<SharedPermit, R
     Ok(permit)
 }
 
-/// Records the export in the audit log first.
+/// Records the export in the audit log, and then starts the file with its header.
 pub(super) async fn start_file(
     context: &ClusterContext,
     header: &Header,
@@ -163,7 +163,7 @@ pub(super) async fn start_file(
     FileWriter::new(header).map_err(|error| HttpError::log("cannot start an export", &error))
 }
 
-/// A browser shows nothing of a download but its name, so the name says if the file is incomplete.
+/// Builds the response for an export. If the export is incomplete, the file name says so, because a browser shows nothing else about a download.
 pub(super) fn download(header: &Header, is_incomplete: bool, body: Body) -> Response {
     let path = header.path.as_str().replace('/', "-");
     let mut time = header.at.to_string();
@@ -188,9 +188,9 @@ fn chunks(export: Export) -> impl Stream<Item = Result<Vec<u8>, BoxError>> {
 }
 
 impl Export {
-    /// The next part of the file, and the export unless it is complete.
+    /// Returns the next chunk of the file, together with the state for the chunk after it. That state is `None` after the last chunk.
     async fn next_chunk(mut self) -> Result<(Vec<u8>, Option<Self>), BoxError> {
-        // Most chunks need no request, and would keep other tasks from running.
+        // Most chunks are built without waiting for ZooKeeper. Yield here, or a long export would starve other tasks.
         tokio::task::yield_now().await;
         let mut size = 0;
         while size < CHUNK_BYTES {

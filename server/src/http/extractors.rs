@@ -23,15 +23,15 @@ use crate::app::read::invalid_path;
 use crate::app::{App, ClusterContext, VisibleCluster};
 
 const MAX_BODY_BYTES: usize = 64 * 1024;
-/// For bodies that name thousands of znodes or contain the data of one.
+/// The size limit for request bodies that may list thousands of znodes or contain a znode's data.
 pub(super) const MAX_LONG_BODY_BYTES: usize = 24 * 1024 * 1024;
-/// Counted from the limit of the body.
+/// How many bytes beyond its size limit are read and discarded from an oversized body.
 const MAX_DRAINED_BYTES: usize = 8 * 1024 * 1024;
 
-/// The parameters that name a znode. An invalid value has a code of its own.
+/// The query parameters that hold the path of a znode. An invalid path is reported with a different error code than other invalid parameters.
 const PATH_PARAMETERS: [&str; 3] = ["path", "source", "znode"];
 
-/// The query parameters, and those in the route except `cluster`.
+/// Extracts the parameters of the query string together with those in the route's path, except `cluster`.
 #[derive(Debug)]
 pub(super) struct Query<T>(pub(super) T);
 
@@ -43,7 +43,7 @@ pub(super) struct Parameters(String);
 #[derive(Debug)]
 pub(super) struct Body<T, const MAX_BYTES: usize = MAX_BODY_BYTES>(pub(super) T);
 
-/// Whether the client asks for a media type by its name.
+/// Whether the `Accept` header names this media type explicitly. Wildcards do not count.
 pub(super) fn accepts(headers: &HeaderMap, media_type: &str) -> bool {
     let values = headers.get_all(header::ACCEPT).iter();
     values
@@ -97,7 +97,7 @@ impl FromRequestParts<App> for Runner {
     }
 }
 
-/// Calls `get` with the cluster and the caller of a request.
+/// Extracts a [`Reviews`] or a [`Runner`], by calling `get` with the cluster and the caller of the request.
 async fn from_actions<T>(
     parts: &mut Parts,
     app: &App,
@@ -157,7 +157,7 @@ impl Parameters {
     }
 }
 
-/// If the query `is_parsed`, its `ZnodePath`s have checked everything but the length that can be opened.
+/// Refuses a query with an invalid znode path. If the query was parsed successfully (`is_parsed`), its paths are known to be well-formed, and only their length is left to check.
 fn check_paths(query: &str, is_parsed: bool) -> Result<(), HttpError> {
     for (name, value) in form_urlencoded::parse(query.as_bytes()) {
         let is_suspect = !is_parsed || value.len() > ZnodePath::MAX_OPEN_BYTES;
@@ -215,7 +215,7 @@ impl<T: DeserializeOwned, const MAX_BYTES: usize> FromRequest<App> for Body<T, M
     }
 }
 
-/// Checks the length and the media type of a body.
+/// Reads the bytes of a request body. Fails if the body is too long, or if its media type is not JSON.
 async fn read_json(request: Request, max_bytes: usize) -> Result<Vec<u8>, HttpError> {
     let (head, body) = request.into_parts();
     let Some(bytes) = read_limited(body, max_bytes).await else {
@@ -223,7 +223,7 @@ async fn read_json(request: Request, max_bytes: usize) -> Result<Vec<u8>, HttpEr
         return Err(RequestRefusal::BodyTooLarge { max_bytes }.into());
     };
 
-    // axum offers its check of the media type only as a part of this extractor.
+    // axum checks the media type only inside its `Json` extractor, so run that extractor on an empty body.
     let without_body = Request::from_parts(head, axum::body::Body::empty());
     match Json::<()>::from_request(without_body, &()).await {
         Err(JsonRejection::MissingJsonContentType(_)) => Err(RequestRefusal::BodyNotJson.into()),

@@ -1,4 +1,4 @@
-//! The freeze that stops all actions.
+//! The handler that freezes and unfreezes all actions.
 
 use axum::Json;
 use axum::extract::State;
@@ -41,7 +41,7 @@ pub(super) async fn set(
         .record_event_intent(&principal, AuditKind::Freeze, detail)
         .await;
 
-    // Freezing must work on a full disk. Unfreezing needs the audit log.
+    // Freezing must work even on a full disk, so it ignores a failure to write the audit log. Unfreezing is refused in that case.
     let event = if on { event.ok() } else { Some(event?) };
     let shared = app.clone();
     let by = on.then(|| principal.name.clone());

@@ -23,13 +23,13 @@ struct Moment {
     zxid: Option<Zxid>,
 }
 
-/// The mirror before or after a handler has read it.
+/// The status of the mirror at one moment. It is observed before and after a handler runs.
 #[derive(Debug, Clone, Copy)]
 struct Observation {
     status: ClusterStatus,
     since: Timestamp,
     stale_ms: Option<u64>,
-    /// Only with a fallback.
+    /// The time of the last scan of the tree. It is set only if the mirror works without recursive watches.
     scanned_at: Option<Timestamp>,
 }
 
@@ -115,7 +115,7 @@ impl Observation {
     }
 }
 
-/// A handler may have read any revision between the two observations, so this describes the worst of them.
+/// Returns the freshness of a response about the present. The handler may have read any revision between the two observations, so the result assumes the worst case.
 fn present(before: Observation, after: Observation, elapsed: Duration) -> Freshness {
     let status = match (before.status, after.status) {
         (ClusterStatus::Live, ClusterStatus::Live) if before.since != after.since => {
@@ -135,7 +135,7 @@ fn present(before: Observation, after: Observation, elapsed: Duration) -> Freshn
     }
 }
 
-/// In a gap, the data is from the start of the gap.
+/// Returns the freshness of a response about the past. If `at` falls into a gap of the recording, the age counts from the start of the gap.
 fn past(cluster: &VisibleCluster, at: Timestamp) -> Freshness {
     let recorded = cluster.gap_at(at).map_or(at, |gap| gap.since);
     Freshness {
@@ -147,7 +147,7 @@ fn past(cluster: &VisibleCluster, at: Timestamp) -> Freshness {
     }
 }
 
-/// Also adds the zxid and the certainty of the moment.
+/// Returns the freshness of a response from a data directory. Also adds headers with the zxid of the shown moment, and with how certain its tree is.
 fn files(cluster: &VisibleCluster, moment: &Moment, headers: &mut HeaderMap) -> Freshness {
     let shown = cluster.log_moment(moment.at, moment.zxid);
     if let Some((last, certainty)) = shown {

@@ -1,4 +1,4 @@
-//! Probes and the signed-in user.
+//! The handlers of the health checks, and the one that describes the signed-in user.
 
 use std::time::Duration;
 
@@ -11,10 +11,10 @@ use crate::access::Principal;
 use crate::app::App;
 use crate::build_info::VERSION;
 
-/// Detection takes a step each second, also without ZooKeeper, during a scan and with a disk that hangs.
+/// How long the detection of problems may stall before `/healthz` fails. Detection normally runs every second, even while ZooKeeper is down, a scan is running or the disk hangs.
 const MAX_STALL: Duration = Duration::from_secs(120);
 
-/// Fails if only a restart can help.
+/// The liveness probe. It fails only if the console needs a restart.
 pub(super) async fn healthz(State(app): State<App>) -> (StatusCode, &'static str) {
     if app.detection_stall() >= MAX_STALL {
         let text = "the detection of problems has stopped; restart the console\n";

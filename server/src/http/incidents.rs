@@ -1,4 +1,4 @@
-//! One incident as JSON or as a report, the muting of its alerts, and the answer that it was a fault.
+//! The handlers that return an incident as JSON or as a report, mute its alerts, or mark it as a fault.
 
 use axum::Json;
 use axum::http::HeaderMap;
@@ -35,7 +35,7 @@ pub(super) async fn get(
     report::respond(&context, ProblemRequest { key, at: None }).await
 }
 
-/// Delays the new alerts of a problem for a while.
+/// Holds back new alerts about an incident for the given number of minutes. Zero minutes unmute it.
 pub(super) async fn mute(
     context: ClusterContext,
     Query(request): Query<IncidentRequest>,
@@ -87,7 +87,7 @@ pub(super) async fn mute(
     Ok(Json(context.read(request).await?))
 }
 
-/// Makes the console forget the durations of an incident, so that they raise no limit. This is authorized and audited like a setting.
+/// Marks an incident as a real fault, so that the console does not learn its durations as normal and raise a limit. This needs the same permission as changing a limit, and is audited in the same way.
 pub(super) async fn mark_as_fault(
     context: ClusterContext,
     Query(request): Query<IncidentRequest>,
@@ -96,7 +96,7 @@ pub(super) async fn mark_as_fault(
     let cluster = context.name();
     let record = find(&context, &request.id);
 
-    // A deadlock has several locks.
+    // An incident such as a deadlock involves several locks, and the caller needs the permission for each.
     let subjects: Vec<_> = record.iter().flat_map(|record| record.subjects()).collect();
     let path = subjects.first().copied();
     let others = subjects.iter().skip(1).copied().map(Some);

@@ -28,7 +28,7 @@ use crate::audit::Author;
 
 const OIDC_START: &str = "/oidc/start";
 
-/// How users sign in here. The answer is public, so it names no versions or accounts.
+/// Returns the sign-in method of this console. The answer is public, so it names no versions or accounts.
 pub(super) async fn method(State(app): State<App>) -> Json<LoginMethod> {
     let mode = app.authenticator.mode;
     Json(LoginMethod {
@@ -76,7 +76,7 @@ async fn finish_sign_in(
         }
         Err(refusal) => {
             tracing::warn!(%address, code = ?refusal.code, "login failed");
-            // Don't log the name: users sometimes type their password there.
+            // Don't log the user name: users sometimes type their password into that field.
             let author = Author::unauthenticated("unknown", address);
             app.audit
                 .record_denial(author, AuditKind::Login, None, None, refusal.clone())
@@ -86,7 +86,7 @@ async fn finish_sign_in(
     }
 }
 
-/// A login succeeds even if the audit log cannot be written. The server's log reports that.
+/// Records a sign-in in the audit log. If that fails, the sign-in still succeeds, and the failure goes to the server's log.
 async fn record_login(app: &App, principal: &Principal) {
     tracing::info!(subject = principal.subject, address = %principal.address, "user signed in");
     app.audit
@@ -133,7 +133,7 @@ fn create_session(
         sessions.end(&key);
     }
 
-    // The link with the key may be opened from another site, such as a log viewer.
+    // A link with a key may be opened from another site, such as a log viewer, and the cookie must work then too.
     let same_site = if matches!(principal.mode, AuthMode::None | AuthMode::Key) {
         "Lax"
     } else {
@@ -146,7 +146,7 @@ fn create_session(
     ))
 }
 
-/// Exchanges the key of a link for a session. `None` if the key is not valid.
+/// Exchanges the key of a link for a session. Returns `None` if the key is not valid.
 pub(super) async fn sign_in_with_key(
     app: &App,
     headers: &HeaderMap,
@@ -274,7 +274,7 @@ pub(super) async fn oidc_start(
     )
 }
 
-/// The provider sends the browser back here.
+/// Completes the sign-in when the OpenID provider sends the browser back.
 pub(super) async fn oidc_callback(
     State(app): State<App>,
     Extension(RequestIdentity { address, .. }): Extension<RequestIdentity>,
@@ -303,7 +303,7 @@ pub(super) struct LogoutForm {
     logout_token: String,
 }
 
-/// The provider signs a user out (back-channel logout). The signature of the token is its only authentication. Streams end within a second.
+/// Signs a user out at the request of the OpenID provider (back-channel logout). Only the signature of the logout token authenticates the request. The user's streams end within a second.
 pub(super) async fn oidc_backchannel(
     State(app): State<App>,
     Extension(RequestIdentity { address, .. }): Extension<RequestIdentity>,
@@ -345,7 +345,7 @@ pub(super) async fn oidc_backchannel(
     Ok(StatusCode::OK)
 }
 
-/// Whether browsers read this as a path on this site.
+/// Whether a browser would treat `back` as a path on this site, so that redirecting to it is safe.
 fn is_local_path(back: &str) -> bool {
     back.starts_with('/')
         && !back.starts_with("//")
@@ -355,7 +355,7 @@ fn is_local_path(back: &str) -> bool {
             .all(|byte| byte.is_ascii_graphic() && byte != b'\\')
 }
 
-/// The reason is in the logs. The login page only says what the user can do.
+/// Logs why an OpenID sign-in failed, and redirects to the sign-in page. That page omits the details, and only says what the user can do.
 async fn reject_login(app: &App, address: IpAddr, error: &Error) -> Response {
     tracing::warn!(%address, error = %error_chain(error), "login failed");
     let author = Author::unauthenticated("unknown", address);
@@ -386,7 +386,7 @@ fn redirect_to_login(app: &App, error: SignInError) -> Response {
     Redirect::to(&with_base_path(app, &format!("/login?why={error}"))).into_response()
 }
 
-/// The caller's sign-in sessions, the last used first. Empty if each request is authenticated by itself.
+/// Lists the caller's sign-in sessions, the most recently used first. The list is empty in modes that authenticate each request without a session.
 pub(super) async fn sessions(
     State(app): State<App>,
     principal: Principal,
@@ -412,7 +412,7 @@ pub(super) async fn end_other_sessions(State(app): State<App>, principal: Princi
     StatusCode::NO_CONTENT
 }
 
-/// Works without the audit log, because a stolen session must end even if the disk is full.
+/// Ends sessions of the caller. This works even if the audit log cannot be written, because a stolen session must end when the disk is full, too.
 async fn end_own_sessions(
     app: &App,
     principal: &Principal,

@@ -1,4 +1,4 @@
-//! The metrics, as the caller may see them. Only some locks and queues have series of their own, because there may be millions.
+//! Renders the Prometheus metrics that the caller may see. Only some locks and queues get their own series, because there may be millions.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -37,12 +37,12 @@ use crate::app::{App, VisibleCluster};
 use crate::build_info::{self, VERSION};
 use crate::metrics::Labels;
 
-/// The maximum number of locks with series of their own, and of queues, in each cluster. `[[metric]]` can add as many again.
+/// The maximum number of locks that get their own series in each cluster. The same limit applies to queues. Paths that match a `[[metric]]` pattern can double both numbers.
 const MAX_PATHS: usize = 50;
-/// In each cluster.
+/// The maximum number of alerts that get their own series in each cluster.
 const MAX_ALERTS: usize = 100;
 
-/// The metrics on `ops_listen`, where nobody signs in.
+/// Serves the metrics on the `ops_listen` address. Nobody signs in there, so they contain what a viewer may see.
 pub(super) async fn viewer_metrics(
     app: State<App>,
     ConnectInfo(peer): ConnectInfo<Peer>,
@@ -142,7 +142,7 @@ fn counter_at(value: u64) -> Counter {
     counter
 }
 
-/// The standard metrics of a process, as far as the system reports them.
+/// Registers the standard process metrics, as far as the operating system reports them.
 fn register_process(registry: &mut Registry) {
     let usage = process::usage();
     if let Some(usage) = usage {
@@ -234,7 +234,7 @@ fn add_cluster(samples: &mut Samples, cluster: &VisibleCluster, paths: &[PathPat
 
     let mut incidents = cluster.incidents();
     incidents.retain(|incident| incident.until.is_none());
-    // The oldest first, so that a new incident does not displace one that has paged.
+    // Within each severity the oldest incident comes first, so that a new one cannot take away the series of an incident that has already paged.
     incidents.sort_by_key(|incident| (Reverse(incident.finding.severity), incident.id));
 
     let mut samples = ClusterSamples {
@@ -259,7 +259,7 @@ fn add_cluster(samples: &mut Samples, cluster: &VisibleCluster, paths: &[PathPat
     );
 }
 
-/// The locks of the first incidents and the worst that match a pattern, and how many are beyond these two limits.
+/// Chooses the locks that get their own series: the worst locks that match `paths`, and the locks involved in `incidents`, up to [`MAX_PATHS`] of each kind. Also returns how many locks did not fit.
 fn select_locks(
     revision: &VisibleRevision,
     incidents: &[Arc<IncidentRecord>],
@@ -299,7 +299,7 @@ fn select_locks(
     (locks, left_out)
 }
 
-/// The worst queues and the worst that match a pattern, and the number of all others.
+/// Chooses the queues that get their own series: the worst queues overall, and the worst that match `paths`. Also returns how many queues are left out.
 fn select_queues(revision: &VisibleRevision, paths: &[PathPattern]) -> (Vec<Queue>, usize) {
     let worst = revision.get(&ListQuery::first("", QueueSort::Worst, MAX_PATHS));
     let mut queues = worst.rows;
@@ -340,7 +340,7 @@ impl ClusterSamples<'_> {
         self.samples.add(metric, all, value);
     }
 
-    /// In seconds. 0 for `None`.
+    /// Returns the seconds that have passed since `since`, or 0 for `None`.
     fn age(&self, since: Option<Timestamp>) -> f64 {
         since.map_or(0.0, |since| seconds(since.millis_until(self.now)))
     }

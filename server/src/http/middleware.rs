@@ -1,5 +1,4 @@
-//! Runs around every handler. It checks the origin of the request, identifies the caller, and adds security headers to the
-//! response.
+//! The middleware that runs around every handler. It checks the origin of the request, identifies the caller, and adds security headers to the response.
 
 use std::net::IpAddr;
 
@@ -19,7 +18,7 @@ use crate::app::App;
 
 const LOOPBACK_NAMES: [&str; 3] = ["localhost", "127.0.0.1", "[::1]"];
 
-/// The OpenID provider itself sends requests here, see [`super::login::oidc_backchannel`].
+/// The path that the OpenID provider calls directly, without a browser. See [`super::login::oidc_backchannel`].
 const BACK_CHANNEL_PATH: &str = "/oidc/backchannel";
 
 /// Pages load only the console's own files, and no other site can embed them. HTML that scripts create must pass the
@@ -28,7 +27,7 @@ const CONTENT_SECURITY_POLICY: &str = "default-src 'none'; script-src 'self' 'wa
      font-src 'self'; connect-src 'self'; base-uri 'none'; form-action 'self'; frame-ancestors 'none'; \
      require-trusted-types-for 'script'; trusted-types default";
 
-/// The caller of a request, as an extension of the request.
+/// The identity of the caller, which [`identify`] stores in the extensions of the request.
 #[derive(Debug, Clone)]
 pub(super) struct RequestIdentity {
     pub(super) address: IpAddr,
@@ -88,7 +87,7 @@ pub(super) async fn add_headers(State(app): State<App>, request: Request, next: 
         headers.insert(name, HeaderValue::from_static(value));
     }
 
-    // Downloads have a stricter policy, and static files can be cached.
+    // Keep the headers that the handler has set: downloads have a stricter content security policy, and static files may be cached.
     let policy = HeaderValue::from_static(CONTENT_SECURITY_POLICY);
     headers
         .entry(header::CONTENT_SECURITY_POLICY)
@@ -109,7 +108,7 @@ pub(super) async fn add_headers(State(app): State<App>, request: Request, next: 
 /// Protects against other sites. The check of `Host` stops pages whose own name resolves to 127.0.0.1 (DNS rebinding). `Origin`,
 /// `Sec-Fetch-Site` and a header that other sites cannot set stop forged requests (CSRF).
 pub(super) async fn check_origin(State(app): State<App>, request: Request, next: Next) -> Response {
-    // The key replaces the check of `Host`: a page with another host name does not get the cookie.
+    // In the mode `key`, `Host` need not be checked: a page with another host name does not get the session cookie.
     let allowed_hosts =
         (app.authenticator.mode != AuthMode::Key).then_some(&*app.config.listen.allowed_hosts);
     match check_request(allowed_hosts, app.config.listen.uses_https(), &request) {
@@ -127,7 +126,7 @@ fn check_request(
     let Some(host) = single_header(headers, header::HOST) else {
         return Err(OriginRefusal::HostMissing.into());
     };
-    // The request line may name a host, too. A proxy might check one while this console uses the other.
+    // The request line may name a host, too. It must match `Host`, or a proxy might check one name while this console uses the other.
     if request
         .uri()
         .authority()
@@ -145,7 +144,7 @@ fn check_request(
             .is_some_and(|origin| is_same_origin(origin, host, uses_tls))
     });
 
-    // No other site can make a browser send a token.
+    // A request that has a token and no cookie is not forged, because no other site can make a browser send a token.
     let has_token =
         headers.contains_key(header::AUTHORIZATION) && !headers.contains_key(header::COOKIE);
     if headers.contains_key(header::UPGRADE) {
@@ -179,7 +178,7 @@ fn check_request(
     Ok(())
 }
 
-/// Another site cannot see an answer, but it could start work, such as an export. Links to pages are welcome from anywhere.
+/// Refuses reads of the API and the metrics that come from another site. That site could not see the answer, but it could start work, such as an export. Any site may link to the console's pages.
 fn check_read(request: &Request) -> Result<(), HttpError> {
     let path = request.uri().path();
     let is_page = !path.starts_with(API) && path != "/metrics";
@@ -192,7 +191,7 @@ fn check_read(request: &Request) -> Result<(), HttpError> {
     Err(OriginRefusal::ForeignRead.into())
 }
 
-/// Accepts any port, because an SSH tunnel can have another local port.
+/// Whether `host` is a loopback name or one of the allowed hosts. The port is ignored, because an SSH tunnel can use a different local port.
 fn is_own_host(allowed_hosts: &[String], host: &str) -> bool {
     let name = host_of(host);
     let mut allowed = LOOPBACK_NAMES

@@ -1,4 +1,4 @@
-//! The data of a znode as a file.
+//! The handler that downloads the data of a znode as a file.
 
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Response};
@@ -28,7 +28,7 @@ pub(super) async fn download(
     }
 
     if node.truncated {
-        // The read failed, and the mirror has only the start of the data. A second one succeeds or tells why.
+        // Reading the full data from ZooKeeper has failed, and the mirror has only its beginning. Read again, to get either the data or the error.
         let read = cluster.read_data(&path).await;
         let (data, stat) = read.map_err(|error| read_refusal(&error))?;
         node.data = Bytes(data.unwrap_or_default());

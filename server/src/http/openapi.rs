@@ -36,7 +36,7 @@ fn method_name(method: Method) -> String {
     method.to_string().to_lowercase()
 }
 
-/// The filter of `GET` also matches `HEAD`.
+/// Returns axum's filter for a method. The filter for `GET` also matches `HEAD`.
 fn method_filter(method: Method) -> MethodFilter {
     match method {
         Method::Get => MethodFilter::GET,
@@ -46,7 +46,7 @@ fn method_filter(method: Method) -> MethodFilter {
     }
 }
 
-/// A router that can list its routes, which axum's cannot.
+/// A router that can list its routes. axum's own router cannot do that.
 #[derive(Default)]
 pub(super) struct Routes {
     pub(super) router: Router<App>,
@@ -82,7 +82,7 @@ impl Operation<'_> {
             .into_iter()
             .flatten();
         for (status, response) in responses {
-            // Callers who are not signed in learn nothing about a cluster.
+            // Errors may lack the status header, because callers who are not signed in must learn nothing about a cluster.
             let is_required = status.starts_with(['2', '3']);
             response["headers"] = json!({
                 api::STATUS_HEADER: {
@@ -139,14 +139,14 @@ impl Operation<'_> {
     }
 }
 
-/// axum compiles its services again for each type of handler, so all routes have this one.
+/// A handler whose type is erased. All routes use this one type, because axum's generic code would otherwise be compiled again for each handler.
 type ErasedHandler = Arc<dyn Fn(Request, App) -> BoxFuture<'static, Response> + Send + Sync>;
 
 fn erase<T>(handler: impl Handler<T, App>) -> ErasedHandler {
     Arc::new(move |request, app| Box::pin(handler.clone().call(request, app)))
 }
 
-/// The function pointer lets all reads of a cluster share the code that extracts their arguments.
+/// Wraps the handler of a read request about a cluster. It takes a function pointer, so that the code that extracts the arguments is compiled only once for all such reads.
 fn cluster_handler(
     read: fn(ClusterContext, Parameters) -> BoxFuture<'static, Result<Response, HttpError>>,
 ) -> ErasedHandler {
@@ -208,7 +208,7 @@ impl Routes {
         self.get(R::PATH, handler, summary)
     }
 
-    /// Adds a route outside the API.
+    /// Adds a route that is not part of the API or its OpenAPI document.
     pub(super) fn undocumented<T: 'static>(
         self,
         method: Method,
@@ -256,7 +256,7 @@ impl Routes {
         self
     }
 
-    /// Applies to the routes that were added so far.
+    /// Sets a timeout for the routes that were added so far.
     pub(super) fn with_timeout(mut self, timeout: Duration) -> Self {
         let layer = TimeoutLayer::with_status_code(StatusCode::SERVICE_UNAVAILABLE, timeout);
         self.router = self.router.layer(layer);
@@ -343,14 +343,14 @@ impl Route {
     }
 }
 
-/// `cookie` is the name of the session cookie.
+/// Builds the OpenAPI document. `cookie` is the name of the session cookie.
 pub(super) fn document(
     protected: &Routes,
     public: &Routes,
     base_path: &str,
     cookie: &str,
 ) -> Value {
-    // The tests of this module fail unless it is valid.
+    // The tests of this module fail if the embedded schemas are not valid JSON.
     let schemas: Value = serde_json::from_str(SCHEMAS).unwrap_or_default();
 
     let mut paths = json!({});
@@ -378,7 +378,7 @@ pub(super) fn document(
     })
 }
 
-/// An argument or a result of a handler.
+/// An argument or a result of a handler, which can add its description to the route's OpenAPI operation.
 pub(super) trait Describe {
     fn describe(_: &mut Operation<'_>) {}
 }
@@ -401,7 +401,7 @@ impl<T: QuerySchema> Describe for Query<T> {
     }
 }
 
-/// A query cannot contain null: an optional parameter is left out.
+/// Removes `null` from the schema of a query parameter. A query string cannot express null: an optional parameter is left out instead.
 fn without_null(mut schema: Value) -> Value {
     if let Some(plain) = schema["type"].get(0).cloned() {
         schema["type"] = plain;
@@ -436,7 +436,7 @@ impl<T: Describe> Describe for Result<T, HttpError> {
     }
 }
 
-/// The last argument of a handler whose command has the body `T`. axum gives the body only to the last argument.
+/// Marks the types that a handler may have as its last argument if its command has the body `T`. axum passes the body only to the last argument.
 pub(super) trait Takes<T> {}
 
 impl<T, const MAX_BYTES: usize> Takes<T> for Body<T, MAX_BYTES> {}
@@ -446,7 +446,7 @@ impl<T> Takes<()> for Extension<T> {}
 impl<T> Takes<()> for Path<T> {}
 impl<T> Takes<()> for Query<T> {}
 
-/// The result of a handler whose command has the answer `T`. A plain `Response` cannot be checked.
+/// Marks the types that a handler may return if its command has the answer `T`. A plain `Response` is always accepted, because its content cannot be checked at compile time.
 pub(super) trait Answers<T> {}
 
 impl<T> Answers<T> for Json<T> {}

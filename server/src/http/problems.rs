@@ -1,4 +1,4 @@
-//! One problem as JSON or as a report, and its dismissal.
+//! The handlers that return a problem as JSON or as a report, or dismiss it.
 
 use axum::Json;
 use axum::http::{HeaderMap, StatusCode};
@@ -26,7 +26,7 @@ pub(super) async fn get(
     report::respond(&context, request).await
 }
 
-/// Ends the note about the released holders of a lock. Like a mute, it needs an operator and is audited.
+/// Dismisses the problem which says that the previous holder of a released lock may still be running. Like muting, this needs an operator and is audited.
 pub(super) async fn dismiss(
     context: ClusterContext,
     Body(DismissRequest { path }): Body<DismissRequest>,

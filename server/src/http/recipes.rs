@@ -1,4 +1,4 @@
-//! Tries, saves and deletes the settings of paths, and tests receivers.
+//! The handlers that try, save and delete the settings of paths, and send test alerts to receivers.
 
 use axum::Json;
 use axum::extract::{Path, State};
@@ -24,7 +24,7 @@ use crate::clock;
 use crate::config::recipe::to_toml;
 use crate::recipes::ChangeError;
 
-/// The locks and queues that a declaration would recognise now. Nothing is saved.
+/// Returns the locks and queues that a declaration would recognise in the current tree. Nothing is saved.
 pub(super) async fn try_out(
     context: ClusterContext,
     Body(declaration): Body<Declaration>,
@@ -56,7 +56,7 @@ fn validate(declaration: &Declaration) -> Result<String, HttpError> {
     Ok(toml)
 }
 
-/// Without a name, or from an operator, it replaces the saved setting of its path.
+/// Saves a setting. It replaces the setting that is already saved for the same path, unless the body has a name and the caller may declare recipes.
 pub(super) async fn create(
     State(app): State<App>,
     principal: Principal,
@@ -78,7 +78,7 @@ pub(super) async fn create(
     change(&app, &principal, earlier, wanted).await
 }
 
-/// The setting keeps its name and its cluster unless the body has others.
+/// Replaces the saved setting called `name`. The setting keeps its name and its cluster unless the body gives new ones.
 pub(super) async fn replace(
     State(app): State<App>,
     principal: Principal,
@@ -96,7 +96,7 @@ pub(super) async fn replace(
     change(&app, &principal, earlier, wanted).await
 }
 
-/// An operator removes only the limits and the note.
+/// Deletes a saved setting. If the caller is only an operator, just its limits and its note are removed.
 pub(super) async fn delete(
     State(app): State<App>,
     principal: Principal,
@@ -109,7 +109,7 @@ pub(super) async fn delete(
     change(&app, &principal, earlier, nothing).await
 }
 
-/// Refuses a viewer, and a console that is read-only or frozen.
+/// Takes the lock that allows one change of settings at a time. Fails if the caller is a viewer, or if the console is read-only or frozen.
 async fn begin_change<'a>(
     app: &'a App,
     principal: &Principal,
@@ -159,7 +159,7 @@ fn find_saved(app: &App, principal: &Principal, name: &str) -> Result<Declaratio
     }
 }
 
-/// Has an entry in the audit log before and after. An empty setting stands for none, on both sides.
+/// Replaces the setting `earlier` with `wanted`, and writes an audit entry before and after the change. An empty `earlier` means that a setting is added, and an empty `wanted` means that one is removed.
 async fn change(
     app: &App,
     principal: &Principal,
@@ -252,7 +252,7 @@ fn audit_detail(
     })
 }
 
-/// The answer has only a status, because an error may quote the receiver's URL.
+/// Sends a test alert to a receiver. The answer has only a status and no error text, because that text may quote the receiver's URL.
 pub(super) async fn test_receiver(
     context: ClusterContext,
     Path((_, number)): Path<(String, String)>,

@@ -47,7 +47,7 @@ pub(super) async fn respond(
     Ok((content_type, paragraphs.join("\n\n")).into_response())
 }
 
-/// Why the clients of the problem's lock have waited, from an hour before the problem. `None` if that is unknown.
+/// Returns the report's section on why clients have waited for the problem's lock, starting an hour before the problem. Returns `None` if there is no explanation.
 async fn contention(
     context: &ClusterContext,
     problem: &ProblemRow,
@@ -83,7 +83,7 @@ fn list(lines: &[String]) -> Option<String> {
     (!lines.is_empty()).then(|| format!("- {}", lines.join("\n- ")))
 }
 
-/// Leaves out the duration and the action, which have their own lines.
+/// Describes what the problem is. The duration and the action are left out, because the report has separate lines for them.
 fn describe_problem(problem: &ProblemRow, now: Timestamp) -> String {
     if !problem.recap.is_empty() {
         return Phrase::join(&problem.summary.headline, now) + ".";
@@ -107,7 +107,7 @@ fn facts(problem: &ProblemRow, cluster: &str, now: Timestamp) -> Vec<String> {
         ProblemState::Resolved => "resolved",
     };
 
-    // The end is not confirmed in the first seconds after a fix, when many reports are copied.
+    // Many reports are copied in the first seconds after a fix, before the end of the problem is confirmed. The problem has no duration yet, so use the time for which its blocker held the lock.
     let duration = problem
         .duration()
         .or_else(|| Some(problem.blockers.first()?.time_held()));
@@ -160,7 +160,7 @@ fn waiters(problem: &ProblemRow) -> Option<String> {
     join_first(&names, MAX_WAITERS, ", ")
 }
 
-/// The others are not counted, because a problem keeps only some of its clients.
+/// Joins the first `limit` texts, and appends "and others" if there are more. It gives no count, because a problem stores only some of its clients.
 fn join_first(texts: &[String], limit: usize, separator: &str) -> Option<String> {
     let others = if texts.len() > limit {
         " and others"
@@ -242,7 +242,7 @@ fn describe_client(client: &ProblemClient) -> String {
     parts.into_iter().flatten().collect()
 }
 
-/// To follow the address of a client. Its names need no escaping inside backticks.
+/// Describes the pod or host of a client, as text to append to the client's address. The names are inside backticks, so they need no escaping.
 fn describe_location(client: &ProblemClient) -> Option<String> {
     let location = client.location.as_deref()?;
     let Some(pod) = &location.pod else {
@@ -265,7 +265,7 @@ fn describe_location(client: &ProblemClient) -> Option<String> {
     Some(format!(", pod `{pod}`{}", node.unwrap_or_default()))
 }
 
-/// `None` for binary data. Truncated text may end within a character.
+/// Returns the data as text, or `None` if it is binary. Truncated data may end in the middle of a character.
 fn as_text(data: &[u8], is_truncated: bool) -> Option<&str> {
     let text = match str::from_utf8(data) {
         Ok(text) => text,
@@ -277,14 +277,14 @@ fn as_text(data: &[u8], is_truncated: bool) -> Option<&str> {
     (!text.contains('\0')).then_some(text)
 }
 
-/// The fence is longer than any in the text, so the text cannot end the block.
+/// Wraps text in a Markdown code block. The fence is longer than any run of backticks in the text, so the text cannot end the block.
 fn code_block(text: &str) -> String {
     let longest = text.split(|c| c != '`').map(str::len).max().unwrap_or(0);
     let fence = "`".repeat(longest.max(2) + 1);
     format!("{fence}\n{}\n{fence}", escape_invisible(text))
 }
 
-/// Client names, reasons and paths must not be rendered as markup.
+/// Escapes Markdown, so that client names, reasons and paths are not rendered as markup.
 fn escape(text: &str) -> String {
     let mut escaped = String::with_capacity(text.len());
     for c in escape_invisible(text).chars() {

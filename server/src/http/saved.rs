@@ -18,7 +18,7 @@ use crate::app::ClusterContext;
 use crate::app::read::audit::read_error;
 use crate::tree_file::{FileWriter, Header, Omission, ZnodeLine};
 
-/// Each znode as it was before the first transaction that changed it.
+/// The saved znodes, each as it was before the first transaction that changed it.
 #[derive(Default)]
 struct SavedTree {
     lines: HashMap<ZnodePath, ZnodeLine>,
@@ -53,7 +53,7 @@ pub(super) async fn saved(
         revision: None,
         at: first.at,
         acl: true,
-        // The siblings and children of a saved znode may be missing.
+        // The export is partial, because the siblings and children of a saved znode may not have been saved.
         partial: true,
         zxid: None,
         certainty: None,
@@ -69,7 +69,7 @@ pub(super) async fn saved(
     Ok(download(&header, is_incomplete, file.into()))
 }
 
-/// One entry for each transaction in this cluster, the oldest first.
+/// Returns one audit entry for each transaction that the action or job made in this cluster, the oldest first.
 async fn transactions(
     context: &ClusterContext,
     query: SavedZnodesRequest,
@@ -117,7 +117,7 @@ impl SavedTree {
         }
     }
 
-    /// Connects the znodes to one tree, and returns its top. `None` without znodes.
+    /// Adds the missing ancestors that connect the saved znodes into one tree. Returns the top of that tree, or `None` if there are no znodes.
     fn add_ancestors(&mut self) -> Option<ZnodePath> {
         let paths: Vec<_> = self.lines.keys().cloned().collect();
 

@@ -29,9 +29,9 @@ use crate::access::settings::{client_network, contains_address};
 use crate::config::Config;
 use crate::quota::{Permit, Quota};
 
-/// For the TLS handshake and for the header of each request.
+/// The timeout for the TLS handshake, and for receiving the headers of each request.
 const HEADER_TIMEOUT: Duration = Duration::from_secs(10);
-/// Room for three percent-encoded paths of 4 KiB in the URL, a referrer with one, and cookies.
+/// The size limit for the head of a request. It leaves room for a URL with three percent-encoded paths of 4 KiB, a referrer with one such path, and cookies.
 const MAX_HEADER_BYTES: usize = 64 * 1024;
 const MAX_HEADERS: usize = 100;
 /// The kernel closes a connection whose client receives nothing for this long.
@@ -40,20 +40,20 @@ const STALL_TIMEOUT: Duration = Duration::from_secs(15);
 const MAX_UNSENT_BYTES: u32 = 128 * 1024;
 const TOO_MANY_CONNECTIONS: &[u8] =
     b"HTTP/1.1 503 Service Unavailable\r\nRetry-After: 5\r\nContent-Length: 0\r\nConnection: close\r\n\r\n";
-/// Accepting fails while the process has no free file descriptors.
+/// The pause after a failed `accept`, which keeps failing while the process has no free file descriptors.
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(200);
 
-/// The client of a connection. Each request has it as `ConnectInfo`.
+/// The client of a connection. Handlers can extract it from each request as `ConnectInfo`.
 #[derive(Debug, Clone)]
 pub struct Peer {
     pub(super) address: SocketAddr,
     local: Option<SocketAddr>,
-    /// Looked up once for each connection.
+    /// Whether the client runs as the console's own user. This is looked up at most once for each connection.
     is_own_user: Arc<OnceCell<bool>>,
 }
 
 impl Peer {
-    /// For requests that this process passes to the router without a connection.
+    /// Returns the peer for requests that this process passes directly to the router, without a connection.
     pub fn in_process() -> Self {
         Self {
             address: SocketAddr::from(([127, 0, 0, 1], 0)),
@@ -62,7 +62,7 @@ impl Peer {
         }
     }
 
-    /// Whether the client runs as the console's own user. False if the system does not tell.
+    /// Whether the client runs as the same operating system user as the console. Returns false if that cannot be determined.
     pub(super) async fn is_own_user(&self) -> bool {
         let (address, local) = (self.address, self.local);
         let look_up =
@@ -96,7 +96,7 @@ pub async fn serve(
             continue;
         };
         let Some(permit) = limits.admit(peer.ip()) else {
-            // Answer without waiting for the client. Tokio would not write until it has polled the new socket.
+            // Refuse the connection without waiting for the client. This uses the standard library's socket, because Tokio would not write until it has polled the new socket.
             if tls.is_none()
                 && let Ok(mut socket) = stream.into_std()
             {
@@ -155,7 +155,7 @@ async fn serve_connection(
         .with_upgrades();
     let mut connection = std::pin::pin!(connection);
 
-    // Errors only concern this client, and end its connection.
+    // Errors of the connection are ignored, because they affect only this client.
     if stop
         .run_until_cancelled(connection.as_mut())
         .await

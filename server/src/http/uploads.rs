@@ -1,4 +1,4 @@
-//! Uploads of exports. A file is checked while it arrives, and never written to disk.
+//! Receives uploaded export files. A file is checked while it arrives, and is never written to disk.
 
 use std::io::{self, Read};
 use std::time::Duration;
@@ -22,7 +22,7 @@ const MAX_QUEUED_CHUNKS: usize = 16;
 /// A client that sends nothing for this long is treated as if its file had ended.
 const STALL_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The body of a request, for a blocking thread.
+/// Adapts the body of a request to `Read`, so that a blocking thread can parse it.
 struct ChunkReader {
     chunks: mpsc::Receiver<Bytes>,
     current: Bytes,
@@ -70,8 +70,7 @@ async fn store(context: ClusterContext, reader: ChunkReader) -> Result<Upload, H
     Ok(upload?)
 }
 
-/// Returns whether the body is within the limit. It is drained after a refusal, or a client that is still sending would not see the
-/// response.
+/// Passes the chunks of a body to `sender`, and returns whether the body is within the size limit. It keeps reading after the parser has refused the file, because a client that is still sending would not see the response.
 async fn forward(body: Body, sender: mpsc::Sender<Bytes>) -> bool {
     let mut chunks = body.into_data_stream();
     let mut length = 0;

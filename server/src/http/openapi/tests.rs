@@ -16,7 +16,7 @@ fn whole_document() -> Value {
     document(&protected_routes(), &public_routes(), "", "zooscope-ID")
 }
 
-/// Variants with a description are constants of their own. The others share an `enum`.
+/// Returns the variant names in the schema of an enum. The schema lists each documented variant as a separate `const`, and all others in one `enum` array.
 fn listed_names(schema: &Value) -> BTreeSet<&str> {
     let own = list(&schema["enum"])
         .chain([&schema["const"]])
@@ -42,7 +42,7 @@ fn entries(value: &Value) -> impl Iterator<Item = (&String, &Value)> {
     value.as_object().into_iter().flatten()
 }
 
-/// `name: type`, `name?: type` or `name?: type = default`.
+/// Formats a field as `name: type`, `name?: type` or `name?: type = default`.
 fn field(name: &str, is_required: bool, schema: &Value) -> String {
     let optional = if is_required { "" } else { "?" };
     let field = format!("{name}{optional}: {}", shape(schema));
@@ -73,7 +73,7 @@ fn variants(schema: &Value) -> Vec<String> {
     found
 }
 
-/// A schema on one line, in a notation like TypeScript's.
+/// Formats a schema on one line, in a notation like TypeScript's.
 fn shape(schema: &Value) -> String {
     let mut parts = Vec::new();
     if let Some(reference) = schema["$ref"].as_str() {
@@ -95,7 +95,7 @@ fn shape(schema: &Value) -> String {
     }
 }
 
-/// A schema without a reference, fields and variants.
+/// Formats a schema that is not a reference and has no fields or variants.
 fn plain_shape(schema: &Value) -> String {
     let types = list(&schema["type"]).chain([&schema["type"]]);
     let describe = |name: &str| match (name, &schema["additionalProperties"]) {
@@ -122,7 +122,7 @@ fn body(message: &Value) -> Vec<String> {
     entries(&message["content"]).map(describe).collect()
 }
 
-/// It leaves out what routes have in common: headers, and the answers `4XX` and `5XX`.
+/// Formats a route as one line of the snapshot. The line leaves out what all routes have in common: headers, and the responses `4XX` and `5XX`.
 fn route_line(method: &str, path: &str, operation: &Value) -> String {
     let mut words = vec![method.to_uppercase(), path.to_owned()];
     if operation.get("security").is_some() {
@@ -190,7 +190,7 @@ fn schema_lines(name: &str, schema: &Value) -> Vec<String> {
     }
 }
 
-/// `make snapshots` renews the snapshots.
+/// Compares `lines` with the saved snapshot. Run `make snapshots` to update the snapshots.
 fn assert_snapshot(name: &str, lines: &[String]) {
     insta::with_settings!({ prepend_module_to_snapshot => false, omit_expression => true }, {
         insta::assert_snapshot!(name, lines.join("\n"));
@@ -210,7 +210,7 @@ fn routes_match_snapshot() {
     assert_snapshot("routes", &lines);
 }
 
-/// The test `routes_enforce_roles` needs a role for each line of this snapshot and of `routes`.
+/// If you add a line to this snapshot or to the snapshot `routes`, also give that route a role in the test `routes_enforce_roles`.
 #[test]
 fn routes_outside_the_api_match_snapshot() {
     let RouteGroups {
