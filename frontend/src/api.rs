@@ -1,4 +1,4 @@
-//! The HTTP API of the console.
+//! The frontend's client for the HTTP API of the console.
 
 use std::cell::Cell;
 
@@ -26,7 +26,7 @@ const API: &str = "/api/v1";
 const JSON_ANSWERS: &str = "application/json, application/problem+json";
 
 thread_local! {
-    // A step-up or a sign-out ends the session, so requests that overlap with it may arrive with a cookie that has just ended.
+    // A step-up or a sign-out ends the current session, so an overlapping request may be refused for its outdated cookie. These counters detect such an overlap, so that the refusal does not redirect to the sign-in page.
     static STARTED_SESSION_CHANGES: Cell<u32> = const { Cell::new(0) };
     static FINISHED_SESSION_CHANGES: Cell<u32> = const { Cell::new(0) };
 }
@@ -89,7 +89,7 @@ where
     )
 }
 
-/// For a request that is not about one cluster.
+/// Like [`read`], for a request that is about the whole console.
 pub(crate) async fn read_console<R>(request: &R) -> Result<R::Answer>
 where
     R: Request<Answer: DeserializeOwned>,
@@ -113,7 +113,7 @@ where
     write("", command, body).await
 }
 
-/// Sends a command without decoding its answer, which keeps that decoder out of the download.
+/// Sends a command without decoding its answer. This keeps the code that decodes the answer out of the WebAssembly file.
 pub(crate) async fn send<C>(cluster: &str, command: C, body: &C::Body) -> Result<Response>
 where
     C: Command<Body: Serialize>,
@@ -130,7 +130,7 @@ where
     send("", command, body).await.map(drop)
 }
 
-/// The whole URL of a request, for other programs.
+/// Returns the URL of a request with its scheme and host, for use in other programs.
 pub(crate) fn absolute_url(cluster: &str, request: &impl Request) -> String {
     let origin = leptos::prelude::window().location().origin();
     origin.unwrap_or_default() + &api_url(&request.url(cluster))
@@ -146,12 +146,12 @@ pub(crate) fn api_url(url: &str) -> String {
     console_url(&format!("{API}{url}"))
 }
 
-/// The `href` of all entries that match. The request needs a format.
+/// Returns the link that downloads all audit entries that match `request`. The request must name a file format.
 pub(crate) fn audit_export_link(request: &AuditRequest) -> String {
     api_url(&request.export_url())
 }
 
-/// A download whose request does not fit into a URL.
+/// A file that was fetched into memory, because its request is too long for an ordinary download link.
 pub(crate) struct DownloadedFile {
     pub(crate) name: String,
     pub(crate) content: web_sys::Blob,
@@ -207,7 +207,7 @@ pub(crate) struct ComparedTrees {
     pub(crate) target: ZnodePath,
 }
 
-/// A report for the post-mortem.
+/// Fetches the report about a problem as Markdown, for use in a post-mortem.
 pub(crate) async fn problem_markdown(cluster: &str, problem: &ProblemRequest) -> Result<String> {
     let url = problem.url(cluster);
     let response = request(
@@ -222,7 +222,7 @@ pub(crate) async fn problem_markdown(cluster: &str, problem: &ProblemRequest) ->
 
 pub(crate) enum Execution {
     Finished(ExecutionResult),
-    /// The ID of the job.
+    /// A job has started. The string is its ID.
     Started(String),
     AwaitsApproval,
 }
@@ -242,15 +242,15 @@ pub(crate) async fn execute(
     }
 }
 
-/// The parts of an operation that the stream does not have.
+/// The details of an operation that the stream does not send, and that are fetched over HTTP.
 pub(crate) struct StoredPlan {
     pub(crate) plan: OperationPlan,
     pub(crate) requirements: Requirements,
-    /// Whether the action would have another plan by now.
+    /// Whether planning the action again now would give a different plan.
     pub(crate) changed: bool,
 }
 
-/// For the owner of the operation, and for approvers.
+/// Fetches the plan of an operation. Only the owner of the operation and approvers may read it.
 pub(crate) async fn stored_plan(cluster: &str, id: &str) -> Result<StoredPlan> {
     let request = OperationRequest {
         id: id.to_owned(),
@@ -295,7 +295,7 @@ pub(crate) async fn step_up(body: &StepUpRequest) -> Result<UserBody> {
     change_session(write_console(command::StepUp {}, body)).await
 }
 
-/// Suspends redirects to the sign-in page until `request` is answered. A redirect would abort it before the cookie changes.
+/// Runs a request that ends or replaces the session, and suspends redirects to the sign-in page until it is answered. A redirect would abort the request before the browser has updated its cookie.
 async fn change_session<T>(request: impl Future<Output = Result<T>>) -> Result<T> {
     STARTED_SESSION_CHANGES.set(STARTED_SESSION_CHANGES.get() + 1);
     let answer = request.await;
@@ -314,7 +314,7 @@ pub(crate) async fn save_recipe(
     }
 }
 
-/// `crypto.randomUUID` is missing on plain HTTP.
+/// Returns a random idempotency key. It does not use `crypto.randomUUID`, which browsers do not offer over plain HTTP.
 pub(crate) fn new_idempotency_key() -> String {
     let mut bytes = [0_u8; 16];
     if let Ok(crypto) = leptos::prelude::window().crypto() {
@@ -331,7 +331,7 @@ fn from_json<T: DeserializeOwned>(text: &str) -> Result<T> {
     serde_json::from_str(text).map_err(|error| ApiError::Unreachable(error.to_string()))
 }
 
-/// `url` is below `/api/v1`, here and in the functions below.
+/// Sends a request with an optional JSON body. `url` is relative to `/api/v1`, here and in the functions below.
 async fn send_json(method: Method, url: &str, json: Option<String>) -> Result<Response> {
     request(method, url, json.map(Body::json), JSON_ANSWERS).await
 }
@@ -360,7 +360,7 @@ async fn request(method: Method, url: &str, body: Option<Body>, accept: &str) ->
     read_text(successful_response(method, url, body, accept).await?).await
 }
 
-/// Fails unless the status is 2xx. Redirects to the sign-in page if the session has ended.
+/// Sends a request, and fails unless the status is 2xx. Redirects to the sign-in page if the session has ended.
 async fn successful_response(
     method: Method,
     url: &str,
