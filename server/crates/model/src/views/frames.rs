@@ -1,4 +1,4 @@
-//! Says for each view of the stream where its content comes from, and makes the content of those that are part of a revision.
+//! Maps each view of the stream to the source of its content. If that source is a revision, this module also computes the content.
 
 use std::fmt;
 
@@ -18,7 +18,7 @@ use crate::revision::Revision;
 /// The maximum number of holders, and of waiters, in the view of one lock.
 const MAX_MEMBERS: usize = 1_000;
 
-/// Where the content of a view comes from. All but the first outlive revisions, so the server has to read them.
+/// Where the content of a view comes from. The model can only answer `Revision`. The data of the other variants is kept outside revisions, so the server reads it.
 #[derive(Debug)]
 pub enum ContentSource<'a> {
     Revision(ContentQuery<'a>),
@@ -29,7 +29,7 @@ pub enum ContentSource<'a> {
     Operations { id: Option<&'a str> },
 }
 
-/// A query whose answer is wrapped as the content of a frame.
+/// A query on a revision that wraps its answer in [`Content`], so that the stream can send it.
 pub struct ContentQuery<'a>(Box<MakeContent<'a>>);
 
 type MakeContent<'a> = dyn Fn(&Revision, &dyn Reader) -> Content + Send + Sync + 'a;
@@ -47,7 +47,7 @@ impl<'a> ContentSource<'a> {
             View::Overview => Self::overview(""),
             View::FilteredOverview { query } => Self::overview(query),
             View::Locks { query, sort, limit } => {
-                // A search finds every member of a family.
+                // The list normally folds a family of locks into one row, but a search must find each lock.
                 let scope = if query.is_empty() {
                     LockScope::Folded
                 } else {
@@ -115,7 +115,7 @@ impl<'a> ContentSource<'a> {
         }
     }
 
-    /// `None` unless the content is part of a revision.
+    /// Returns the query that computes the content, or `None` if the content does not come from a revision.
     pub fn into_query(self) -> Option<ContentQuery<'a>> {
         match self {
             Self::Revision(query) => Some(query),
