@@ -1,4 +1,4 @@
-//! Lists that change all the time stay readable. These tests pause the clock of the page.
+//! Tests that lists stay readable while their rows change all the time. These tests pause the clock of the page.
 
 use futures::future::join_all;
 use harness::Fixture;
@@ -9,22 +9,22 @@ use zookeeper_client::Client;
 
 use crate::helpers::{open_screen, row_selector};
 
-/// More than fit on the screen.
+/// The number of locks in the list, which is more than fit on the screen.
 const LOCKS: usize = 60;
 const MAX_NEW_ROWS_PER_FRAME: u64 = 4;
 
-/// The frontend reads the time only from `Date.now`. Its timers and frames continue.
+/// A script that pauses the page's clock. The frontend reads the time only from `Date.now`, and its timers and animation frames keep running.
 const PAUSE_CLOCK: &str = "
     window.pausedClock = { now: Date.now(), realNow: Date.now };
     Date.now = () => window.pausedClock.now;";
 
-/// Continues without a jump, which the page would take for a silent stream.
+/// A script that resumes the page's clock where it was paused. If the clock jumped ahead, the page would conclude that the stream had gone silent.
 const RESUME_CLOCK: &str = "
     const { now, realNow } = window.pausedClock;
     const lag = realNow() - now;
     Date.now = () => realNow() - lag;";
 
-/// Records before each frame which rows are in the page.
+/// A script that records the largest number of rows that are new in one animation frame.
 const RECORD_ROWS: &str = "
     window.busy = { shown: null, max_new: 0 };
     const record = () => {
@@ -46,7 +46,7 @@ fn lock_path(lock: usize) -> String {
     format!("/busy/lock-{lock:02}")
 }
 
-/// Named like a contender of Curator.
+/// Creates a contender for a lock, with a znode name like Curator's.
 async fn create_contender(client: &Client, lock: usize, number: usize) -> String {
     let prefix = format!(
         "{}/_c_{number:08x}-0000-4000-8000-000000000000-lock-",
@@ -55,14 +55,14 @@ async fn create_contender(client: &Client, lock: usize, number: usize) -> String
     create_sequential(client, &EPHEMERAL_SEQUENTIAL, &prefix, b"").await
 }
 
-/// Counts the highlights of the first queue's depth.
+/// A script that counts how often the depth of the first queue is highlighted.
 const COUNT_HIGHLIGHTS: &str = "
     window.highlights = 0;
     document.querySelector('[data-testid=queue-row] .c-depth').addEventListener('animationstart', event => {
         if (event.animationName.startsWith('highlight')) window.highlights += 1;
     });";
 
-/// An animation reports its start up to two frames after the change.
+/// A script that returns the number of highlights. It waits two frames first, because an animation can report its start that long after the change.
 const READ_HIGHLIGHTS: &str =
     "requestAnimationFrame(() => requestAnimationFrame(() => done(window.highlights)))";
 
@@ -131,7 +131,7 @@ async fn only_change_after_pause_is_highlighted() {
 
 #[tokio::test]
 async fn busy_list_is_reordered_once_a_second() {
-    // The order must not depend on how long the test takes.
+    // High thresholds keep the locks from becoming problems, so that their order does not depend on how long the test takes.
     let thresholds = "[thresholds]\nheld_s = [3600, 3600, 3600]\nwaiting_s = [3600, 3600, 3600]\n";
     let fixture = Fixture::start_with(zookeeper::options(), thresholds).await;
     let browser = start_animated_browser().await;
@@ -144,13 +144,13 @@ async fn busy_list_is_reordered_once_a_second() {
     }
     fixture.console.wait_for_holder(&lock_path(LOCKS - 1)).await;
 
-    // Without a filter, the locks would be one row.
+    // Without a filter, the list would fold these locks into one row.
     open_screen(&browser, &fixture.console, "locks?q=/busy/&sort=waiting").await;
     browser.find(&row_selector("lock", &lock_path(0))).await;
     browser.script(RECORD_ROWS).await;
     browser.script(PAUSE_CLOCK).await;
 
-    // The first reordering does not wait.
+    // The list is reordered at once for the first change. Only later changes have to wait.
     let mut waiting = vec![create_contender(&client, 1, LOCKS).await];
     browser
         .wait_for_attribute("[data-testid=lock-row]", "data-path", &lock_path(1))
@@ -196,7 +196,7 @@ async fn busy_list_is_reordered_once_a_second() {
         .wait_for("locks with waiters are first", async || {
             let numbers: Vec<u64> = browser.script_as(READ_WAITERS).await;
             let first = numbers.iter().take_while(|waiters| **waiters > 0).count();
-            // Only the visible rows are drawn. The chart appears once the waits are recorded, and then leaves room for fewer.
+            // Only the visible rows are drawn. Their number varies, because a chart appears once the waits are recorded and takes some of the space.
             let expected = numbers.len().clamp(10, LOCKS / 3);
             if first == expected && numbers[first..].iter().all(|waiters| *waiters == 0) {
                 Ok(())

@@ -17,7 +17,7 @@ use crate::sickness::{wait_for, wait_for_health};
 
 const SOURCES: &str = "/clusters/test/sources";
 const ENABLE_ADMIN_SERVER: &str = "admin.enableServer=true";
-/// Addresses, ports, and the settings that have no default.
+/// The prefixes of the lines in `zoo.cfg` that are kept: addresses, ports, and the settings that have no default.
 const KEPT_PREFIXES: [&str; 6] = [
     "clientPort",
     "admin.server",
@@ -27,7 +27,7 @@ const KEPT_PREFIXES: [&str; 6] = [
     "syncLimit",
 ];
 
-/// Reserves a port for the AdminServer, so that the console would find one that runs by default.
+/// Returns the options for ZooKeeper 3.10. They reserve a port for the AdminServer, so that the console would find it if ZooKeeper started it by default.
 fn options() -> Options {
     Options {
         admin_server: true,
@@ -35,7 +35,7 @@ fn options() -> Options {
     }
 }
 
-/// Replaces the harness's settings in `zoo.cfg` by `extra`.
+/// Replaces the harness's settings in `zoo.cfg` with `extra`, and restarts the server.
 async fn restart_with_defaults(server: &mut PrivateZooKeeper, extra: &[&str]) {
     let file = server.directory().join("zoo.cfg");
     let config = fs::read_to_string(&file).unwrap();
@@ -53,7 +53,7 @@ async fn start_console_for(server: &PrivateZooKeeper) -> Console {
     start_console(&server.connect(), &settings).await
 }
 
-/// Waits until no server lists its sessions, and the console recommends this line for each.
+/// Waits until the console can get a session list from no server, and advises adding `line` to the configuration of each.
 async fn wait_for_advice(console: &Console, line: &str) {
     let is_advised = |source: &SessionSource| {
         let advice = source.problem_text().unwrap_or_default();
@@ -133,7 +133,7 @@ async fn enabled_admin_server_replaces_the_whitelist() {
     restart_with_defaults(&mut server, &[ENABLE_ADMIN_SERVER]).await;
     wait_for_admin_server(&server).await;
 
-    // The first console would try the AdminServer again only after a minute.
+    // Start a new console, because the first one would not retry the AdminServer for a minute.
     let console = start_console_for(&server).await;
     assert_client_matches_socket(&console, &server, SourceKind::AdminServer).await;
     wait_for_all_values(&console, SourceKind::AdminServer).await;

@@ -1,4 +1,4 @@
-//! Properties of the protocol: deltas reproduce contents, frames survive both codecs, and no bytes panic a decoder.
+//! Property tests of the protocol: applying a delta gives the new content, frames survive a round trip through both codecs, and no input makes a decoder panic.
 
 use proptest::collection::vec;
 use proptest::option;
@@ -18,7 +18,7 @@ use zooscope_protocol::tree::queue::{Claim, QueueSort};
 use zooscope_protocol::tree::znode::ChildSort;
 use zooscope_protocol::*;
 
-/// Few names, so that two contents share many rows.
+/// Generates one of only a few names, so that two random contents have many rows in common.
 fn name() -> impl Strategy<Value = String> {
     (0..12_u8).prop_map(|n| format!("n{n}"))
 }
@@ -183,7 +183,7 @@ left_out: None,
     }
 }
 
-/// Rows as a server sends them: each key once, in their order.
+/// Generates rows as a server sends them: sorted, and without duplicate keys.
 fn rows<T: Row + std::fmt::Debug>(
     row: impl Strategy<Value = T>,
     order: impl Fn(&T, &T) -> std::cmp::Ordering + Clone,
@@ -343,7 +343,7 @@ fn content() -> impl Strategy<Value = Content> {
     ]
 }
 
-/// A range of one long journal, like every view of it.
+/// Generates a window of consecutive events. All windows are cut from the same long journal, as they are on a server.
 fn journal() -> impl Strategy<Value = Journal> {
     (0..30_u64, 1..12_u32).prop_map(|(newest, limit)| {
         let first = (newest + 1).saturating_sub(u64::from(limit)).max(1);
