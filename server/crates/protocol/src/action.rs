@@ -126,15 +126,15 @@ pub enum Outcome {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ExecutionResult {
     pub outcome: Outcome,
-    /// Why it was refused.
+    /// The reason why the action was refused, if it was.
     pub refusal: Option<Refusal>,
-    /// The revision in which the mirror shows the outcome, or the newest one if that takes too long.
+    /// The revision in which the mirror shows the outcome. If the mirror takes too long to show it, this is the newest revision.
     pub revision: RevisionId,
     /// The id of the action in the audit log.
     pub audit_id: String,
     /// The znode that was created, if any.
     pub created: Option<ZnodePath>,
-    /// After a request to release: whether the holder released the lock within ten seconds. `None` for other actions.
+    /// Whether the holder released the lock within ten seconds of being asked to. `None` for all actions except `revoke`.
     #[serde(default)]
     pub gone: Option<bool>,
 }
@@ -182,7 +182,7 @@ impl Action {
         self.into()
     }
 
-    /// The permissions that it needs.
+    /// Returns the permissions that the action needs.
     pub fn permissions(&self) -> BTreeSet<Permission> {
         BTreeSet::from([match self {
             Self::Release(_) => Permission::Release,

@@ -19,11 +19,11 @@ use crate::{AclEntry, Bytes, Outcome, Role, SessionId, Stat, Timestamp, ZnodePat
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct AuditEntry {
-    /// Its number, from 1.
+    /// The sequence number of the entry, starting at 1.
     pub seq: u64,
     /// The id of the action, which all of its entries share.
     pub audit_id: String,
-    /// When it was written.
+    /// The time at which the entry was written.
     pub at: Timestamp,
     /// `intent` before the action, `snapshot` with the znodes to delete, `outcome` after the action.
     pub phase: AuditPhase,
@@ -46,15 +46,15 @@ pub struct AuditEntry {
     pub ticket: Option<String>,
     /// The znode as the operator saw it.
     pub identity: Option<AuditIdentity>,
-    /// The plan, only in an intent, in the format of [`crate::Plan`] at that time.
+    /// The plan of the action, in the format that [`crate::Plan`] had when the entry was written. Only entries of the phase `intent` have a plan.
     pub plan: Option<Value>,
-    /// Only in an intent with a plan: whether its transaction creates a commit marker, which shows the outcome after a crash.
+    /// Whether the transaction creates a commit marker, which shows after a crash whether it was committed. Only `intent` entries with a plan have this field.
     pub has_marker: Option<bool>,
     /// The job that the transaction belongs to.
     pub job: Option<String>,
     /// The `audit_id` of the action that this one undoes.
     pub undoes: Option<String>,
-    /// Only in the phase `outcome`.
+    /// How the action ended. Only entries of the phase `outcome` have this field.
     pub outcome: Option<AuditOutcome>,
     /// More information, such as the reason for a refusal.
     pub detail: Option<Statement<AuditDetail>>,
@@ -68,26 +68,26 @@ pub struct AuditEntry {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct AuditIdentity {
-    /// The transaction that created it.
+    /// The transaction that created the znode.
     pub czxid: Zxid,
-    /// Its data version.
+    /// The data version of the znode.
     pub version: i32,
-    /// The session that owns it. `None` for a persistent znode.
+    /// The session that owns the znode. `None` for a persistent znode.
     pub session: Option<SessionId>,
 }
 
-/// When an entry was written.
+/// The stage of an action at which an audit entry was written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[derive(Display, EnumIter, EnumString, IntoStaticStr)]
 #[serde(rename_all = "snake_case")]
 #[strum(serialize_all = "snake_case")]
 pub enum AuditPhase {
-    /// Before the action.
+    /// The entry was written before the action.
     Intent,
-    /// Before the action, with the znodes that it deletes, so that they can be restored.
+    /// The entry was written before the action, and saves the znodes that the action deletes so that they can be restored.
     Snapshot,
-    /// After the action.
+    /// The entry was written after the action.
     Outcome,
 }
 
@@ -121,9 +121,9 @@ pub struct AuditPage {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct AuditAction {
     pub audit_id: String,
-    /// Its entries, the oldest first.
+    /// The audit entries of the action, oldest first.
     pub lines: Vec<AuditEntry>,
-    /// The znodes that it deleted.
+    /// The znodes that the action deleted.
     pub snapshots: Vec<AuditSnapshot>,
 }
 
@@ -132,15 +132,15 @@ pub struct AuditAction {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct AuditSnapshot {
     pub path: ZnodePath,
-    /// Its data, which may be truncated. Empty if it is masked.
+    /// The data of the znode, which may be truncated. Empty if the data is masked.
     pub data: Bytes,
-    /// Whether its data was `null`. False if it is masked.
+    /// Whether the data of the znode was `null`. False if the data is masked.
     pub is_null: bool,
     /// Whether `data` is truncated.
     pub truncated: bool,
-    /// Whether the configuration forbids showing its data.
+    /// Whether the configuration forbids showing the data of the znode.
     pub masked: bool,
-    /// Its ACL without hashes of passwords.
+    /// The ACL of the znode, without password hashes.
     pub acl: Vec<AclEntry>,
     pub stat: Stat,
 }

@@ -27,7 +27,7 @@ worded_fact! {
         #[sentence("the name of the queue")]
         QueueName,
 
-        /// Only in the audit entries of older versions.
+        /// The name of the item. This prompt occurs only in audit entries of older versions.
         #[sentence("the name of the item")]
         ItemName,
 
@@ -38,7 +38,7 @@ worded_fact! {
         #[sentence("the start of the name")]
         NameStart,
 
-        /// The word `blank`, for a name of only spaces.
+        /// The word `blank`, which stands in for a name that consists only of spaces.
         #[sentence("the word blank, which stands for a name of only spaces")]
         BlankName,
 
@@ -56,15 +56,14 @@ worded_fact! {
         #[sentence("the last 8 digits of the consumer's session ID")]
         ConsumerDigits,
 
-        /// Stands in for a prompt that has lost its fact.
+        /// The fallback for a prompt whose fact is no longer available.
         #[sentence("the expected text")]
         Unknown,
     }
 }
 
 impl Confirmation {
-    /// Asks for a name. Invisible characters must be typed as they are shown, in their escaped form, so that a similar name does
-    /// not confirm it. For a very long name it asks for the start, and for one of only spaces for a word.
+    /// Asks the operator to type a name. Invisible characters must be typed in the escaped form in which they are shown, so that a similar-looking name is not accepted. If the name is very long, only its start must be typed. If it consists only of spaces, the word `blank` must be typed.
     #[cfg(feature = "facts")]
     pub fn by_name(prompt: Prompt, name: &str) -> Self {
         const MAX_NAME_CHARS: usize = 100;
@@ -92,13 +91,13 @@ impl Confirmation {
         Self::by_name(prompt, &count.to_string())
     }
 
-    /// Whether a typed text is the expected one. Spaces around it, and the kind and number of those within it, are ignored.
+    /// Returns whether the typed text is the expected one. Leading and trailing spaces are ignored, and so are the kind and the number of spaces between words.
     pub fn accepts(&self, typed: &str) -> bool {
         !self.expected.is_empty() && single_spaced(typed).eq_ignore_ascii_case(&self.expected)
     }
 }
 
-/// A reader cannot tell how many spaces a name has, or which kind.
+/// Collapses each run of white space into one space, because a user cannot see how many spaces a name has, or of which kind.
 fn single_spaced(text: &str) -> String {
     let mut spaced = String::new();
     for word in text.split_whitespace() {

@@ -23,7 +23,7 @@ pub struct Requeue {
     /// taken first. By default the item keeps its priority.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub priority: Option<i32>,
-    /// The new time before which no consumer takes it, in Curator's `DistributedDelayQueue`. By default the item keeps its time.
+    /// The new earliest time at which a consumer may take the item, in Curator's `DistributedDelayQueue`. By default the item keeps its time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub not_before: Option<Due>,
 }
@@ -32,23 +32,23 @@ pub struct Requeue {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum QueueEnd {
-    /// After all others with the same priority. In a delay queue, only the time decides.
+    /// The item goes behind all items with the same priority. In a delay queue, only its time decides the position.
     #[default]
     Tail,
-    /// Before all others. Only in kazoo's `LockingQueue`.
+    /// The item goes ahead of all other items. Only kazoo's `LockingQueue` supports this.
     Head,
 }
 
 /// When an item may be taken.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Due {
-    /// At once (`now`). The planner replaces it with the current time.
+    /// The item may be taken at once (`now`). The planner replaces this value with the current time.
     Now,
-    /// From this time on.
+    /// The item may be taken from this time on.
     At(Timestamp),
 }
 
-/// Return an item that a consumer has taken to the queue.
+/// Take an item back from its consumer, and return it to the queue.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
@@ -58,7 +58,7 @@ pub struct GiveBack {
     /// The new position.
     #[serde(default, skip_serializing_if = "is_default")]
     pub to: ReturnPosition,
-    /// Whether to return it even if the consumer may still run. The item may then be processed twice.
+    /// Whether to return the item even if the consumer may still be running. The item may then be processed twice.
     #[serde(default, skip_serializing_if = "is_default")]
     pub force: bool,
 }
@@ -68,14 +68,14 @@ pub struct GiveBack {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum ReturnPosition {
-    /// Its old position.
+    /// The item returns to its old position.
     #[default]
     Same,
-    /// After all others.
+    /// The item goes behind all other items.
     Tail,
 }
 
-/// Move an item to the dead letters, with its origin and the reason of the execution.
+/// Move an item to the dead letters, and record where it came from and the operator's reason.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
@@ -95,13 +95,13 @@ pub struct Put {
     pub queue: ZnodePath,
     /// The data of the item, at most [`Put::MAX_DATA`] bytes, without Curator's framing.
     pub data: Bytes,
-    /// Its priority, if the queue has priorities. By default 100 in kazoo's queues and 0 in Curator's.
+    /// The priority of the item, if the queue has priorities. The default is 100 in kazoo's queues and 0 in Curator's.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub priority: Option<i32>,
-    /// When it may be taken, in a delay queue. By default at once.
+    /// The earliest time at which the item may be taken from a delay queue. By default it may be taken at once.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub not_before: Option<Due>,
-    /// Its id, if the queue has ids.
+    /// The ID of the item, if the queue has IDs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub id: Option<String>,
 }
@@ -120,11 +120,11 @@ pub struct Restore {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Batch {
-    /// At most [`Batch::MAX_ACTIONS`], each on a different znode.
+    /// The actions, each on a different znode. A batch has at most [`Batch::MAX_ACTIONS`].
     pub actions: Vec<Action>,
 }
 
-/// To the tail, without changes.
+/// Requeues the item at the tail, and keeps its priority and its time.
 impl From<Target> for Requeue {
     fn from(target: Target) -> Self {
         Self {
@@ -153,7 +153,7 @@ impl Batch {
 }
 
 impl Due {
-    /// `None` for [`Self::Now`].
+    /// Returns the time from which the item may be taken, or `None` for [`Self::Now`].
     pub fn time(self) -> Option<Timestamp> {
         match self {
             Self::Now => None,

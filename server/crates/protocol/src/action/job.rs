@@ -12,7 +12,7 @@ pub use crate::action::{
     SelectedTree, SelectedTrees, Selection, TransferPlan,
 };
 
-/// A page of the changes of a job on trees, in the order of their execution.
+/// One page of the changes that a job makes to a subtree, in the order in which they are executed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct PlannedChanges {
@@ -25,7 +25,7 @@ pub struct PlannedChanges {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct PlannedChange {
-    /// Its position in the job, from 0.
+    /// The position of the write in the job, starting at 0.
     pub index: u32,
     pub cluster: String,
     pub path: ZnodePath,
@@ -46,9 +46,9 @@ pub enum WriteKind {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ChangeContent {
-    /// `None` if the znode does not exist.
+    /// The current content of the znode. `None` if the znode does not exist.
     pub before: Option<ZnodeContent>,
-    /// `None` for a deletion. It has no data if that is masked, or if it is longer than 4 KiB and its source has changed.
+    /// The content that the job will write. `None` for a deletion. The data is omitted if it is masked, or if it is longer than 4 KiB and its source has changed.
     pub after: Option<ZnodeContent>,
     /// Whether the znode or its source has changed since the plan, so that the job will skip it.
     pub is_outdated: bool,
@@ -59,16 +59,16 @@ pub struct ChangeContent {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct JobProgress {
     pub state: JobState,
-    /// Why it ended before all items were processed.
+    /// Why the job ended before all items were processed.
     pub stop_reason: Option<Statement<StopReason>>,
-    /// The number of items. Like all other numbers, it leaves out those that are hidden from the reader.
+    /// The number of items in the job. Like all other counts here, it excludes items that are hidden from the reader.
     pub count: u32,
     /// The number of items that are done.
     pub done: u32,
     /// The number of items that were skipped, because they had changed, or were deleted or taken.
     pub changed: u32,
     pub failed: u32,
-    /// The number of items with an unknown outcome. The audit log will show it.
+    /// The number of items whose outcome is not known yet. The audit log will show their outcome.
     pub unknown: u32,
     /// The number of items that are not processed yet.
     pub left: u32,
@@ -76,8 +76,7 @@ pub struct JobProgress {
     pub excluded: u32,
     pub began: Timestamp,
     pub ended: Option<Timestamp>,
-    /// A page of the results, in the order of their processing. The stream has the first ones, starting with those that are not
-    /// done. Empty in lists.
+    /// One page of the results, in the order in which the items were processed. The stream sends only the first results, starting with the items that are not done. In a list of jobs, this field is empty.
     pub results: Vec<JobResult>,
     /// The value of `after` for the next page. `None` if there are no more results yet.
     pub next: Option<u32>,
@@ -91,11 +90,11 @@ pub struct JobProgress {
 #[strum(serialize_all = "snake_case")]
 pub enum JobState {
     Running,
-    /// It will stop after the current transaction.
+    /// The job will stop after the current transaction.
     Stopping,
-    /// A user stopped it, or the server shut down.
+    /// A user stopped the job, or the server shut down.
     Stopped,
-    /// It could not continue, for example because too many items failed.
+    /// The job could not continue, for example because too many items failed.
     Broken,
     /// All items are processed. Some may have been skipped, see [`JobProgress::missing`].
     Done,
@@ -139,11 +138,11 @@ pub struct JobResult {
     pub outcome: JobOutcome,
     /// The reason, for scripts.
     pub code: Option<RefusalCode>,
-    /// Why it was not done, or what is uncertain about it.
+    /// Why the item was not done, or what is uncertain about its outcome.
     pub detail: Option<Statement<AuditDetail>>,
     /// The znode that was created.
     pub created: Option<ZnodePath>,
-    /// The entry of its transaction in the audit log. `None` if it was not tried.
+    /// The audit ID of the transaction that contained the item. `None` if the item was not attempted.
     pub audit_id: Option<String>,
 }
 
@@ -153,11 +152,11 @@ pub struct JobResult {
 #[serde(rename_all = "snake_case")]
 pub enum JobOutcome {
     Done,
-    /// Skipped, because it had changed.
+    /// The item was skipped, because it had changed.
     Changed,
-    /// Refused.
+    /// The action on the item was refused.
     Failed,
-    /// Not known yet.
+    /// The outcome is not known yet.
     Unknown,
 }
 

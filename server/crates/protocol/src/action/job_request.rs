@@ -20,7 +20,7 @@ pub struct JobRequest {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(tag = "type", rename_all = "snake_case", deny_unknown_fields)]
 pub enum JobAction {
-    /// Move them to the tail, optionally with another priority or time.
+    /// Move the items to the tail, optionally with another priority or time.
     Requeue {
         /// See [`Requeue::priority`].
         #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -38,7 +38,7 @@ pub enum JobAction {
         #[serde(default)]
         force: bool,
     },
-    /// Move them to the dead letters.
+    /// Move the items to the dead letters.
     DeadLetter {},
     /// Return dead letters to their queues.
     Replay {},
@@ -52,11 +52,11 @@ pub enum JobAction {
     },
     /// Undo an earlier job.
     Restore {},
-    /// Only in plans: the request is the action `import`.
+    /// An import. This value occurs only in plans. To request an import, send the action `import`.
     Import {},
-    /// Only in plans: the request is the action `copy`.
+    /// A copy. This value occurs only in plans. To request a copy, send the action `copy`.
     Copy {},
-    /// Only in plans: the request is the action `move`.
+    /// A move. This value occurs only in plans. To request a move, send the action `move`.
     Move {},
 }
 
@@ -84,7 +84,7 @@ pub enum Selection {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct SelectedItems {
-    /// The items, each once.
+    /// The selected items, without duplicates.
     pub targets: Vec<Target>,
 }
 
@@ -94,10 +94,10 @@ pub struct SelectedItems {
 #[serde(deny_unknown_fields)]
 pub struct QueueFilter {
     pub queue: ZnodePath,
-    /// A text in the item's name, its preview, or the reason of a dead letter, ignoring case. By default all.
+    /// Selects the items whose name, preview or dead-letter reason contains this text, ignoring case. By default all items are selected.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub q: Option<String>,
-    /// Only taken items, or only those that are not taken.
+    /// If true, only items that a consumer has taken are selected. If false, only the other items are selected.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub taken: Option<bool>,
 }
@@ -115,20 +115,20 @@ pub struct SelectedTree {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct SelectedTrees {
-    /// At most 1,000 paths. A path below another one counts once.
+    /// The top znodes of the subtrees, at most 1,000. If one subtree is inside another, its znodes count only once.
     pub trees: Vec<ZnodePath>,
 }
 
-/// The empty directories of locks that are known to be unchanged for `thresholds.left_over_s`.
+/// Selects the empty lock directories that are known to have been unchanged for `thresholds.left_over_s` seconds.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct LeftOverFilter {
-    /// Their parent.
+    /// The parent of the lock directories.
     pub left_over_in: ZnodePath,
 }
 
-/// The transactions of an earlier job, the last one first.
+/// Selects the transactions of an earlier job, in reverse order.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
@@ -138,13 +138,13 @@ pub struct SelectedJob {
 }
 
 impl SelectedTrees {
-    /// The limit of one selection.
+    /// The maximum number of paths in one selection.
     pub const MAX_PATHS: usize = 1_000;
 
-    /// The paths that are not below another selected one, each once.
+    /// Returns the paths without duplicates, and without any path that is below another of them.
     ///
     /// # Errors
-    /// If there are none, or more than [`Self::MAX_PATHS`].
+    /// Fails if there are no paths, or more than [`Self::MAX_PATHS`].
     #[cfg(feature = "facts")]
     pub fn tops(paths: &[ZnodePath]) -> Result<Vec<ZnodePath>, crate::Refusal> {
         use std::collections::BTreeSet;

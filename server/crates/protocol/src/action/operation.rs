@@ -1,4 +1,4 @@
-//! Operations: a single action or a job, from its plan over its approval to its result.
+//! Operations. An operation is a single action or a job, followed from its plan through its approval to its result.
 
 use serde::de::value::MapDeserializer;
 use serde::de::{Error as _, MapAccess, Visitor};
@@ -25,7 +25,7 @@ pub enum PlanRequest {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct PlanOptions {
-    /// For a form that plans while the user types. The plan cannot be executed, and a denial of `create` or `set_acl` is not audited.
+    /// Requests only a preview, for a form that plans while the user types. The plan cannot be executed, and a denial of `create` or `set_acl` is not audited.
     #[serde(default)]
     pub dry_run: bool,
 }
@@ -39,32 +39,32 @@ pub type OperationPlanBody = PlanWithRequirements<OperationPlan>;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Operation {
-    /// Random. Requests for the same plan with different reasons have different IDs.
+    /// The random ID of the operation. Requests for the same plan with different reasons have different IDs.
     pub id: String,
     pub cluster: String,
-    /// The digest of its plan.
+    /// The digest of the operation's plan.
     pub digest: String,
-    /// For a job, the action on each item.
+    /// The kind of the action. For a job, this is the action that is applied to each item.
     pub kind: ActionKind,
     /// The affected lock, queue or subtree.
     pub scope: ZnodePath,
     pub state: OperationState,
-    /// The display name of its owner, who planned it and alone can execute it.
+    /// The display name of the owner: the user who planned the operation, and the only one who can execute it.
     pub requested_by: String,
-    /// The unique name of its owner.
+    /// The unique name of the operation's owner.
     pub requested_by_subject: String,
-    /// The reason in the request for approval. `None` without such a request.
+    /// The reason that the owner gave when requesting approval. `None` if no approval was requested.
     pub reason: Option<String>,
     pub ticket: Option<String>,
-    /// When approval was requested, or else when it was planned.
+    /// The time at which approval was requested. Without such a request, this is the time at which the operation was planned.
     pub requested_at: Timestamp,
-    /// Until when it can be approved and started. It has no effect afterwards.
+    /// The deadline for approving and starting the operation. The deadline no longer applies once the operation has started.
     pub expires: Timestamp,
-    /// The display name of the user who approved or rejected it.
+    /// The display name of the user who approved or rejected the operation.
     pub decided_by: Option<String>,
     /// The reason for the decision, if one was given.
     pub decided_why: Option<String>,
-    /// `None` for a single action, and until a job has started.
+    /// The progress of a job. `None` for a single action, and for a job that has not started.
     pub progress: Option<JobProgress>,
 }
 
@@ -74,15 +74,15 @@ pub struct Operation {
 #[serde(rename_all = "snake_case")]
 #[strum(serialize_all = "snake_case")]
 pub enum OperationState {
-    /// Its owner reviews the plan.
+    /// The owner is reviewing the plan.
     Planned,
-    /// A second person must approve or reject it.
+    /// A second person must approve or reject the operation.
     Waiting,
-    /// Its owner may execute it once, with the same reason and ticket.
+    /// The owner may execute the operation once, with the same reason and ticket as in the request for approval.
     Approved,
     Rejected,
     Running,
-    /// It has ended, successfully or not.
+    /// The operation has ended, successfully or not.
     Finished,
 }
 
@@ -92,11 +92,11 @@ pub enum OperationState {
 pub struct OperationBody {
     #[serde(flatten)]
     pub operation: Operation,
-    /// `None` for a reader who may only follow the job.
+    /// The plan of the operation. `None` if the reader may only follow the progress of the job.
     pub plan: Option<OperationPlan>,
-    /// Empty without the plan.
+    /// The requirements for executing the plan. Empty if `plan` is missing.
     pub requirements: Requirements,
-    /// Whether a single action has another plan by now, so that it cannot be approved or executed any more.
+    /// Whether planning this single action again would now give a different plan. The operation can then no longer be approved or executed.
     pub changed: bool,
 }
 
@@ -125,7 +125,7 @@ pub struct ApprovalRequired {
 pub struct ApprovalDecision {
     /// The digest of the plan that the approver has read.
     pub digest: String,
-    /// At most 500 characters. May be empty.
+    /// The reason for the decision, in at most 500 characters. It may be empty.
     #[serde(default)]
     pub reason: String,
 }
@@ -144,9 +144,9 @@ pub struct Requirements {
     pub typed: bool,
     /// The maximum time since the user last entered the password, in milliseconds.
     pub step_up_ms: Option<u64>,
-    /// Whether the plan promises an undo, and the policy allows the user to run it. Only for plans.
+    /// Whether the plan promises an undo, and the policy allows the user to run that undo. Only the requirements of a plan set this field.
     pub undo: bool,
-    /// Whether it needs no review: an undo or a copy to an empty path, without risks or requirements. Only for plans.
+    /// Whether the plan can be executed without a review. This is true for an undo, or a copy to an empty path, that has no risks and no requirements. Only the requirements of a plan set this field.
     pub one_click: bool,
 }
 
@@ -160,7 +160,7 @@ pub struct Requirements {
 pub struct PlanWithRequirements<P> {
     #[serde(flatten)]
     pub plan: P,
-    /// The requirements for its execution.
+    /// The requirements for executing the plan.
     #[serde(default)]
     pub requirements: Requirements,
 }
@@ -202,7 +202,7 @@ impl<'de> Visitor<'de> for PlanRequestVisitor {
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<PlanRequest, A::Error> {
-        // Not a map, so that a repeated key stays an error.
+        // The entries are collected in a list instead of a map, so that a duplicate key is still reported as an error.
         let mut entries: Vec<(String, Value)> = Vec::new();
         while let Some(entry) = map.next_entry()? {
             entries.push(entry);

@@ -22,13 +22,12 @@ pub use guard::{ComparedVersion, FixableFinding, Guard, GuardCode, TouchedZnode}
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "PlanOf{W}"))]
 pub struct OperationPlan<W = Work> {
-    /// SHA-256 of the cluster, the action, all that it writes, the facts of the guards and a secret of the server, in hexadecimal.
-    /// Warnings and effects are left out, so that one more waiter does not invalidate the plan.
+    /// The SHA-256 hash that identifies the plan, in hexadecimal. It covers the cluster, the action, everything that the action writes, the facts of the guards, and a server secret. It does not cover warnings and effects, so that one more waiter does not invalidate the plan.
     pub digest: String,
     /// The affected lock or queue, or the first of several. For a job, the closest common ancestor of its znodes.
     pub scope: ZnodePath,
     pub warnings: Vec<Statement<Warning>>,
-    /// The notes and runbooks that are declared for its znodes.
+    /// The notes and runbooks that are declared for the affected znodes.
     #[serde(default)]
     pub notes: Vec<TeamNote>,
     /// The expected consequences.
@@ -50,7 +49,7 @@ pub type Plan = OperationPlan<Transaction>;
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(untagged)]
 pub enum Work {
-    /// It is refused if its plan changes.
+    /// A single action runs as one transaction, and is refused if its plan changes.
     Transaction(Transaction),
     /// A job skips the znodes that change.
     Job(Job),
@@ -67,10 +66,10 @@ pub struct Transaction {
     pub guards: Vec<Statement<Guard>>,
     /// The znodes that must exist, starting with the target. Each is read again right before the execution.
     pub identities: Vec<ExpectedZnode>,
-    /// Whether new data is masked for the reader. It is then empty in the action and in the steps, and so is its hash.
+    /// Whether the new data is masked for the reader. If so, the data and its hash are empty in the action and in the steps.
     #[serde(default)]
     pub data_masked: bool,
-    /// The data that it changes, moves or deletes. `None` for other plans, and if the data is masked for the reader.
+    /// The data that the action changes, moves or deletes. `None` if there is no such data, or if it is masked for the reader.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub preview: Option<Box<Preview>>,
 }
@@ -78,7 +77,7 @@ pub struct Transaction {
 /// The plan of a job.
 pub type JobPlan = OperationPlan<Job>;
 
-/// The items or znodes of a job, which it changes in several transactions.
+/// The items or znodes that a job changes in several transactions.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Job {
@@ -92,7 +91,7 @@ pub struct Job {
     pub selected: Vec<ZnodePath>,
     /// The number of items that are left out.
     pub excluded_count: u32,
-    /// Only for `import`, `copy` and `move`.
+    /// The details of an `import`, a `copy` or a `move`. Other jobs do not have this field.
     pub transfer: Option<Box<TransferPlan>>,
 }
 
@@ -101,7 +100,7 @@ pub struct Job {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct TransferPlan {
     pub request: Transfer,
-    /// Lists the first 100 differences. `None` unless the reader has the same visibility as the owner of the plan.
+    /// The comparison of source and target, with the first 100 differences. `None` unless the reader has the same visibility as the owner of the plan.
     pub comparison: Option<Comparison>,
 }
 
@@ -110,9 +109,9 @@ pub struct TransferPlan {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Preview {
     pub path: ZnodePath,
-    /// `None` for a new znode.
+    /// The data before the action. `None` for a new znode.
     pub before: Option<ShownData>,
-    /// `None` if the znode is deleted, or moved with the same data.
+    /// The data after the action. `None` if the znode is deleted, or moved with the same data.
     pub after: Option<ShownData>,
 }
 
@@ -149,7 +148,7 @@ pub enum Step {
         /// The expected data version, or -1 for any.
         version: i32,
     },
-    /// Write [`Step::REVOKE_MESSAGE`] as the znode's data. Curator may listen for it.
+    /// Write [`Step::REVOKE_MESSAGE`] as the znode's data. A Curator client may be listening for this message.
     RequestRelease {
         path: ZnodePath,
         /// The expected data version.
@@ -161,7 +160,7 @@ pub enum Step {
     Move {
         /// The old znode.
         from: ZnodePath,
-        /// The path of the new one, to which ZooKeeper appends the number.
+        /// The path of the new znode, to which ZooKeeper appends the sequence number.
         prefix: ZnodePath,
     },
     /// Create a znode with the data and the ACL of another one, and delete the other one.
@@ -180,7 +179,7 @@ pub enum Step {
     /// Create a persistent directory without data, if it does not exist.
     CreateDirectory {
         path: ZnodePath,
-        /// The znode whose ACL it gets.
+        /// The znode whose ACL is copied to the new directory.
         acl_of: ZnodePath,
     },
     /// Create the znode that stores the origin of a dead letter, with the item's ACL.
@@ -196,10 +195,10 @@ pub enum Step {
     },
     /// Create a znode.
     Create {
-        /// The path of the new one, to which ZooKeeper appends the number if it is sequential.
+        /// The path of the new znode. If the znode is sequential, ZooKeeper appends the sequence number.
         prefix: ZnodePath,
         data: Bytes,
-        /// The znode whose ACL it gets.
+        /// The znode whose ACL is copied to the new znode.
         acl_of: ZnodePath,
         #[serde(
             default = "CreateMode::sequential",
@@ -217,7 +216,7 @@ pub enum Step {
         /// The size of the new data in bytes.
         size: u32,
     },
-    /// Replace the ACL of a znode. ZooKeeper has no transactions for this, so it is a request of its own.
+    /// Replace the ACL of a znode. ZooKeeper cannot do this in a transaction, so the step is sent as a separate request.
     SetAcl {
         path: ZnodePath,
         /// The expected ACL version.
@@ -241,21 +240,21 @@ pub enum Step {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ExpectedZnode {
     pub path: ZnodePath,
-    /// The transaction that created it.
+    /// The transaction that created the znode.
     pub czxid: Zxid,
-    /// Its data version.
+    /// The data version of the znode.
     pub version: i32,
-    /// The session that owns it.
+    /// The session that owns the znode.
     pub session: Option<SessionId>,
     pub created: Timestamp,
-    /// The name of its owner.
+    /// The name of the client that owns the znode.
     pub identity: Option<String>,
     #[serde(default)]
     pub name_sources: NameSources,
 }
 
 impl<W> OperationPlan<W> {
-    /// Whether it warns that it cannot be undone. Plans of actions that never have an undo, such as a release, may not.
+    /// Returns whether the plan warns that it cannot be undone. Actions that can never be undone, such as a release, do not always have this warning.
     pub fn rules_out_undo(&self) -> bool {
         let mut warnings = self.warnings.iter();
         warnings.any(|warning| warning.code() == WarningCode::NoUndo)
@@ -276,7 +275,7 @@ impl<W> OperationPlan<W> {
 }
 
 impl OperationPlan {
-    /// `None` for a job.
+    /// Returns the transaction of a single action, or `None` for a job.
     pub fn transaction(&self) -> Option<&Transaction> {
         match &self.work {
             Work::Transaction(transaction) => Some(transaction),
@@ -284,7 +283,7 @@ impl OperationPlan {
         }
     }
 
-    /// `None` for a single action.
+    /// Returns the job, or `None` for a single action.
     pub fn job(&self) -> Option<&Job> {
         match &self.work {
             Work::Transaction(_) => None,
@@ -296,13 +295,13 @@ impl OperationPlan {
         self.job().is_some()
     }
 
-    /// A copy with the type of a single action. `None` for a job.
+    /// Returns a copy of the plan, typed as the plan of a single action. Returns `None` for a job.
     pub fn to_action(&self) -> Option<Plan> {
         let transaction = self.transaction()?.clone();
         Some(self.clone().map_work(|_| transaction))
     }
 
-    /// Includes the znodes that `excluded` does not list.
+    /// Returns the number of znodes that the plan skips, including any that `excluded` does not list.
     pub fn excluded_count(&self) -> u32 {
         let listed = u32::try_from(self.excluded.len()).unwrap_or(u32::MAX);
         self.job().map_or(listed, |job| job.excluded_count)
@@ -333,7 +332,7 @@ impl From<JobPlan> for OperationPlan {
 }
 
 impl Plan {
-    /// The plan of a batch, or one from the audit log. It has no sentences, and no person confirms it.
+    /// Creates a plan that no person reviews or confirms, such as the plan of a batch or a plan from the audit log. Such a plan has no sentences.
     #[cfg(feature = "facts")]
     pub fn unreviewed(digest: String, scope: ZnodePath, work: Transaction) -> Self {
         Self {
@@ -350,7 +349,7 @@ impl Plan {
 }
 
 impl Transaction {
-    /// Without guards and without a preview.
+    /// Creates a transaction without guards and without a preview.
     pub fn new(action: Action, steps: Vec<Step>, identities: Vec<ExpectedZnode>) -> Self {
         Self {
             action,
@@ -377,7 +376,7 @@ impl Transaction {
             .any(|guard| guard.code() == GuardCode::SameData)
     }
 
-    /// The znode that is deleted although the console may not read it. Such a plan has no other step.
+    /// Returns the znode that the plan deletes although the console may not read it, if any. Such a plan has no other step.
     pub fn unreadable_znode(&self) -> Option<&ExpectedZnode> {
         let mut guards = self.guards.iter();
         let is_unreadable = guards.any(|guard| guard.code() == GuardCode::StillUnreadable);
@@ -407,12 +406,12 @@ impl Transaction {
 }
 
 impl Step {
-    /// The data with which a holder is asked to release (Curator, `Revoker.attemptRevoke`).
+    /// The data that asks a holder to release its lock (Curator, `Revoker.attemptRevoke`).
     pub const REVOKE_MESSAGE: &'static str = "__REVOKE__";
-    /// The version with which ZooKeeper skips its check.
+    /// The version number that makes ZooKeeper skip its version check.
     pub const ANY_VERSION: i32 = -1;
 
-    /// The znode that it creates, without its number if it is sequential. `None` for a try-lock.
+    /// Returns the path that the step creates, without the sequence number of a sequential znode. Returns `None` for a try-lock.
     pub fn creates(&self) -> Option<&ZnodePath> {
         match self {
             Self::Move { prefix: path, .. }
@@ -424,7 +423,7 @@ impl Step {
         }
     }
 
-    /// The znode that it deletes.
+    /// Returns the znode that the step deletes.
     pub fn deletes(&self) -> Option<&ZnodePath> {
         match self {
             Self::Delete { path, .. }
@@ -436,12 +435,12 @@ impl Step {
 }
 
 impl ExpectedZnode {
-    /// False if ZooKeeper withholds the stat. `created` is then when the console first saw the znode.
+    /// Returns false if ZooKeeper withholds the stat. In that case, `created` is the time at which the console first saw the znode.
     pub fn has_stat(&self) -> bool {
         self.version != Stat::UNKNOWN_VERSION
     }
 
-    /// Whether a stat is that of this znode, at this data version.
+    /// Returns whether `stat` belongs to this znode and has the given data version.
     pub fn matches(&self, stat: &Stat, version: i32) -> bool {
         stat.czxid == self.czxid && stat.owner() == self.session && stat.version == version
     }

@@ -36,7 +36,7 @@ impl Refusal {
         Self { code, statement }
     }
 
-    /// `None` in the frontend, and after postcard.
+    /// Returns the exact reason. The reason is `None` in the frontend, and if the refusal was decoded from postcard.
     pub fn reason(&self) -> Option<&Reason> {
         self.statement.fact()
     }
@@ -116,7 +116,7 @@ impl schemars::JsonSchema for Refusal {
     }
 }
 
-/// For a field `fact`. It takes no bytes in postcard, so the frontend can decode the same frames without the field.
+/// Serializes a `fact` field only in JSON. The field takes no bytes in postcard, so the frontend can decode the same frames without having the field.
 #[cfg(feature = "facts")]
 pub(crate) mod json_only {
     use serde::{Deserialize, Deserializer, Serialize, Serializer};

@@ -15,7 +15,7 @@ use crate::{Refusal, RefusalCode, SessionId, Target, Timestamp, ZnodePath};
 pub struct HolderRemedies {
     /// The path of the holder's znode.
     pub path: ZnodePath,
-    /// The gentlest first: ask it to release, stop its client, release by force.
+    /// The remedies, gentlest first: ask the holder to release the lock, stop its client, release the lock by force.
     pub remedies: Vec<Remedy>,
 }
 
@@ -24,17 +24,17 @@ pub struct HolderRemedies {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Remedy {
     pub kind: RemedyKind,
-    /// Whether it can be done.
+    /// Whether the remedy is available.
     pub offered: bool,
-    /// Its effect and requirements, or the reason why it is unavailable.
+    /// The effect and the requirements of the remedy, or the reason why it is unavailable.
     pub why: Statement<Advice>,
-    /// Why it cannot be done, for scripts.
+    /// The code of the reason why the remedy is unavailable, for scripts.
     pub code: Option<RefusalCode>,
-    /// The znode for the action.
+    /// The znode to pass as the target of the action.
     pub target: Option<Target>,
     /// For [`RemedyKind::Stop`]: the address of the client, if a server reported it.
     pub client: Option<String>,
-    /// For [`RemedyKind::Stop`]: the line for `zoo.cfg`, if the address is unknown and a server refuses to list its clients.
+    /// For [`RemedyKind::Stop`]: the line to add to `zoo.cfg` so that a server lists its clients. It is set if the client's address is unknown and a server refuses to list them.
     pub whitelist: Option<String>,
     /// For [`RemedyKind::Stop`]: the shell command that stops the client's pod, if that is known.
     pub command: Option<String>,
@@ -57,11 +57,11 @@ pub struct Remedy {
 #[serde(rename_all = "snake_case")]
 #[strum(serialize_all = "snake_case")]
 pub enum RemedyKind {
-    /// Ask the application to release it: the action `revoke`.
+    /// Ask the application to release the lock, with the action `revoke`.
     Revoke,
     /// Stop the client, or wait until its session ends. The console cannot do that.
     Stop,
-    /// Delete the holder's znode: the action `release`. For a claim it is `give_back`, and the target is the item.
+    /// Delete the holder's znode, with the action `release`. For a claim on an item, the action is `give_back` and its target is the item.
     Release,
     /// Delete the znode that blocks the lock: the action `fix`.
     Fix,
@@ -77,27 +77,27 @@ pub struct ClientPod {
     pub evidence: PodEvidence,
 }
 
-/// Why a pod may be that of a holder.
+/// The evidence that a holder runs in a certain pod.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum PodEvidence {
     /// The client has written the pod's address into its znode, and connects from the pod or its node.
     ConfirmedAddress,
-    /// It has written the pod's address. Its connection is not reported, or comes from a local address such as loopback.
+    /// The client has written the pod's address into its znode. Its connection is not reported, or comes from a local address such as loopback.
     WrittenAddress,
-    /// It has written the pod's address, but connects from neither the pod nor its node.
+    /// The client has written the pod's address into its znode, but connects from neither the pod nor its node.
     ContradictedAddress,
-    /// Its connection comes from the pod, which may be a proxy.
+    /// The client's connection comes from the pod, but the pod may be a proxy.
     Connection,
-    /// Its connection comes from the pod, but it has another name, which may be that of its real host.
+    /// The client's connection comes from the pod, but the client has a different name, which may be the name of its real host.
     ConnectionWithOtherName,
 }
 
 already_restricted!(ClientPod);
 
 impl ClientPod {
-    /// `None` if there is a sign that it would delete the wrong pod: a proxy, an unrelated pod, or a successor with the same name.
+    /// Returns the command that deletes the pod. Returns `None` if the command might delete the wrong pod: a proxy, an unrelated pod, or a successor with the same name.
     pub fn stop_command(&self) -> Option<String> {
         let is_plausible = match self.evidence {
             PodEvidence::ConfirmedAddress
@@ -111,9 +111,9 @@ impl ClientPod {
 
 fact!(
     #[code(AdviceCode)]
-    /// Describes a remedy, or explains why it is not available. `other_ephemerals` counts the session's znodes besides the holder's.
-    /// `may_own_more` is true if it can have further ones in subtrees that are left out. `is_consumer` is true if it has
-    /// taken an item instead of a lock.
+    /// Describes a remedy, or explains why it is not available.
+    ///
+    /// `other_ephemerals` counts the session's ephemeral znodes other than the holder's znode. `may_own_more` is true if the session may own further znodes in subtrees that are left out. `is_consumer` is true if the session has taken an item instead of a lock.
     pub enum Advice {
         AskToRelease {
             warnings: Vec<Warning>,
@@ -137,7 +137,7 @@ fact!(
             may_own_more: bool,
             is_consumer: bool,
         },
-        /// `warnings` has only the main risk. The plan lists all.
+        /// `warnings` contains only the main risk. The plan of the release lists all risks.
         ForceRelease {
             warnings: Vec<Warning>,
         },
@@ -152,7 +152,7 @@ fact!(
 
 #[cfg(feature = "facts")]
 impl Remedy {
-    /// `target` is `None` if the console has no action for it.
+    /// Creates an available remedy. `target` is `None` if the console has no action that carries it out.
     pub fn offered(kind: RemedyKind, why: Advice, target: Option<Target>) -> Self {
         Self {
             kind,
@@ -171,7 +171,7 @@ impl Remedy {
         }
     }
 
-    /// Has the code of the refusal, and no target.
+    /// Creates an unavailable remedy, which has the code of the refusal and no target.
     pub fn refused(kind: RemedyKind, refusal: Refusal) -> Self {
         Self {
             offered: false,

@@ -5,12 +5,12 @@ use serde::{Deserialize, Serialize};
 use crate::ZnodePath;
 use crate::tree::compare::TreeSource;
 
-/// Writes a source tree to a path. Znodes that exist only in the source are created. Ephemeral znodes stay behind.
+/// Writes a source tree to a path. Znodes that exist only in the source are created. Ephemeral znodes are not transferred.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Transfer {
-    /// An upload for `import`, a subtree for `copy` and `move`.
+    /// The source: an uploaded file for `import`, or a subtree for `copy` and `move`.
     pub from: TreeSource,
     /// The new path of the source's top znode. Missing parents are created.
     pub to: ZnodePath,
@@ -27,7 +27,7 @@ pub struct Transfer {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum DifferentZnodes {
-    /// Such a znode is left out. A move also keeps it at the source.
+    /// The znode in the target is left unchanged. A move also keeps the znode at the source.
     #[default]
     Keep,
     Replace,
@@ -40,7 +40,7 @@ pub enum DifferentZnodes {
 pub enum SurplusZnodes {
     #[default]
     Keep,
-    /// Not for a move: after an interruption, the znodes that it has already moved exist only in the target.
+    /// The znodes are deleted. A move does not allow this, because after an interruption the znodes that it has already moved exist only in the target.
     Delete,
 }
 
@@ -49,7 +49,7 @@ pub enum SurplusZnodes {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum AclSource {
-    /// Each znode gets its ACL from the source. A file without ACLs is treated as with `inherit`, with a warning.
+    /// Each znode gets its ACL from the source. If the source is a file without ACLs, the plan falls back to `inherit` and has a warning.
     #[default]
     Source,
     /// New znodes get the ACL of their parent. Existing ACLs are neither compared nor changed.

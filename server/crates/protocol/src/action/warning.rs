@@ -14,7 +14,7 @@ worded_fact! {
     #[code(WarningCode)]
     /// A risk that the operator accepts by executing a plan.
     pub enum Warning {
-        /// The old holder continues. `reaction` is from the recipe.
+        /// The old holder is not notified, and keeps running. `reaction` comes from the recipe.
         #[sentence(old_holder(*kind, reaction))]
         OldHolderNotNotified { kind: LockKind, reaction: RecipeText },
 
@@ -31,11 +31,11 @@ worded_fact! {
         )]
         PersistentHolder,
 
-        /// Only its handovers show that `lock` is a lock. `usual_ms` is the median of its last holds.
+        /// The only evidence that `lock` is a lock is that the console has seen it change hands. `usual_ms` is the median duration of its recent holds.
         #[sentence(observed_lock(lock, *usual_ms))]
         ObservedLock { lock: FactPath, usual_ms: Option<u32> },
 
-        /// Only its shape suggests that `lock` is a lock. `contenders` counts its holders and waiters.
+        /// The only evidence that `lock` is a lock is the layout of its znodes. `contenders` counts its holders and waiters.
         #[sentence(uncertain_lock(lock, *contenders, *usual_ms))]
         UncertainLock { lock: FactPath, contenders: u32, usual_ms: Option<u32> },
 
@@ -55,7 +55,7 @@ worded_fact! {
         )]
         MayDeleteSuccessor,
 
-        /// Clients watch a znode that is deleted. A job of Iceberg never got its lock again after that, also not after an undo.
+        /// Clients watch a znode that the plan deletes. In this situation, an Iceberg job never got its lock again, not even after an undo.
         #[sentence(
             "A client that watches a deleted znode may not recover, even after an undo. It may \
              need a restart."
@@ -70,7 +70,7 @@ worded_fact! {
         )]
         UnknownApplication,
 
-        /// The tree shows no waiter of `lock`, nor of `more` other locks of the plan.
+        /// The tree shows no waiters for `lock`, or for `more` other locks in the plan.
         #[sentence(no_waiters(lock, *more))]
         NoWaiters { lock: FactPath, more: u32 },
 
@@ -81,7 +81,7 @@ worded_fact! {
         )]
         HolderWaits,
 
-        /// The watches could not confirm the holder. `pending` is true if a later report may.
+        /// The watches could not confirm the holder. `pending` is true if a later report of the watches may still confirm it.
         #[sentence(holder_unchecked(*pending).into())]
         HolderUnchecked { pending: bool },
 
@@ -131,7 +131,7 @@ worded_fact! {
         )]
         AgeResets,
 
-        /// The item goes ahead of others, and consumers do not list the children again for each item.
+        /// The item moves ahead of other items, but consumers do not list the queue again before each item that they take.
         #[sentence(
             "A running consumer may first take the other items that it has already listed, even \
              those behind this one."
@@ -156,7 +156,7 @@ worded_fact! {
         #[sentence(in_flight_invisible(*declared).into())]
         InFlightInvisible { declared: bool },
 
-        /// Consumers can claim items, and neither the layout nor a declaration says where.
+        /// Consumers may claim items, but neither the layout nor a declaration says where the claims are stored.
         #[sentence(
             "The item is processed twice if a consumer already has it. The console cannot rule \
              that out, because it does not know for certain where consumers claim items. A recipe \
@@ -164,7 +164,7 @@ worded_fact! {
         )]
         LockPathUnknown,
 
-        /// Only the way its items have left shows that `queue` is a queue.
+        /// The only evidence that `queue` is a queue is the way in which its items have been removed.
         #[sentence(
             "The console does not know the code of these consumers. It takes `{queue}` for a \
              queue because it saw at least ten items leave in order. The application may depend on \
@@ -186,7 +186,7 @@ worded_fact! {
         )]
         LockMayBeReused,
 
-        /// `restored` is false for a new item.
+        /// A consumer will process the item. `restored` is true for a restored item, and false for a new one.
         #[sentence(match restored {
             false => "A consumer processes the item like any other, so make sure that it \
                 does no harm.".into(),
@@ -195,7 +195,7 @@ worded_fact! {
         })]
         ItemConsumed { restored: bool },
 
-        /// A directory of a queue is deleted, or restored after that.
+        /// A directory of a queue is deleted, or is restored after it was deleted.
         #[sentence(consumers_stop(*library).into())]
         ConsumersStop { library: ConsumerLibrary },
 
@@ -203,7 +203,7 @@ worded_fact! {
         #[sentence(processed_again(reason.text()))]
         ProcessedAgain { reason: Excerpt },
 
-        /// Items have several messages each: those in `named`, which have the most, and `more`.
+        /// Some items contain several messages. `named` lists the items with the most messages, and `more` counts the rest.
         #[sentence(several_messages(named, *more))]
         SeveralMessages { named: Vec<ItemMessages>, more: u32 },
 
@@ -211,7 +211,7 @@ worded_fact! {
         #[sentence(protection.sentence())]
         Protection { protection: Protection },
 
-        /// An application is at `/`, and the znode is in none of its known subtrees.
+        /// An application stores its data directly below `/`, and the znode is not in any of that application's known subtrees.
         #[sentence(
             "{application} keeps its data at the top of this tree, and this znode may be part of \
              it."
@@ -221,11 +221,11 @@ worded_fact! {
         #[sentence("Clients of {} may depend on this znode.", owner.phrase())]
         UsedByClients { owner: RecipeDirectory },
 
-        /// The subtree contains locks or queues: those in `named`, and `more`.
+        /// The subtree contains locks or queues. `named` lists some of them, and `more` counts the rest.
         #[sentence(contains_recipes(named, *more, *change))]
         ContainsRecipes { named: Vec<RecipeDirectory>, more: u32, change: SubtreeChange },
 
-        /// The subtree contains `count` ephemeral znodes, of the sessions in `owners` and of `more_owners`.
+        /// The subtree contains `count` ephemeral znodes. `owners` lists some of the sessions that own them, and `more_owners` counts the rest.
         #[sentence(ephemerals(*count, owners, *more_owners))]
         ContainsEphemerals { count: u32, owners: Vec<EphemeralOwner>, more_owners: u32 },
 
@@ -243,8 +243,7 @@ worded_fact! {
         )]
         StatWithheld,
 
-        /// The next sequential children of these directories get low numbers again: of `recipes`, `others`, and `more`. A counter is
-        /// raised by at most `max`.
+        /// The sequence counters of some directories restart, so their next sequential children get low numbers again. `recipes` and `others` list such directories, and `more` counts the rest. The console raises a counter by at most `max`.
         #[sentence(counters_restart(recipes, others, *more, *max))]
         CountersRestart {
             recipes: Vec<RecipeDirectory>,
@@ -253,14 +252,14 @@ worded_fact! {
             max: u32,
         },
 
-        /// The plan lists these znodes with the reasons.
+        /// Some znodes are skipped. The plan lists each of them with the reason.
         #[sentence(match count {
             1 => "1 znode is left out. The plan lists the reason.".into(),
             _ => format!("{count} znodes are left out. The plan lists the reasons."),
         })]
         ZnodesLeftOut { count: u32 },
 
-        /// The source or the target lacks the znodes below `first`, and below `more` other paths. These are paths in the target.
+        /// The znodes below `first`, and below `more` other paths, are left out of the source or the target. `first` is a path in the target.
         #[sentence(subtrees_left_out(first, *more))]
         SubtreesLeftOut { first: FactPath, more: u32 },
 
@@ -304,12 +303,11 @@ worded_fact! {
         )]
         EqualItemsMerge { count: u32 },
 
-        /// A move takes locks or queues away from their clients: those in `named`, and `more`. `is_in_use` is set if a client holds or
-        /// waits for one of the locks, or has claimed an item.
+        /// A move takes locks or queues away from their clients. `named` lists some of them, and `more` counts the rest. `is_in_use` is true if a client holds or waits for one of the locks, or has claimed an item.
         #[sentence(moves_recipes(named, *more, *is_in_use))]
         MovesRecipes { named: Vec<RecipeDirectory>, more: u32, is_in_use: bool },
 
-        /// `path` is the first copy of a key or a password of a known application that has no mask.
+        /// Keys or passwords of a known application are copied to paths that no mask covers. `path` is the first such copy.
         #[sentence(
             "Keys or passwords may become visible. They are masked at the source, but every user \
              will be able to read `{path}` unless the console also detects the application at the \
@@ -326,14 +324,14 @@ worded_fact! {
         )]
         MoveBetweenClusters,
 
-        /// An undo creates znodes although nothing shows that the action ran on this ensemble, with this chroot.
+        /// An undo creates znodes, although there is no evidence that the original action ran on this ensemble and with this chroot.
         #[sentence(
             "This may be another ZooKeeper. Nothing shows that the action ran on this ensemble \
              with this chroot, so the undo only creates znodes."
         )]
         EnsembleUnconfirmed,
 
-        /// `path` is the first znode that needs a raised `jute.maxbuffer`. `size` is that of its data, in bytes.
+        /// `path` is the first znode that needs a raised `jute.maxbuffer`. `size` is the size of its data in bytes.
         #[sentence(
             "ZooKeeper may refuse this. `{path}` gets {size} bytes, and a server accepts about 1 \
              MB unless `jute.maxbuffer` is raised. All servers and all clients of this znode need \
@@ -341,18 +339,18 @@ worded_fact! {
         )]
         AboveDefaultMaxbuffer { path: FactPath, size: u32 },
 
-        /// The znodes that a quota counts would reach `needed`.
+        /// The plan would raise the usage of the subtree at `path` to `needed`, which is above its hard quota.
         #[sentence(above_hard_quota(path, *unit, *limit, *needed))]
         AboveHardQuota { path: FactPath, unit: QuotaUnit, limit: u64, needed: u64 },
 
-        /// The format of a file shows ephemeral znodes as persistent.
+        /// The file format does not distinguish ephemeral znodes from persistent ones.
         #[sentence(
             "Ephemeral znodes become persistent. This format does not say which znodes were \
              ephemeral, so the console leaves out only the members of locks that it knows."
         )]
         EphemeralsBecomePersistent,
 
-        /// A file was exported from a data directory, at a moment that is not exact.
+        /// The file was exported from a data directory, for a moment at which the exact tree is uncertain.
         #[sentence("This export may not be an exact snapshot. {}", certainty.explanation())]
         UncertainMoment { certainty: Certainty },
 
@@ -368,7 +366,7 @@ worded_fact! {
         )]
         AclsNotCompared,
 
-        /// ZooKeeper has confirmed that a new ACL denies these to the console: 1 read, 16 admin, or their sum.
+        /// ZooKeeper has confirmed that the new ACL denies the console these `permissions`: 1 for read, 16 for admin, or their sum.
         #[sentence(console_loses_access(*permissions).into())]
         ConsoleLosesAccess { permissions: u32 },
 
@@ -379,7 +377,7 @@ worded_fact! {
         )]
         ConsoleMayLoseAccess,
 
-        /// The data is the limit of a kazoo semaphore. Each `Semaphore` object compares it with its own before its first use.
+        /// The data of the znode is the lease limit of a kazoo semaphore. Before its first use, each `Semaphore` object compares this data with its own limit.
         #[sentence(semaphore_limit(semaphore))]
         SemaphoreLimit { semaphore: FactPath },
 
@@ -404,7 +402,7 @@ fact!(
         OnlyEphemerals,
         /// The console has no READ permission on the deleted znode, so nothing is saved.
         Unreadable,
-        /// Nothing is saved.
+        /// The change exceeds the limit of what the console saves for an undo, so nothing is saved.
         AboveLimit {
             max_znodes: u32,
             max_mib: u32,
@@ -413,15 +411,15 @@ fact!(
         AclIncomplete {
             path: FactPath,
         },
-        /// The request that writes it back would be too large.
+        /// The request that writes the znode back would be too large.
         ZnodeTooLarge {
             path: FactPath,
         },
-        /// The hard quota of the subtree has too little room to write all of it back.
+        /// The hard quota of the subtree leaves too little room to write everything back.
         AboveHardQuota {
             path: FactPath,
         },
-        /// `permission` is ZooKeeper's bit: 1 read, 4 create, 8 delete or 16 admin.
+        /// The console lacks a permission that the undo needs. `permission` is ZooKeeper's bit: 1 read, 4 create, 8 delete or 16 admin.
         PermissionMissing {
             path: FactPath,
             permission: u32,
@@ -429,7 +427,7 @@ fact!(
         PermissionUnknown {
             path: FactPath,
         },
-        /// The reader lacks `restore`, or `delete` for the znodes that the plan creates.
+        /// The user lacks the permission `restore`, or the permission `delete` for the znodes that the plan creates.
         ForbiddenByPolicy,
     }
 );
@@ -446,7 +444,7 @@ worded_fact! {
         )]
         WedgedSemaphore { lease: FactPath },
 
-        /// A reader of kazoo before 2.9 waits for a later writer.
+        /// A reader that uses kazoo before 2.9 waits for a writer that is behind it in line.
         #[sentence(
             "`{}` watches `{}`, which is behind it and waits for it, so neither continues (a bug \
              in kazoo before 2.9). The reader looks like the holder, but no client holds the \

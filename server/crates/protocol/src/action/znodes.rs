@@ -11,7 +11,7 @@ use crate::{AclEntry, Bytes, ZnodePath};
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Create {
-    /// ZooKeeper appends a number if the znode is sequential.
+    /// The path of the new znode. If the znode is sequential, ZooKeeper appends a number.
     pub path: ZnodePath,
     #[serde(default)]
     pub data: Bytes,
@@ -24,15 +24,14 @@ pub struct Create {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum CreateMode {
-    /// It exists until it is deleted.
+    /// The znode exists until it is deleted.
     #[default]
     Persistent,
-    /// Persistent, with a number at the end of its name.
+    /// The znode is persistent, and has a sequence number at the end of its name.
     Sequential,
-    /// ZooKeeper deletes it some time after its last child was deleted. From 3.10 on, it also deletes one that gets no child within five minutes.
+    /// ZooKeeper deletes the znode some time after its last child was deleted. From 3.10 on, ZooKeeper also deletes a container that gets no child within five minutes.
     Container,
-    /// ZooKeeper deletes it if it has no children and its data has not changed for this many milliseconds. Servers allow this only with
-    /// `extendedTypesEnabled`.
+    /// ZooKeeper deletes the znode if it has no children and its data has not changed for this many milliseconds. Servers allow this only with `extendedTypesEnabled`.
     Ttl(u64),
 }
 
@@ -87,7 +86,7 @@ impl SetAcl {
 impl SetData {
     /// The maximum size of the data in bytes.
     pub const MAX_DATA: usize = 16_000_000;
-    /// Larger data needs servers with a raised `jute.maxbuffer`. By default they accept requests of 1,048,575 bytes.
+    /// The maximum size of the data, in bytes, for servers with default settings, which accept requests of 1,048,575 bytes. Larger data needs a raised `jute.maxbuffer`.
     pub const DEFAULT_MAX_DATA: usize = 1_000_000;
 }
 

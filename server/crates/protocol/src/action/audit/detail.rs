@@ -1,4 +1,4 @@
-//! The details of audit entries. The log stores them as JSON, so a changed variant turns old entries into plain sentences.
+//! The details of audit entries. The log stores them as JSON. If a variant is changed, old entries can no longer be decoded and keep only their sentence.
 
 use crate::fact::{Client, FactPath, Statement, Verbatim, fact};
 use crate::{ActionKind, AuthMode, Refusal, Timestamp};
@@ -17,26 +17,26 @@ fact!(
         },
         /// The console deleted a znode that it could not read.
         NothingSaved,
-        /// The client that lost the lock by a release.
+        /// A lock was released by force. The fields name the client that lost it.
         LockReleased {
             lock: FactPath,
             client: Client,
         },
-        /// The client that lost its locks by an eviction.
+        /// A session was evicted. The fields name the client that lost its locks.
         ClientEvicted {
             client: Client,
         },
-        /// After a request to release.
+        /// The holder was asked to release the lock, and did so.
         HolderReleased,
-        /// After a request to release.
+        /// The holder was asked to release the lock, and did not do so in time.
         HolderKeptLock,
-        /// Some ACLs were replaced, and `count` others were not. `refusal` is the reason for the `first` of these.
+        /// Some ACLs were replaced, but `count` znodes were skipped. `first` is the first skipped znode, and `refusal` says why it was skipped.
         ZnodesSkipped {
             count: u64,
             first: FactPath,
             refusal: Refusal,
         },
-        /// The transaction had no commit marker.
+        /// The outcome is only likely, because the transaction had no commit marker to prove it.
         OutcomeLikely,
         /// A later entry has the outcome.
         OutcomePending,
@@ -44,7 +44,7 @@ fact!(
         Refused {
             refusal: Refusal,
         },
-        /// `suppressed` earlier denials exceeded the limit per minute, and have no entry.
+        /// A request was denied. `suppressed` counts earlier denials that were not logged, because they exceeded the limit per minute.
         Denied {
             refusal: Refusal,
             suppressed: u32,
@@ -93,12 +93,12 @@ fact!(
             incident: u64,
             finding: Verbatim,
         },
-        /// An operator has said that an incident was a fault, so its durations raise no limit.
+        /// An operator marked an incident as a fault, so the console does not raise any time limit because of it.
         MarkedAsFault {
             incident: u64,
             finding: Verbatim,
         },
-        /// The notes about the released holders of a lock.
+        /// An operator dismissed the problem about the previous holders of a lock.
         Dismissed {
             lock: FactPath,
         },
@@ -106,10 +106,10 @@ fact!(
             znodes: u64,
             with_acls: bool,
         },
-        /// `fields` are in the syntax of TOML. Patterns are redacted like paths.
+        /// A setting was saved. `fields` is in TOML syntax. Patterns are redacted like paths.
         SettingSaved {
             path: FactPath,
-            /// Set if it had another path before.
+            /// The previous path of the setting, if the path was changed.
             moved_from: Option<FactPath>,
             fields: Verbatim,
             claims: Option<FactPath>,
@@ -133,7 +133,7 @@ fact!(
         ClusterRemoved {
             cluster: AuditedCluster,
         },
-        /// The patterns of a suggestion, which are redacted like paths.
+        /// A suggestion was accepted. Its patterns are redacted like paths.
         PatternsAccepted {
             cluster: Verbatim,
             patterns: Vec<FactPath>,
@@ -167,13 +167,13 @@ fact!(
             id: Verbatim,
             guest: Verbatim,
         },
-        /// Confirms the anchor of the log: `seq` and `hash` are those of the last archived entry.
+        /// Old entries were archived. `seq` and `hash` belong to the last archived entry, and confirm the anchor from which the log continues.
         Archived {
             seq: u64,
             hash: Verbatim,
             file: Verbatim,
         },
-        /// The start found the log emptied or replaced. `entries` is the number that it had reached, if that is known.
+        /// At startup, the console found that the log had been emptied or replaced. `entries` is the number of entries that the log had before, if that is known.
         LogLost {
             entries: Option<u64>,
         },
@@ -181,7 +181,7 @@ fact!(
         LogSetAside {
             file: Verbatim,
         },
-        /// Another version has written the entry. Only its sentence is known.
+        /// Another version of the console wrote the entry, and only its sentence can be read.
         Unrecognized,
     }
 );

@@ -5,7 +5,7 @@ use strum::{Display, EnumIter, EnumString, IntoStaticStr};
 
 use crate::ActionKind;
 
-/// The subject of an audit entry: the `type` of an action, or an event of the console.
+/// What an audit entry is about: the `type` of an action, or an event in the console.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[derive(Display, EnumIter, EnumString, IntoStaticStr)]

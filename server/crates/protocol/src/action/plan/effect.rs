@@ -7,14 +7,14 @@ use crate::{AclEntry, Timestamp};
 
 worded_fact! {
     #[code(EffectCode)]
-    /// An expected consequence of a plan. Sizes are in bytes. `at` is set if the plan releases several locks.
+    /// An expected consequence of a plan. Sizes are in bytes. `lock` is set if the plan releases several locks.
     pub enum Effect {
         #[sentence(
             at_lock(lock.as_ref(), "No client is waiting. The next one to ask gets the lock.")
         )]
         NoWaiters { lock: Option<NamedLock> },
 
-        /// The lock is one znode, so clients that wait for it create none.
+        /// The lock is a single znode, so waiting clients do not create znodes of their own.
         #[sentence(
             at_lock(
                 lock.as_ref(),
@@ -27,7 +27,7 @@ worded_fact! {
         #[sentence(at_lock(lock.as_ref(), &format!("{} gets the lock next.", client.text())))]
         NextHolder { lock: Option<NamedLock>, client: Client },
 
-        /// Clients that get the lock besides those that are named.
+        /// `count` more clients get the lock, in addition to those that other effects name.
         #[sentence(at_lock(lock.as_ref(), &more_next_holders(*count)))]
         MoreNextHolders { lock: Option<NamedLock>, count: u32 },
 
@@ -51,11 +51,11 @@ worded_fact! {
         #[sentence(at_lock(lock.as_ref(), &still_waiting(*count)))]
         StillWaiting { lock: Option<NamedLock>, count: u32 },
 
-        /// The consequence of a late release by the old holder. `description` is from the recipe.
+        /// What happens if the old holder later releases the lock that it has lost. `description` comes from the recipe.
         #[sentence(at_lock(lock.as_ref(), description.text()))]
         LateRelease { lock: Option<NamedLock>, description: RecipeText },
 
-        /// Released locks that are not described.
+        /// The plan releases `count` more locks, which have no effects of their own in the list.
         #[sentence("Also releases {}.", counted(*count, "more lock"))]
         MoreLocksReleased { count: u32 },
 
@@ -154,7 +154,7 @@ worded_fact! {
         })]
         WatchersNotified { count: u32 },
 
-        /// `acl_of` is the closest ancestor that exists.
+        /// A znode is created with the ACL of `acl_of`, its closest existing ancestor.
         #[sentence("Creates a znode with {} of data and the ACL of `{acl_of}`.", bytes(*size))]
         ZnodeCreated { size: u32, acl_of: FactPath },
 
@@ -202,11 +202,11 @@ worded_fact! {
         })]
         CreatedZnodesDeleted { count: u32 },
 
-        /// The numbers of znodes that an import, a copy or a move changes in its target.
+        /// How many znodes an import, a copy or a move creates, edits and deletes in its target, and how many ACLs it replaces.
         #[sentence(target_written(*created, *edited, *acls, *deleted))]
         TargetWritten { created: u32, edited: u32, acls: u32, deleted: u32 },
 
-        /// A move deletes `count` znodes. `kept` persistent ones stay.
+        /// A move deletes `count` znodes at the source, and leaves `kept` persistent znodes there.
         #[sentence(source_deleted(cluster.text(), path, *count, *kept))]
         SourceDeleted { cluster: Verbatim, path: FactPath, count: u32, kept: u32 },
 
@@ -216,7 +216,7 @@ worded_fact! {
         })]
         EphemeralsStay { count: u32 },
 
-        /// `count` members of locks are not written. `lock` is that of the first.
+        /// `count` znodes are not written, because they are members of locks. The first of them belongs to `lock`.
         #[sentence(match count {
             1 => format!(
                 "1 member of the lock `{}` stays behind, because it would block its clients.",
@@ -248,7 +248,7 @@ worded_fact! {
         #[sentence("The items get priority {priority} and become the last ones with it.")]
         ItemsGetPriority { priority: i32 },
 
-        /// `time` is `null` for the time of the execution.
+        /// `time` is `null` if it stands for the moment at which the plan is executed.
         #[sentence(match time {
             Some(time) => format!(
                 "The items become available at {time}, and are taken in any order."
@@ -298,21 +298,21 @@ worded_fact! {
 }
 
 impl EffectCode {
-    /// Whether an operator can decide without it. Reviews show such an effect only on request.
+    /// Returns whether the effect is a detail that an operator does not need for the decision. The review shows such effects only on request.
     pub fn is_detail(self) -> bool {
         matches!(self, Self::LateRelease | Self::SessionStaysOpen)
     }
 }
 
 fact!(
-    /// One of several locks of a plan.
+    /// Names the lock that an effect is about, if a plan affects several locks.
     pub struct NamedLock {
         pub path: FactPath,
     }
 );
 
 fact!(
-    /// The place of an item that gets a new number.
+    /// The position in the queue of an item that gets a new sequence number.
     pub enum TailPosition {
         Behind {
             others: u32,
@@ -322,7 +322,7 @@ fact!(
         SameTime,
         NewPriority {
             priority: i32,
-            /// The number of items that consumers take first. `null` in a batch, and if there are very many.
+            /// The number of items that consumers take before this one. `null` in a batch, and if there are very many.
             #[serde(default)]
             ahead: Option<u32>,
             /// The number of all other items, if `ahead` is known.
@@ -332,9 +332,9 @@ fact!(
         NewTime {
             time: Timestamp,
         },
-        /// It was taken by a consumer.
+        /// The item had been taken by a consumer.
         GivenBack,
-        /// It was a dead letter.
+        /// The item had been a dead letter.
         Replayed {
             directory: FactPath,
         },
@@ -349,7 +349,7 @@ fact!(
         Znodes,
         Data,
         Acls,
-        /// Those of an import, a copy or a move.
+        /// The changes that an import, a copy or a move makes.
         Changes,
         /// The paths of a new znode and its new parents, with a hash of their data.
         Creation,
@@ -359,9 +359,9 @@ fact!(
 fact!(
     /// An entry of an ACL, without a password hash.
     pub struct AclGrant {
-        /// `SCHEME:ID`, or `digest:USER`.
+        /// The identity that gets the permissions, as `SCHEME:ID` or `digest:USER`.
         pub grantee: Verbatim,
-        /// The sum of 1 read, 2 write, 4 create, 8 delete and 16 admin.
+        /// The permissions as a sum of bits: 1 read, 2 write, 4 create, 8 delete and 16 admin.
         pub permissions: u32,
     }
 );
@@ -495,7 +495,7 @@ fn item_moved_to_tail(position: &TailPosition) -> String {
     }
 }
 
-/// Names only the directory. The steps of the plan have the generated name.
+/// Words the effect of dead-lettering an item. The sentence names only the directory, because the steps of the plan already show the generated name.
 fn item_dead_lettered(dead_letter: &FactPath) -> String {
     let path = dead_letter.text();
     let directory = match path.rsplit_once('/') {

@@ -7,7 +7,7 @@ worded_fact! {
     #[code(GuardCode)]
     /// A precondition that is checked again right before the execution.
     ///
-    /// The digest of a plan covers its guards, so they contain no data of a znode.
+    /// Guards never contain znode data, because they are part of the plan's digest.
     pub enum Guard {
         #[sentence("The znode was created in transaction {czxid}.")]
         SameCzxid { czxid: Zxid },
@@ -86,7 +86,7 @@ worded_fact! {
         )]
         AtomicRelease,
 
-        /// The znode cannot be confused with a later one. `declared` is true if only a declared recipe says so.
+        /// The name of the znode is never reused, so the znode cannot be confused with a later one. `declared` is true if only a declared recipe says so.
         #[sentence(match declared {
             true => "The declared recipe says that the name is never used twice.".into(),
             false => "The name contains a UUID that is never used twice.".into(),
@@ -116,17 +116,17 @@ worded_fact! {
         )]
         ParentPinned,
 
-        /// A znode that has become readable could be saved, and may be another one.
+        /// The znode is still unreadable. If it has become readable, its data could be saved first, and it may be a different znode.
         #[sentence("The console still cannot read it.")]
         StillUnreadable,
 
-        /// Stands in for the czxid of a znode whose stat is withheld. It has no count, which would reveal hidden znodes.
+        /// This guard replaces the czxid check for a znode whose stat is withheld. It does not say how many children were deleted, because that would reveal hidden znodes.
         #[sentence(
             "No child of `{parent}` was deleted since this plan, so it is still the same znode."
         )]
         NoSiblingDeleted { parent: FactPath },
 
-        /// ZooKeeper itself checks this.
+        /// The znode has no children. ZooKeeper itself checks this.
         #[sentence("It has no children.")]
         NoChildren,
 

@@ -4,7 +4,7 @@ use super::{ExcludedZnode, ExpectedZnode, OperationPlan, Step, Transaction};
 use crate::access::redact::{Reader, Redact};
 use crate::action::{Job, TransferPlan};
 
-// The patterns name every field, so that a new one is not forgotten.
+// The `let` patterns in this file name every field, so that a new field cannot be forgotten.
 
 impl<W: Redact> Redact for OperationPlan<W> {
     fn redact(&mut self, reader: &dyn Reader) {
@@ -28,7 +28,7 @@ impl<W: Redact> Redact for OperationPlan<W> {
     }
 }
 
-/// The paths of the action, the steps and the identities stay. Only a reader who can see them all may get the plan.
+/// The paths in the action, the steps and the identities are not redacted. Only a reader who can see all of them may be given the plan.
 impl Redact for Transaction {
     fn redact(&mut self, reader: &dyn Reader) {
         let Self {
@@ -55,7 +55,7 @@ impl Redact for Transaction {
     }
 }
 
-/// Only a reader who can see all changed znodes may get the plan, so their number stays. The caller counts the excluded ones.
+/// The number of changed znodes is not redacted, because only a reader who can see all of them may be given the plan. The caller counts the excluded znodes.
 impl Redact for Job {
     fn redact(&mut self, reader: &dyn Reader) {
         let Self {
@@ -81,7 +81,7 @@ impl Redact for TransferPlan {
             comparison,
         } = self;
 
-        // Its counts would show which hidden znodes exist, and whether masked data is equal.
+        // The counts in a comparison would reveal which hidden znodes exist, and whether masked data is equal.
         comparison.take_if(|_| !reader.is_unrestricted());
     }
 }
@@ -115,7 +115,7 @@ fn remove_masked_data(step: &mut Step, reader: &dyn Reader) -> bool {
             }
             is_masked
         }
-        // A short value can be found from its hash.
+        // The hash is removed too, because short data can be guessed from its hash.
         Step::SetData {
             path,
             sha256,
@@ -169,7 +169,7 @@ fn remove_masked_data(step: &mut Step, reader: &dyn Reader) -> bool {
     }
 }
 
-/// The count in the warning must not include hidden znodes.
+/// Updates the warnings that count skipped znodes, so that their counts do not include hidden znodes.
 #[cfg(feature = "facts")]
 fn recount_excluded(
     warnings: &mut Vec<crate::fact::Statement<super::Warning>>,

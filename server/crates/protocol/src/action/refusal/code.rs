@@ -35,15 +35,15 @@ pub enum RefusalCode {
     NotSignedIn,
     /// The name or the password is wrong.
     BadLogin,
-    /// The role or a rule of the configuration does not allow it.
+    /// The user's role or a rule in the configuration does not allow the request.
     Forbidden,
     /// The user must enter the password again.
     StepUp,
     /// A ticket is missing, or does not have the required form.
     NoTicket,
-    /// Another person must approve it.
+    /// Another person must approve the operation.
     NeedsApproval,
-    /// Another person rejected it.
+    /// Another person rejected the operation.
     Rejected,
     /// All actions are stopped.
     Frozen,
@@ -83,7 +83,7 @@ pub enum RefusalCode {
     Exists,
     /// The audit log has no snapshot to restore.
     NothingToRestore,
-    /// The recipe does not allow it. The detail says why.
+    /// The recipe does not allow the action. The detail says why.
     NotAllowed,
     /// The plan or the operation does not exist or has expired.
     UnknownPlan,
@@ -113,8 +113,7 @@ pub enum RefusalCode {
     NoRecipe,
     /// The server failed. Its log says why.
     Internal,
-    /// ZooKeeper's watches show that the supposed holder waits, so the recipe was misread. A recipe must be declared for the
-    /// path.
+    /// ZooKeeper's watches show that the supposed holder is waiting, so the console has detected the wrong recipe. Declare a recipe for the path.
     HolderWaits,
     /// The znode has children. The action `delete_tree` deletes them too.
     NotEmpty,

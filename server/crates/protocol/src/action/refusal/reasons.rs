@@ -47,7 +47,7 @@ macro_rules! reasons {
     };
 }
 
-/// What to do if an ACL keeps the console out. It follows a semicolon.
+/// The advice for when an ACL denies the console access. In a sentence, this text follows a semicolon.
 const GET_ACCESS: &str = "give the console credentials that the ACL names, or use `zkCli.sh` with such credentials or as ZooKeeper's \
                           super user (`superDigest`)";
 

@@ -31,7 +31,7 @@ reasons! {
         #[refusal(Forbidden, "the item is now at a path with different rules; start the action again")]
         RulesDiffer,
 
-        /// The plan changes znodes of another application, which only a rule that names the permission allows.
+        /// The plan changes znodes of another application. That is allowed only by a policy rule that explicitly names the permission.
         #[refusal(NotAllowed, "{} {}", protection.sentence(), MissingRules::advice(&rules, *role, *has_config_file, *needs_edit_clusters))]
         NotAllowedByName { protection: Protection, rules: Vec<MissingRules>, role: Role, has_config_file: bool, needs_edit_clusters: bool },
 
@@ -88,7 +88,7 @@ reasons! {
     }
 }
 
-/// What a permission allows. It follows "to".
+/// Returns the activity that a permission allows, as a phrase that can follow "to".
 fn activity(permission: Permission) -> &'static str {
     match permission {
         Permission::View => "view znodes",

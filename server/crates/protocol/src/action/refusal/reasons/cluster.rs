@@ -28,7 +28,7 @@ reasons! {
         #[refusal(ClusterExists, "a cluster with this name already exists; choose another name")]
         ClusterNameTaken,
 
-        /// The same ensemble, and one chroot contains the other.
+        /// The address leads to the same ensemble as `cluster`, and one of the two chroots contains the other.
         #[refusal(
             ClusterExists,
             "this address reaches znodes of the cluster `{cluster}`, and would bypass its protection; use that cluster instead"
@@ -41,7 +41,7 @@ reasons! {
         )]
         HiddenByFlag,
 
-        /// The hidden cluster is production or read-only, and has no session with which the new one could be compared.
+        /// `cluster` is hidden, and is marked as production or read-only. The console has no session with it, so it cannot check whether the new cluster is the same one.
         #[refusal(
             NotAllowed,
             "this could be the protected cluster `{cluster}` under another name; restart the console without `--zookeeper`, which hides \

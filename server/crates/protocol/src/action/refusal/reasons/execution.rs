@@ -97,14 +97,14 @@ reasons! {
         #[refusal(Changed, "the item or its queue has changed, so nothing was done; start the action again")]
         QueueChanged,
 
-        /// `error` is ZooKeeper's, or that of its client.
+        /// `error` is the message from ZooKeeper or from its client library.
         #[refusal(*code, "{error}; nothing was done")]
         RequestFailed { code: RefusalCode, error: Verbatim },
 
         #[refusal(Unreachable, "the connection was lost before anything was changed; start the action again")]
         NotCommitted,
 
-        /// The server closed the connection after a request above its default limit.
+        /// The server closed the connection after a request that exceeded ZooKeeper's default size limit.
         #[refusal(
             DataTooLarge,
             "ZooKeeper closed the connection and changed nothing, probably because the data exceeds its `jute.maxbuffer`"

@@ -34,7 +34,7 @@ reasons! {
         #[refusal(BadRequest, "give either `upload`, or `source` and optionally `source_cluster`")]
         OneSourceRequired,
 
-        /// `path` is the one in the request or the file.
+        /// `path` is the path as given in the request or the file.
         #[refusal(NotAllowed, "`{path}` is ephemeral; only persistent znodes can be compared or copied")]
         SourceEphemeral { path: Verbatim },
 
@@ -85,9 +85,9 @@ fact!(
         AmbiguousData,
         InvalidAcl,
         InvalidCounter,
-        /// A line of zkui that is not `PARENT=NAME=VALUE`.
+        /// A line in a zkui file does not have the form `PARENT=NAME=VALUE`.
         InvalidProperty,
-        /// A line of zkui that deletes a znode.
+        /// A line in a zkui file deletes a znode.
         DeletesProperty,
     }
 );

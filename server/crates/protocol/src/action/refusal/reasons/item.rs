@@ -30,7 +30,7 @@ reasons! {
         #[refusal(Taken, "{}", item_taken(&claim, *session))]
         ItemTaken { claim: FactPath, session: Option<SessionId> },
 
-        /// A returning item has no znode at the moment.
+        /// A poison item has no znode at the moment, because a consumer is processing it.
         #[refusal(Taken, "a consumer is processing this poison item right now; try again when it is back in the queue")]
         PoisonItemTaken,
 

@@ -113,7 +113,7 @@ reasons! {
         #[refusal(NotAllowed, "this recipe has no release requests. {description}")]
         NotRevocable { description: RecipeText },
 
-        /// Curator writes no data for a revocable lock.
+        /// The holder's znode has data, but Curator writes no data for a revocable lock.
         #[refusal(NotAllowed, "this client does not support release requests. Stop it, or release the lock by force")]
         HolderNotRevocable,
 
@@ -131,7 +131,7 @@ reasons! {
         )]
         NoFix,
 
-        /// Stopping the client would not release the lock.
+        /// The holder's znode is persistent, so stopping the client would not release the lock.
         #[refusal(NotAllowed, "the znode is persistent, so stopping its client does not remove it. Its data may show who created it")]
         HolderIsPersistent,
 
@@ -166,7 +166,7 @@ reasons! {
 pub struct RefusedZnode {
     pub path: FactPath,
     pub code: RefusalCode,
-    /// `null` if the znode is hidden from the reader, because the reason describes it.
+    /// The reason for the refusal. `null` if the znode is hidden from the reader, because the reason would describe the znode.
     pub refusal: Option<Refusal>,
 }
 

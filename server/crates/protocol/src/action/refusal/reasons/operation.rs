@@ -84,7 +84,7 @@ reasons! {
         #[refusal(TooMany, "a job can have at most {max} items; select fewer, or raise `limits.job_items` in the configuration")]
         TooManyItems { max: u64 },
 
-        /// `refusal` is the reason for the `first` item.
+        /// Every item was refused. `refusal` says why the item `first` was refused.
         #[refusal(refusal.code, "all items were refused, starting with `{first}`: {refusal}")]
         AllItemsRefused { first: FactPath, refusal: Refusal },
 

@@ -7,7 +7,7 @@ reasons! {
     #[code(ReadRefusalKind)]
     /// Why the requested data is missing or cannot be read.
     ///
-    /// A `path` is the one in the request. It is never redacted, because that would distinguish a hidden znode from a missing one.
+    /// A `path` field repeats the path in the request. It is never redacted, because redaction would let the caller tell a hidden znode from a missing one.
     pub enum ReadRefusal {
         #[refusal(UnknownCluster, "there is no cluster named `{cluster}`")]
         NoSuchCluster { cluster: Verbatim },
@@ -15,7 +15,7 @@ reasons! {
         #[refusal(NoNode, "there is no znode at `{path}`")]
         NoSuchZnode { path: Verbatim },
 
-        /// `path` is the top of the subtree: the path in the request, or an ancestor of it.
+        /// `path` is the top of the left-out subtree. It is the requested path or one of its ancestors.
         #[refusal(LeftOut, "the znodes below `{path}` are left out, so the console cannot show them; to see them, change `leave_out` for this cluster")]
         LeftOut { path: Verbatim },
 
@@ -40,7 +40,7 @@ reasons! {
         #[refusal(Forbidden, "your role is not allowed to read the data of `{path}`")]
         DataMasked { path: Verbatim },
 
-        /// `error` is ZooKeeper's, or that of its client.
+        /// `error` is the message from ZooKeeper or from its client library.
         #[refusal(*code, "{error}")]
         ReadFailed { code: RefusalCode, error: Verbatim },
 
@@ -74,11 +74,11 @@ reasons! {
         #[refusal(BeforeHistory, "the recording of this time was thinned out, and has no holds of `{path}`; the lock may have been held briefly")]
         LockThinnedOut { path: Verbatim },
 
-        /// `path` is the top of the subtree.
+        /// `path` is the top of the left-out subtree.
         #[refusal(LeftOut, "the znodes below `{path}` were left out at this time, so the recording cannot tell whether the lock was held")]
         LockWasLeftOut { path: Verbatim },
 
-        /// `path` is the top of the subtree.
+        /// `path` is the top of the left-out subtree.
         #[refusal(LeftOut, "the znodes below `{path}` were left out for all or part of this time range; the lock may have been held then")]
         LockLeftOutInRange { path: Verbatim },
 

@@ -90,7 +90,7 @@ reasons! {
         #[refusal(BadRequest, "`outcome` must be done, refused, unknown, denied or open")]
         InvalidAuditOutcome,
 
-        /// `key` is the invalid field. The sentence names it as the form does.
+        /// `key` is the invalid field. The sentence calls the field by the name that it has in the form.
         #[refusal(BadRecipe, "{error}")]
         InvalidRecipe { key: Verbatim, error: Verbatim },
 

@@ -1,8 +1,8 @@
-//! Why the audit log does not allow to undo an action.
+//! Why an action cannot be undone from the audit log.
 
 reasons! {
     #[code(RestoreRefusalKind)]
-    /// Why the audit log does not allow to undo an action.
+    /// Why an action cannot be undone from the audit log.
     pub enum RestoreRefusal {
         #[refusal(NothingToRestore, "the audit log has no action with this `audit_id`")]
         ActionNotLogged,

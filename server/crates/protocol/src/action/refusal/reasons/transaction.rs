@@ -5,7 +5,7 @@ use crate::fact::{FactPath, Verbatim};
 
 reasons! {
     #[code(TransactionRefusalKind)]
-    /// Why ZooKeeper has refused a transaction. A `path` is that of the write that failed.
+    /// Why ZooKeeper has refused a transaction. A `path` field names the znode whose write failed.
     pub enum TransactionRefusal {
         #[refusal(Taken, "a consumer has taken the item (`{path}` exists); nothing was done")]
         TakenAtCommit { path: FactPath },
@@ -38,7 +38,7 @@ reasons! {
         #[refusal(NotAllowed, "containers need ZooKeeper 3.5 or newer; nothing was done")]
         ContainerUnsupported,
 
-        /// `error` is ZooKeeper's.
+        /// `error` is the message from ZooKeeper.
         #[refusal(*code, "`{path}`: {error}; nothing was done")]
         WriteFailed { path: FactPath, code: RefusalCode, error: Verbatim },
     }

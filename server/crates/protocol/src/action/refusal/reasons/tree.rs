@@ -43,11 +43,11 @@ reasons! {
         #[refusal(DataTooLarge, "the paths of these znodes are too long for one job; choose a smaller subtree or a shorter target")]
         PathsTooLong,
 
-        /// The target keeps `different` and `surplus` znodes.
+        /// The target already has every znode of the source. It keeps `different` znodes that differ from the source, and `surplus` znodes that the source lacks.
         #[refusal(SameData, "{}", nothing_to_write(*different, *surplus))]
         NothingToWrite { different: u64, surplus: u64 },
 
-        /// `path` is in the target, like the next ones.
+        /// In this reason and the following ones, `path` is the znode's path in the target.
         #[refusal(NoAuth, "the data for `{path}` is masked or unreadable in the source")]
         SourceUnreadable { path: FactPath },
 
@@ -79,7 +79,7 @@ reasons! {
         #[refusal(NotAllowed, "`{path}` would be too deep for the console to show")]
         TargetTooDeep { path: FactPath },
 
-        /// Below `path` are znodes that the mirror lacks.
+        /// The mirror lacks some znodes below `path`, because they are nested too deeply.
         #[refusal(
             NotAllowed,
             "the console does not read znodes deeper than {max_depth} levels, so those below `{path}` would be missing; choose a subtree \
@@ -118,21 +118,21 @@ reasons! {
         #[refusal(Changed, "`{path}` is kept, because its copy was not written")]
         NotCopied { path: FactPath },
 
-        /// `path` is in the source, like the next ones.
+        /// In this reason and the next one, `path` is the znode's path in the source.
         #[refusal(Changed, "its source `{path}` has changed since the job was planned; start the job again")]
         SourceChanged { path: FactPath },
 
         #[refusal(NoNode, "its source `{path}` no longer exists")]
         SourceDeleted { path: FactPath },
 
-        /// Another console has announced that it deletes at `path`, where this job has its copies.
+        /// Another console has announced that it is deleting znodes at `path`, which is where this job writes its copies.
         #[refusal(
             Overlaps,
             "another console is moving `{path}` out of the target, and running both moves could lose znodes; wait until it finishes"
         )]
         OppositeMove { path: FactPath },
 
-        /// The console cannot announce a move between clusters in `cluster`.
+        /// The console cannot create the znode in `cluster` that announces a move between clusters to other consoles.
         #[refusal(
             NoAuth,
             "an ACL or a quota in the cluster `{cluster}` prevents the console from creating a znode below /zooscope/moves, which \

@@ -27,7 +27,7 @@ reasons! {
         #[refusal(NotAllowed, "`{path}` belongs to {}, and the console has no READ permission on it; {GET_ACCESS}", owner.phrase())]
         UnreadableMember { path: FactPath, owner: RecipeDirectory },
 
-        /// No rule of the policy allows this.
+        /// The znode is both unreadable and protected. No policy rule can allow the action.
         #[refusal(NotAllowed, "{} Without READ permission, the console does not delete `{path}`; {GET_ACCESS}", protection.sentence())]
         UnreadableProtected { path: FactPath, protection: Protection },
 
@@ -52,7 +52,7 @@ reasons! {
         #[refusal(NotAllowed, "{}", protection.sentence())]
         ActionsOff { protection: Protection },
 
-        /// Members of locks and queues have actions of their own.
+        /// The znode is a member of a lock or queue, so the actions for locks and queues must be used instead.
         #[refusal(NotAllowed, "{}", member_of_recipe(&path, &owner))]
         MemberOfRecipe { path: FactPath, owner: RecipeDirectory },
 
@@ -85,7 +85,7 @@ reasons! {
         )]
         ContainsLeftOut { top: FactPath },
 
-        /// `top` has the name of a part of a recipe, such as the directory of a queue's claims.
+        /// The subtree `top` is left out, and its name suggests that it is part of a recipe, such as the claims directory of a queue.
         #[refusal(
             LeftOut,
             "`{path}` may belong to a lock or queue that the console sees only in part, because the znodes below `{top}` are left out; \
