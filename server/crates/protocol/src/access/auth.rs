@@ -18,12 +18,12 @@ pub use permission::Permission;
 #[serde(rename_all = "snake_case")]
 #[strum(serialize_all = "snake_case")]
 pub enum Role {
-    /// May read.
+    /// A viewer may only read.
     #[default]
     Viewer,
-    /// May also release locks and move items.
+    /// An operator may also release locks and move queue items.
     Operator,
-    /// May also delete and change.
+    /// An administrator may also delete and change znodes.
     Admin,
 }
 
@@ -37,21 +37,21 @@ pub enum AuthMode {
     /// No authentication. The console then listens on loopback only.
     #[default]
     None,
-    /// With a password in the console's configuration.
+    /// Users sign in with a password from the console's configuration.
     Static,
-    /// By a trusted reverse proxy.
+    /// A trusted reverse proxy authenticates the users.
     Proxy,
-    /// By an OpenID provider.
+    /// An OpenID provider authenticates the users.
     Oidc,
-    /// With a bearer token.
+    /// The caller sends a bearer token.
     Token,
-    /// With the one-time key that the console prints.
+    /// The user signs in with the one-time key that the console prints.
     Key,
-    /// With the invitation of an administrator, in the mode `static`.
+    /// The user signs in with an invitation from an administrator, in the mode `static`.
     Invitation,
 }
 
-/// Why signing in with an OpenID provider failed: `?why=` of the sign-in page.
+/// Why signing in with an OpenID provider failed. The sign-in page receives the reason in its parameter `?why=`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Display, EnumIter, EnumString)]
 #[strum(serialize_all = "snake_case")]
 pub enum SignInError {

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::Timestamp;
 
-/// The key follows this in the URL of the sign-in page. Browsers send no fragment, so the key is in no log of a proxy.
+/// The text that precedes the invitation key in the URL of the sign-in page. Browsers do not send the fragment of a URL, so the key never appears in a proxy's log.
 pub const KEY_FRAGMENT: &str = "#invitation=";
 
 /// The body of `POST /invitations`.
@@ -24,12 +24,12 @@ pub struct NewInvitation {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Invitation {
-    /// It is not a credential.
+    /// The ID of the invitation. The ID is not a credential.
     pub id: String,
     pub guest: String,
-    /// The display name of its author.
+    /// The display name of the user who created the invitation.
     pub invited_by: String,
-    /// The end of the link, or after its use the latest end of the guest's session.
+    /// The time at which the link expires. Once the link has been used, this is the latest time at which the guest's session ends.
     pub expires: Timestamp,
     pub is_used: bool,
 }

@@ -1,4 +1,4 @@
-//! Removes from an answer what its reader may not see.
+//! Redaction: removes the paths and the data that a reader may not see from an answer.
 
 use std::net::IpAddr;
 
@@ -15,12 +15,12 @@ pub trait Reader {
     /// Whether the reader may see the data of the znode. False for a hidden znode.
     fn can_see_data(&self, path: &ZnodePath) -> bool;
 
-    /// Whether no child of the znode can be hidden, so that the reader may know their number.
+    /// Returns whether all children of the znode are certain to be visible, so that the reader may know how many there are.
     fn can_see_children(&self, _: &ZnodePath) -> bool {
         self.is_unrestricted()
     }
 
-    /// Like [`Self::can_see`], for the path of a lock or the pattern of a family, which may stand for a hidden lock.
+    /// Like [`Self::can_see`], but also accepts the pattern of a lock family. Such a pattern is visible only if none of the locks that it stands for can be hidden.
     fn can_see_locks(&self, path: &ZnodePath) -> bool {
         match path.parent().filter(|_| path.name().contains('*')) {
             Some(parent) => self.can_see_children(&parent),
@@ -28,13 +28,13 @@ pub trait Reader {
         }
     }
 
-    /// Whether nothing at or below the znode can be hidden or masked.
+    /// Returns whether the znode and all its descendants are certain to be neither hidden nor masked.
     fn can_see_all_data(&self, _: &ZnodePath) -> bool {
         self.is_unrestricted()
     }
 }
 
-/// The disk as a reader: it sees every znode, but not the data of those that match a pattern.
+/// The reader for data that is written to disk. This reader sees every znode, but not the data of znodes that match one of the patterns.
 #[derive(Debug, Default)]
 pub struct Masks(pub Vec<PathPattern>);
 
@@ -126,8 +126,7 @@ macro_rules! nothing_to_redact {
 }
 pub(crate) use nothing_to_redact;
 
-/// Implements [`Redact`] for answers that are made only from what the reader may see, such as a restricted revision. Their totals
-/// would reveal hidden rows if these were removed afterwards.
+/// Implements [`Redact`] as a no-op for answers that are built only from data that the reader may see, such as a restricted revision. Such answers cannot be redacted afterwards, because their totals would still count the hidden rows.
 pub(crate) use nothing_to_redact as already_restricted;
 
 nothing_to_redact!(bool, i32, i64, u8, u16, u32, u64, IpAddr);

@@ -31,11 +31,11 @@ pub enum Permission {
     Create,
     SetData,
     SetAcl,
-    /// Only an empty batch needs it. The name stays valid in configurations.
+    /// The permission for an empty batch. No other action needs it, but configurations may still name it.
     Other,
     /// Change any field of the setting of any path.
     DeclareRecipe,
-    /// Change the times, the depth and the note of a lock that the user may release, or of a queue in which they may requeue.
+    /// Change the time limits, the maximum depth and the note of a lock or queue. The user must also be allowed to release that lock, or to requeue in that queue.
     SetLimits,
     TryRecipe,
     Freeze,
@@ -78,7 +78,7 @@ impl Permission {
         }
     }
 
-    /// Whether it writes to ZooKeeper.
+    /// Returns whether the permission allows writing to ZooKeeper.
     pub fn writes(self) -> bool {
         match self {
             Self::Release
