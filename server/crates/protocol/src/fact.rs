@@ -31,19 +31,18 @@ pub trait Fact: Redact + Wording + Debug + Clone + Eq + Serialize {
 
     fn code(&self) -> Self::Code;
 
-    /// Serializes exactly like the fact itself.
+    /// Returns the fact as a trait object, which serializes exactly like the fact itself.
     #[cfg(feature = "facts")]
     fn erased(&self) -> &dyn erased_serde::Serialize;
 
-    /// Fails if the JSON is no fact of this kind.
+    /// Decodes a fact from JSON. Fails if the JSON is not a fact of this kind.
     #[cfg(feature = "facts")]
     fn from_json(json: &serde_json::Value) -> serde_json::Result<Self>;
 }
 
 /// Implements [`Fact::erased`] and [`Fact::from_json`].
 ///
-/// Facts are large enums, and Serde's generic code for them would be compiled for each format in each crate. Default methods and
-/// inlined ones are also compiled by their callers, so only a macro leaves one copy.
+/// Facts are large enums, and Serde's generic code for them would otherwise be compiled again for each format in each crate. This is a macro because default methods and inlined methods are also compiled in each calling crate.
 macro_rules! serde_methods {
     () => {
         #[cfg(feature = "facts")]
@@ -66,7 +65,7 @@ pub trait Wording {
     fn sentence(&self) -> String;
 }
 
-/// A number with a noun whose plural ends in `s`.
+/// Formats a count with its noun, such as `1 item` or `3 items`. The noun must form its plural with `s`.
 pub(crate) fn counted(count: impl Into<u64>, noun: &str) -> String {
     match count.into() {
         1 => format!("1 {noun}"),

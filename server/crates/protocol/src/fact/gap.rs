@@ -1,4 +1,4 @@
-//! The causes of gaps in a recording, and the holds that a thinned period lacks.
+//! Why a recording has gaps, and which holds are missing from a period whose recording was thinned out.
 
 use serde::{Deserialize, Serialize};
 
@@ -6,7 +6,7 @@ use crate::fact::{Verbatim, worded_fact};
 
 worded_fact! {
     #[code(GapCauseCode)]
-    /// Why a time has no recording.
+    /// Why nothing was recorded for a certain time.
     pub enum GapCause {
         /// The time is before the start of the recording.
         #[sentence("The recording starts later.")]
@@ -26,15 +26,15 @@ worded_fact! {
         #[sentence("A task of the console crashed.")]
         TaskFailed,
 
-        /// The process was stopped, or got no processor time.
+        /// The console's process was paused, or got no CPU time.
         #[sentence("The console was suspended or overloaded.")]
         Paused,
 
-        /// The mirror has dropped its tree.
+        /// The mirror dropped its tree, because memory was short.
         #[sentence("The console had too little memory for the tree.")]
         MemoryShort,
 
-        /// A data directory lacks transactions, or its tree may never have existed.
+        /// The data directory lacks some transactions, or the tree that was rebuilt from it may never have existed.
         #[sentence("The files do not show the exact tree of this time.")]
         FilesNotExact,
 
@@ -42,7 +42,7 @@ worded_fact! {
         #[sentence("This time is still being computed.")]
         NotComputedYet,
 
-        /// `revisions` were dropped.
+        /// The disk was too slow for the recording. `revisions` is the number of revisions that were dropped.
         #[sentence("The disk was too slow to record {revisions} revisions.")]
         DiskTooSlow { revisions: u64 },
 
@@ -62,7 +62,7 @@ worded_fact! {
         )]
         OlderFormat,
 
-        /// Only in the history of one lock or queue.
+        /// The lock or queue was in a left-out subtree. This cause occurs only in the history of a single lock or queue.
         #[sentence("This path was in a subtree that the console left out.")]
         LeftOut,
 
@@ -76,22 +76,22 @@ worded_fact! {
     }
 }
 
-/// The holds that remain in a thinned period, each with the clients that waited meanwhile. Members of groups do not remain.
+/// Which holds are kept when the recording of a period is thinned out. Each hold is kept with the clients that waited during it. Members of groups are not kept.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum KeptHolds {
-    /// Holds and waits of at least ten seconds, and those that an action or an expired session has ended.
+    /// Holds and waits are kept if they lasted at least ten seconds, or were ended by an action or an expired session.
     Long,
-    /// Also all holds for which a client waited.
+    /// In addition to the long holds, every hold for which a client waited is kept.
     Contended,
 }
 
 impl KeptHolds {
-    /// From the arrival of a client to its end. Every incident lasts at least as long.
+    /// The minimum duration of a long hold or wait, measured from the arrival of the client until it leaves. Every incident lasts at least this long.
     pub const LONG_MS: u64 = 10_000;
 
-    /// What a thinned period shows, and what it lacks.
+    /// Returns a sentence that explains what a thinned-out period shows and what it lacks.
     pub fn explanation(self) -> &'static str {
         match self {
             Self::Long => {

@@ -1,27 +1,26 @@
-//! What the console says about other software, together with whether a run has shown it.
+//! The console's statements about other software, each marked with whether a run of that software has confirmed it.
 
 use std::fmt;
 
-/// The only source of a [`RecipeText`](super::RecipeText). It holds only constants, so it cannot contain a path or data of a znode.
+/// A statement about other software, and the only way to create a [`RecipeText`](super::RecipeText). It holds only constants, so it cannot contain a path or the data of a znode.
 ///
-/// `known` is sentences on what the znode is, what a run showed, or what may be at risk. It may be empty. `check` completes "Check …" with
-/// one of the application's own tools, and asks for no change.
+/// `known` holds sentences that say what the znode is, what a run showed, or what may be at risk. It may be empty. `check` completes the sentence "Check …" by naming one of the application's own tools, and must not ask for a change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Guidance {
-    /// A run of the real software, in this mode, showed each effect and each step that it names.
+    /// Every effect and every step in the text was observed in a run of the real software, in this mode.
     Tried(&'static str),
     Untried {
         known: &'static str,
-        /// Completes "We have not tried …".
+        /// The text that completes the sentence "We have not tried …".
         untried: &'static str,
         check: &'static str,
     },
-    /// The tree shows a mode of the application that no run had.
+    /// The tree shows that the application runs in a mode that none of our runs covered.
     UnknownMode {
         known: &'static str,
         check: &'static str,
     },
-    /// A layout, or a limit of the console. It neither predicts what other software does nor asks to change it.
+    /// The text describes a layout or a limitation of the console. It does not predict what other software does, and does not ask for a change.
     Description(&'static str),
 }
 

@@ -1,47 +1,47 @@
-//! When a hold, a claim or a pause has taken too long, and why.
+//! The limits after which a hold, a claim or a pause counts as too long, and where these limits come from.
 
 use serde::{Deserialize, Serialize};
 
 use crate::text::duration::format_duration;
 
-/// The durations from which a lock or queue has a problem.
+/// The durations after which a lock or queue gets a warning, and after which that warning can become critical.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct TimeLimit {
     pub warn_ms: u64,
-    /// `None` if it is never critical.
+    /// The duration after which the problem can become critical. `None` if it never becomes critical.
     pub critical_ms: Option<u64>,
     pub basis: LimitBasis,
 }
 
-/// Where the time of a warning comes from.
+/// How the duration `warn_ms` of a time limit was determined.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum LimitBasis {
-    /// A threshold, because too few durations are known.
+    /// The limit is the default threshold, because too few durations have been observed.
     Default,
-    /// The lowest limit, because the ordinary durations are short.
+    /// The limit is the lowest one allowed, because the ordinary durations are short.
     Minimum,
-    /// Twice the second-longest duration that ended by itself in the last three days of use. An incident counts once.
+    /// The limit is twice the second-longest duration that ended without intervention in the last three days of use. All durations of one incident count as one.
     Ordinary,
-    /// The same for the runs of a scheduled job that is due now.
+    /// The limit is computed as for `ordinary`, but from the runs of a scheduled job that is due now.
     TimeOfDay,
-    /// Twice the mean hold by the counters of the lock's directory.
+    /// The limit is twice the mean hold time, as estimated from the counters of the lock's directory.
     Estimate,
-    /// A setting for its path.
+    /// The limit comes from a setting for the path.
     Stated,
 }
 
-/// A limit that an incident has raised, because its durations ended by themselves as earlier ones did.
+/// A time limit that the console raises after an incident, because the long durations in that incident ended without intervention, as earlier ones did.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Lesson {
-    /// `hold`, `claim` or `pause`.
+    /// The limit that is raised: `hold`, `claim` or `pause`.
     pub limit: Limit,
-    /// The time until a warning without this incident.
+    /// The time until a warning, as it would be without this incident.
     pub earlier_warn_ms: u64,
-    /// The time until a warning with it.
+    /// The time until a warning, once this incident is taken into account.
     pub warn_ms: u64,
     /// Whether the new limit applies only while a scheduled job is due.
     pub is_scheduled: bool,
@@ -55,14 +55,14 @@ pub struct Lesson {
 pub enum LessonState {
     /// The limit rises only if the holder takes another turn, or if the consumers catch up.
     Unconfirmed,
-    /// The limit rises when the incident is over: after a usual duration, and up to ten minutes without an overdue one.
+    /// The limit rises when the incident is over. That takes one duration of usual length, and up to ten minutes in which no duration is overdue.
     Pending,
     Learned,
-    /// An operator has said that the incident was a fault.
+    /// An operator has marked the incident as a fault, so the incident does not raise the limit.
     Forgotten,
 }
 
-/// A number that a setting can state. Times are in seconds.
+/// A kind of limit that can be set for a lock or queue. Times are in seconds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
@@ -85,10 +85,10 @@ impl Limit {
         Self::Wait,
         Self::GiveUps,
     ];
-    /// A longer time needs an administrator.
+    /// The longest time limit that an operator may set, in seconds. Only an administrator may set a longer one.
     pub const MAX_OPERATOR_S: u32 = 86_400;
 
-    /// Its field in a setting.
+    /// Returns the name of this limit's field in a setting.
     pub fn key(self) -> &'static str {
         match self {
             Self::Hold => "hold_s",
@@ -104,12 +104,12 @@ impl Limit {
         !matches!(self, Self::Depth | Self::GiveUps)
     }
 
-    /// All other limits are those of queues.
+    /// Returns whether the limit applies to locks. All other limits apply to queues.
     pub fn is_of_lock(self) -> bool {
         matches!(self, Self::Hold | Self::GiveUps)
     }
 
-    /// `500 items`, `30%` or `20 minutes`, without rounding. [`Self::parse`] reads it.
+    /// Formats a value of this limit without rounding, such as `500 items`, `30%` or `20 minutes`. [`Self::parse`] reads this format.
     pub fn format(self, value: u32) -> String {
         const UNITS: [(u32, &str); 3] = [(86_400, "day"), (3_600, "hour"), (60, "minute")];
 
@@ -125,8 +125,10 @@ impl Limit {
         format!("{} {unit}{plural}", value / size)
     }
 
+    /// Parses a value of this limit.
+    ///
     /// # Errors
-    /// Says what to write instead.
+    /// If the text is invalid, the error tells the user what to write instead.
     pub fn parse(self, text: &str) -> Result<u32, &'static str> {
         let text = text.trim().to_lowercase();
         if self == Self::GiveUps {
@@ -152,7 +154,7 @@ impl Limit {
             .ok_or("write a time in whole seconds or more, such as 90s or 20 minutes")
     }
 
-    /// Twice a value, rounded up to one that a person would write.
+    /// Proposes a limit for an observed value: twice that value, rounded up to a round number.
     pub fn proposal(self, seen: u32) -> u32 {
         let twice = seen.clamp(1, u32::MAX / 4) * 2;
         let step = match (self, twice) {
@@ -167,7 +169,7 @@ impl Limit {
 }
 
 impl Lesson {
-    /// One sentence with the new limit and the old one.
+    /// Returns one sentence that states the new limit and the old one.
     pub fn sentence(&self) -> String {
         let subject = match self.limit {
             Limit::Claim => "a claim",
@@ -203,7 +205,7 @@ impl Lesson {
 }
 
 impl TimeLimit {
-    /// Two sentences. `subject` begins the first, as in `A claim`.
+    /// Returns two sentences that state the limit and where it comes from. `subject` starts the first sentence, for example `A claim`.
     pub fn explanation(&self, subject: &str) -> String {
         let warn = format_duration(self.warn_ms);
         let critical = match self.critical_ms {

@@ -7,7 +7,7 @@ use crate::text::size::format_memory;
 
 worded_fact! {
     #[code(MirrorErrorCode)]
-    /// Why a mirror is not live. A `chroot` is that of the connect string.
+    /// Why a mirror is not live. A `chroot` field holds the chroot of the connect string.
     pub enum MirrorError {
         #[sentence(
             "There is no znode `{chroot}`: create it, or correct the chroot in the connect \
@@ -40,11 +40,11 @@ worded_fact! {
         #[sentence("ZooKeeper is overloaded and throttles the console's requests.")]
         Throttled,
 
-        /// The console did not run from `since` on, and has not caught up yet.
+        /// The console stopped running at `since`, and has not caught up yet.
         #[sentence("The console was suspended or overloaded, so changes arrive late.")]
         Paused { since: Timestamp },
 
-        /// A lasting task of the cluster has panicked or ended. The cluster starts again after a pause.
+        /// A long-running task of the cluster has panicked or ended. The cluster restarts after a pause.
         #[sentence(
             "The console's task `{task}` has crashed, and restarts by itself. Please report this \
              bug with the console's log."
@@ -63,7 +63,7 @@ worded_fact! {
         #[sentence(tree_too_large(*limit_bytes))]
         TreeTooLarge { limit_bytes: u64 },
 
-        /// The shown moment of the past has no recording.
+        /// The moment in the past that is being viewed was not recorded.
         #[sentence(cause.to_string())]
         RecordingGap { cause: Statement<GapCause> },
     }
@@ -85,7 +85,7 @@ fn tree_too_large(limit_bytes: u64) -> String {
     )
 }
 
-/// The message of an error starts in lower case and has no full stop.
+/// Turns an error message, which starts in lower case and has no full stop, into a sentence.
 fn as_sentence(error: &Verbatim) -> String {
     let mut sentence = format!("{}.", error.text());
     if let Some(first) = sentence.get_mut(..1) {

@@ -11,8 +11,7 @@ worded_fact! {
         #[sentence(fix.text().to_owned())]
         OtherApplication { application: Verbatim, fix: RecipeText },
 
-        /// The znodes that would show whether an application owns the znode are left out below `top`. `application` is `None` if it can
-        /// be any.
+        /// The console cannot tell whether an application owns the znode, because the znodes below `top` are left out. `application` is `None` if the owner could be any application.
         #[sentence(
             "It may belong to {}. The console cannot tell, because the znodes below `{top}` are \
              left out.",
@@ -24,11 +23,11 @@ worded_fact! {
         #[sentence(description.text().to_owned())]
         ProtectedRecipe { description: RecipeText },
 
-        /// `protection` is that of `path`, which is inside the subtree.
+        /// The subtree contains the protected znode `path`. `protection` says why that znode is protected.
         #[sentence("The subtree contains `{path}`. {}", protection.sentence())]
         ContainsProtected { path: FactPath, protection: Box<Protection> },
 
-        /// The znode is a member of a directory whose recipe is only likely.
+        /// The znode is a member of a directory that only looks like a lock or queue: its recipe is likely, but not certain.
         #[sentence(
             "`{}` only looks like a {}, and its clients may fail if a member changes.",
             owner.path.text(),
@@ -64,7 +63,7 @@ worded_fact! {
 }
 
 fact!(
-    /// The rules that would lift a protection in one cluster: one for each path, and each with all of the permissions.
+    /// The policy rules that would lift a protection in one cluster. One rule is needed for each path, and each rule must allow all of the permissions.
     pub struct MissingRules {
         pub cluster: Verbatim,
         pub permissions: Vec<Permission>,

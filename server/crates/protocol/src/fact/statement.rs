@@ -1,4 +1,4 @@
-//! A fact on its way to a reader.
+//! Statements: facts in the form in which they are sent to a reader, with a code and a sentence.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -12,7 +12,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use super::Fact;
 use crate::access::redact::{Reader, Redact};
 
-/// Restricted readers get this instead of a sentence that has no fact to redact.
+/// The text that a restricted reader gets instead of a sentence whose fact is unknown. Without its fact, a sentence cannot be redacted.
 pub(crate) const OMITTED: &str =
     "Details are omitted, because they may contain data that you may not see.";
 
@@ -28,16 +28,16 @@ pub struct Statement<F: Fact> {
 
 #[derive(Debug, Clone)]
 enum Body<F> {
-    /// Shared, so that the types that contain a statement need no code to clone and drop each variant.
+    /// The fact is behind an `Arc`, so that types that contain a statement need no code to clone and drop each variant of the fact.
     #[cfg(feature = "facts")]
     Fact(Arc<F>),
     Sentence(String, std::marker::PhantomData<F>),
 }
 
 impl<F: Fact> Statement<F> {
-    /// A statement whose fact is unknown: it was received over the stream, or its saved fact cannot be decoded.
+    /// Creates a statement whose fact is unknown, because the statement was received over the stream or its saved fact cannot be decoded.
     ///
-    /// Its paths and names cannot be found, so a reader with any restriction does not get the sentence.
+    /// The paths and names in such a sentence cannot be redacted, so a reader with any restriction does not get the sentence.
     pub fn without_fact(code: F::Code, sentence: String) -> Self {
         let body = Body::Sentence(sentence, std::marker::PhantomData);
         Self { code, body }
@@ -47,7 +47,7 @@ impl<F: Fact> Statement<F> {
         self.code
     }
 
-    /// `None` for a statement [without a fact](Self::without_fact).
+    /// Returns the fact, or `None` for a statement [without a fact](Self::without_fact).
     pub fn fact(&self) -> Option<&F> {
         match &self.body {
             #[cfg(feature = "facts")]
@@ -103,7 +103,7 @@ impl<F: Fact> fmt::Display for Statement<F> {
     }
 }
 
-/// A statement equals its copy that has lost the fact on the stream.
+/// A statement stays equal to itself after it has been sent over the stream, which drops its fact.
 impl<F: Fact> PartialEq for Statement<F> {
     fn eq(&self, other: &Self) -> bool {
         match (self.fact(), other.fact()) {

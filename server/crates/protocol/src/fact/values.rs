@@ -1,4 +1,4 @@
-//! The values in facts that a reader may not be allowed to see. They have no `Display`, and no other crate can read them.
+//! The values in facts that a reader may not be allowed to see. These types do not implement `Display`, and no other crate can read their contents.
 
 use serde::{Deserialize, Serialize};
 
@@ -18,9 +18,9 @@ pub struct FactPath(Option<ZnodePath>);
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Excerpt {
-    /// The znode that contains it.
+    /// The znode that contains the text.
     znode: FactPath,
-    /// `null` if that znode is masked or hidden.
+    /// The text. `null` if the znode is masked or hidden.
     text: Option<String>,
 }
 
@@ -33,15 +33,14 @@ pub struct Client {
     name: Option<Excerpt>,
     #[serde(default)]
     name_sources: NameSources,
-    /// `null` if the znode is persistent, or its owner is unknown.
+    /// The client's session. `null` if the znode is persistent, or its owner is unknown.
     session: Option<SessionId>,
-    /// `HOST:PORT` of its connection, if a server reported it. A client without a name is called by it.
+    /// The `HOST:PORT` of the client's connection, if a server reported it. Sentences use this address for a client that has no name.
     #[serde(default)]
     address: Option<Verbatim>,
 }
 
-/// The further znodes from which the name of a client is taken, such as its registration. A reader gets the name only if none of them
-/// is masked or hidden.
+/// The additional znodes from which a client's name is taken, such as the client's registration. A reader gets the name only if none of these znodes is masked or hidden.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct NameSources(Box<[ZnodePath]>);
@@ -62,7 +61,7 @@ impl FactPath {
         self.0.is_none()
     }
 
-    /// `None` if it is hidden.
+    /// Returns the path, or `None` if the znode is hidden.
     pub(crate) fn path(&self) -> Option<&ZnodePath> {
         self.0.as_ref()
     }
@@ -71,7 +70,7 @@ impl FactPath {
         self.0.as_ref().map_or(HIDDEN, ZnodePath::as_str)
     }
 
-    /// The last segment.
+    /// Returns the last segment of the path.
     pub(crate) fn name(&self) -> &str {
         self.0.as_ref().map_or(HIDDEN, ZnodePath::name)
     }
@@ -119,7 +118,7 @@ impl Redact for Excerpt {
 }
 
 impl Client {
-    /// `name` is from the data of `znode`.
+    /// Creates a client. `name` must come from the data of `znode`.
     pub fn new(znode: &ZnodePath, name: Option<&str>, session: Option<SessionId>) -> Self {
         Self {
             znode: znode.into(),
@@ -146,10 +145,10 @@ impl Client {
         }
     }
 
-    /// For the start of a sentence.
+    /// Returns the client's name or address together with its session, for use at the start of a sentence.
     pub(crate) fn text(&self) -> String {
         match (self.name_or_address(), self.session) {
-            // A name that all clients share has the session already.
+            // A name that all clients share already includes the session, so don't repeat the session.
             (Some(name), Some(session)) if name.contains(&session.to_string()) => name.to_owned(),
             (Some(name), Some(session)) => format!("{name} (session {session})"),
             (None, Some(session)) => format!("Session {session}"),
@@ -158,7 +157,7 @@ impl Client {
         }
     }
 
-    /// Like [`Self::text`], with the address also after a name.
+    /// Like [`Self::text`], but adds the address even if the client has a name.
     pub(crate) fn text_with_address(&self) -> String {
         match (&self.name, &self.address) {
             (Some(_), Some(address)) => format!("{} at {}", self.text(), address.text()),
@@ -166,7 +165,7 @@ impl Client {
         }
     }
 
-    /// For the start of a line in a list of changes. It has the session only if there is neither a name nor an address.
+    /// Returns the client's name or address, for the start of a line in a list of changes. Falls back to the session if the client has neither.
     pub(crate) fn subject(&self) -> String {
         match self.name_or_address() {
             Some(name) => name.to_owned(),
@@ -181,22 +180,22 @@ impl Client {
             .is_some_and(|path| reader.can_see(path))
     }
 
-    /// For the start of a sentence of a finding that names no other client.
+    /// Returns the client's label for the start of a finding's sentence, if that sentence names no other client.
     pub(crate) fn label(&self) -> String {
         self.label_among(&[])
     }
 
-    /// [`Self::text`] for a fact that may only have the session.
+    /// Returns [`Self::text`] of the client, or names only the session if the fact has no client.
     pub(crate) fn text_or_session(client: Option<&Self>, session: SessionId) -> String {
         client.map_or_else(|| format!("Session {session}"), Self::text)
     }
 
-    /// [`Self::label`] for a fact that may only have the session.
+    /// Returns [`Self::label`] of the client, or names only the session if the fact has no client.
     pub(crate) fn label_or_session(client: Option<&Self>, session: SessionId) -> String {
         client.map_or_else(|| format!("Session {session}"), Self::label)
     }
 
-    /// Its name alone, unless that is unknown or masked, or another session in the sentence has it, too.
+    /// Returns a label that tells this client apart from the other `clients` in a sentence. The label is just the client's name, unless the name is unknown, masked, or shared with another session.
     pub(crate) fn label_among(&self, clients: &[&Self]) -> String {
         let is_namesake = |other: &&Self| {
             other.session != self.session && other.visible_name() == self.visible_name()
@@ -209,7 +208,7 @@ impl Client {
         }
     }
 
-    /// The same for the middle of a sentence.
+    /// Like [`Self::label_among`], but for the middle of a sentence, where "session" is in lower case.
     pub(crate) fn label_in_sentence(&self, clients: &[&Self]) -> String {
         match (self.name_or_address(), self.session) {
             (None, Some(session)) => format!("session {session}"),
@@ -221,7 +220,7 @@ impl Client {
         self.session
     }
 
-    /// `None` for a masked name.
+    /// Returns the client's name, or its address if it has no name. Returns `None` if the name is masked.
     pub(crate) fn visible_name_or_address(&self) -> Option<&str> {
         match self.name {
             Some(_) => self.visible_name(),

@@ -15,7 +15,7 @@ fact!(
             client: ClientLabel,
             before_ms: u64,
             after_ms: u64,
-            /// Its share of the waiting since then.
+            /// The client's share of the waiting since its holds became longer.
             percent: u32,
         },
         LongerHolds {
@@ -32,17 +32,17 @@ fact!(
             after_ms: u64,
             locks: SlowerLocks,
         },
-        /// One lock of a family has this share of its waiting.
+        /// One lock in a family causes `percent` of the family's waiting.
         HotKey {
             key: FactPath,
             percent: u32,
         },
-        /// The holders take another lock, and wait for it during this share of their holding time.
+        /// The holders also take another lock, and spend `percent` of their holding time waiting for it.
         NestedLock {
             lock: InnerLock,
             percent: u32,
         },
-        /// One client causes this share of the waiting.
+        /// One client causes `percent` of the waiting.
         MainHolder {
             client: ClientLabel,
             percent: u32,
@@ -53,13 +53,13 @@ fact!(
     }
 );
 
-/// The name of a client across its sessions, or its host.
+/// The name or the host that identifies a client across its sessions.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ClientLabel {
-    /// `null` if it comes from masked or hidden znodes.
+    /// The name or the host. `null` if it comes from masked or hidden znodes.
     pub(crate) name: Option<String>,
-    /// The tops of the subtrees that have those znodes.
+    /// The top znodes of the subtrees from which the name was taken.
     sources: Vec<ZnodePath>,
 }
 
@@ -72,11 +72,11 @@ pub struct InnerLock(pub Option<ZnodePath>);
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct SlowerLocks {
-    /// The slower ones and all busy ones. `null` if they may include hidden ones.
+    /// The number of slower locks, followed by the number of all busy locks. `null` if the counts may include hidden locks.
     pub counts: Option<(u32, u32)>,
 }
 
-/// `2.5×`, or `12×`.
+/// Formats a factor, such as `2.5×` or `12×`.
 pub fn format_factor(factor: f64) -> String {
     match factor {
         ..3.95 => format!("{}×", (factor * 10.0).round() / 10.0),

@@ -60,7 +60,7 @@ macro_rules! sentence {
 }
 pub(crate) use sentence;
 
-/// A field of a fact inside its sentence. It displays paths and excerpts, which have no `Display` anywhere else.
+/// Wraps a field of a fact for use in the fact's sentence. This wrapper is the only way to display paths and excerpts, which do not implement `Display` themselves.
 pub(crate) struct Field<'a, T> {
     pub(crate) value: &'a T,
 }
