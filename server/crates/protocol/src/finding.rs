@@ -52,7 +52,7 @@ pub struct Finding {
     pub about: FindingScope,
     /// The znodes that are the evidence, at most a few.
     pub members: Vec<ZnodePath>,
-    /// From the first declaration that has one for any of its [paths](Self::paths).
+    /// The team's note, taken from the first declaration that has a note for any of the finding's [paths](Self::paths).
     pub note: Option<Box<TeamNote>>,
 }
 
@@ -66,7 +66,7 @@ struct FlatFinding {
     about: FindingScope,
     /// The znodes that are the evidence, at most a few.
     members: Vec<ZnodePath>,
-    /// The note and the runbook that are declared for its znodes.
+    /// The note and the runbook that are declared for the affected znodes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     note: Option<Box<TeamNote>>,
 }
@@ -92,12 +92,12 @@ pub enum FindingScope {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct FindingCount {
     pub code: FindingCode,
-    /// The highest severity among them.
+    /// The highest severity among the counted findings.
     pub severity: Severity,
     pub count: u32,
 }
 
-/// The documentation of a finding's code, for people. Hints on how to configure have their keys between backticks.
+/// The human-readable documentation of a finding's code. Configuration keys in the texts are enclosed in backticks.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Explanation {
@@ -132,7 +132,7 @@ impl Finding {
         self.code().profile()
     }
 
-    /// The current facts in at most 25 words, without advice. Redact the finding first, as for all its texts.
+    /// Returns the current facts in at most 25 words, without advice. Redact the finding before you call this or any other method that returns its text.
     pub fn summary(&self) -> Summary {
         let summary = self
             .statement
@@ -141,7 +141,7 @@ impl Finding {
         summary.unwrap_or_else(|| self.statement.to_string().into())
     }
 
-    /// Its sentence for a text that is read without a running clock, such as an alert. A hold has its length instead of its start.
+    /// Returns the finding's sentence for a text without a running clock, such as an alert. The sentence gives the length of a hold at `now` instead of its start time.
     pub fn sentence_at(&self, now: Timestamp) -> String {
         match self.profile().role {
             FindingRole::Hold => self.summary().text(now),
@@ -149,7 +149,7 @@ impl Finding {
         }
     }
 
-    /// What happened, in the past tense. Without a fact it has only the name of the problem.
+    /// Returns what happened, in the past tense. If the finding has lost its fact, the text contains only the name of the problem.
     pub fn past_sentence(&self) -> String {
         let sentence = self.statement.fact().and_then(FindingFact::past_sentence);
         // A summary in the past tense has no running clock, so any time will do.
@@ -165,22 +165,22 @@ impl Finding {
         fact.summary(Tense::Past)
     }
 
-    /// The name of the client, item or server that causes it. A client that merely waits is no blocker.
+    /// Returns the name of the client, item or server that causes the problem. A client that only waits does not count as a blocker.
     pub fn blocker(&self) -> Option<String> {
         self.statement.fact()?.blocker()
     }
 
-    /// When the fault began, if its evidence tells.
+    /// Returns when the fault began, if the evidence shows that.
     pub fn began(&self) -> Option<Timestamp> {
         self.statement.fact()?.began()
     }
 
-    /// The path of its scope, if any, and its members.
+    /// Returns the path of the finding's scope, if it has one, and the paths of its members.
     pub fn paths(&self) -> impl Iterator<Item = &ZnodePath> {
         self.about.path().into_iter().chain(&self.members)
     }
 
-    /// Whether none of its [paths](Self::paths) is hidden.
+    /// Returns whether the reader can see all [paths](Self::paths) of the finding.
     pub fn is_visible_to(&self, reader: &dyn Reader) -> bool {
         self.paths().all(|path| reader.can_see(path))
     }
@@ -210,7 +210,7 @@ impl Redact for Vec<Finding> {
     }
 }
 
-/// Postcard cannot flatten, so it gets a tuple.
+/// Postcard does not support flattened fields, so a finding is serialized as a tuple there.
 impl Serialize for Finding {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         if !serializer.is_human_readable() {
@@ -272,7 +272,7 @@ impl schemars::JsonSchema for Finding {
 }
 
 impl FindingScope {
-    /// `None` for sessions and servers.
+    /// Returns the path of the scope, or `None` if the scope consists of sessions or servers.
     pub fn path(&self) -> Option<&ZnodePath> {
         match self {
             Self::Lock(path) | Self::Queue(path) | Self::Directory(path) => Some(path),
@@ -282,7 +282,7 @@ impl FindingScope {
 }
 
 impl fmt::Display for FindingScope {
-    /// The path, the sessions or the server.
+    /// Writes the path, the sessions or the server that the finding is about.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Lock(path) | Self::Queue(path) | Self::Directory(path) => {
@@ -307,7 +307,7 @@ impl fmt::Display for FindingScope {
 pub enum Severity {
     /// No action is needed.
     Info,
-    /// An operator should check it.
+    /// An operator should look into the problem.
     Warn,
     /// A client waits for ever, or work is lost.
     Critical,
@@ -316,7 +316,7 @@ pub enum Severity {
 nothing_to_redact!(Severity);
 
 impl Severity {
-    /// For people, and for the labels of alerts. The API says `warn`.
+    /// Returns the word that people and alert labels use for the severity. The API uses `warn` instead of `warning`.
     pub fn word(self) -> &'static str {
         match self {
             Self::Info => "info",

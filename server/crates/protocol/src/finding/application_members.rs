@@ -19,7 +19,7 @@ fact!(
         pub role: Verbatim,
         /// One of the live members.
         pub member: Client,
-        /// When the console first saw it.
+        /// The time at which the console first saw the problem.
         pub since: Timestamp,
         pub fix: RecipeText,
     }
@@ -78,11 +78,11 @@ fact!(
         pub application: Verbatim,
         /// The application's name for its leader.
         pub role: Verbatim,
-        /// With the znode in which it has published itself.
+        /// The client that has published itself as the leader, with the znode in which it did so.
         pub published: Client,
-        /// `null` if the election has no candidate.
+        /// The first candidate of the election. `null` if the election has no candidate.
         pub first_candidate: Option<Client>,
-        /// When the console first saw it.
+        /// The time at which the console first saw the problem.
         pub since: Timestamp,
         pub fix: RecipeText,
     }
@@ -234,9 +234,9 @@ fact!(
         pub application: Verbatim,
         /// The application's name for its leader.
         pub role: Verbatim,
-        /// With the znode that still names it.
+        /// The previous leader, with the znode that still names it as the leader.
         pub previous: Client,
-        /// When the console first saw it.
+        /// The time at which the console first saw the problem.
         pub since: Timestamp,
         pub fix: RecipeText,
     }
@@ -300,7 +300,7 @@ impl FindingType for FailedTakeover {
 }
 
 impl FailedTakeover {
-    /// Such as `the Hadoop active node nn1`.
+    /// Describes the previous leader, such as `the Hadoop active node nn1`.
     fn leader(&self) -> String {
         format!(
             "the {} {} {}",
@@ -319,10 +319,10 @@ fact!(
         pub unit: Verbatim,
         /// The znode of the first part.
         pub part: FactPath,
-        /// That part as the application names it, such as `orders-0`.
+        /// The application's name for the first part, such as `orders-0`.
         pub name: Excerpt,
         pub count: u32,
-        /// When the console first saw it.
+        /// The time at which the console first saw the problem.
         pub since: Timestamp,
         pub fix: RecipeText,
     }
@@ -380,7 +380,7 @@ impl FindingType for PartWithoutLeader {
 }
 
 impl PartWithoutLeader {
-    /// Such as `3 partitions`.
+    /// Returns the number of parts with their unit, such as `3 partitions`.
     fn parts(&self) -> String {
         counted(self.count, self.unit.text())
     }
@@ -391,7 +391,7 @@ fact!(
     pub struct InactiveMember {
         pub application: Verbatim,
         pub member: FactPath,
-        /// When the console first saw it.
+        /// The time at which the console first saw the problem.
         pub since: Timestamp,
         pub fix: RecipeText,
     }
@@ -457,9 +457,9 @@ fact!(
     pub struct FailedMember {
         pub application: Verbatim,
         pub member: FactPath,
-        /// In the application's words, such as `start failed`.
+        /// The member's state in the application's own words, such as `start failed`.
         pub state: Excerpt,
-        /// When the console first saw it.
+        /// The time at which the console first saw the problem.
         pub since: Timestamp,
         pub fix: RecipeText,
     }
@@ -589,11 +589,11 @@ fact!(
     /// Clients of an application use a service that no member provides.
     pub struct NoProvider {
         pub application: Verbatim,
-        /// The applications that have provided it, if the registry names them.
+        /// The applications that have provided the service, if the registry names them.
         pub applications: Option<Excerpt>,
         pub service: FactPath,
         pub consumer_count: u32,
-        /// When the console first saw it.
+        /// The time at which the console first saw the problem.
         pub since: Timestamp,
         pub fix: RecipeText,
     }

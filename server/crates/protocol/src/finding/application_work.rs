@@ -10,7 +10,7 @@ use crate::fact::{Excerpt, FactPath, RecipeText, Verbatim, counted, fact};
 use crate::finding::summary::Summary;
 
 fact!(
-    /// Work of an application waits, outside a queue of its own.
+    /// An application has a backlog of work that is not stored in a queue.
     pub struct Backlog {
         pub application: Verbatim,
         /// The application's name for one piece of work, such as `ledger`.
@@ -19,7 +19,7 @@ fact!(
         /// The member or the peer that should take the work, if the tree names it.
         pub worker: Option<Excerpt>,
         pub count: u32,
-        /// Since when the console has seen no progress.
+        /// The time since which the console has seen no progress.
         pub since: Timestamp,
         pub fix: RecipeText,
     }
@@ -85,7 +85,7 @@ impl FindingType for Backlog {
 }
 
 impl Backlog {
-    /// Such as `3 logs for archive`.
+    /// Describes the size of the backlog, such as `3 logs for archive`.
     fn size(&self) -> String {
         let size = counted(self.count, self.unit.text());
         match &self.worker {
@@ -181,10 +181,10 @@ fact!(
     /// Work of an application belongs to a member that has no session.
     pub struct DeadMemberHasWork {
         pub application: Verbatim,
-        /// The first of its shards.
+        /// The first shard that is assigned to the member.
         pub shard: FactPath,
         pub member: Excerpt,
-        /// When the console first saw it.
+        /// The time at which the console first saw the problem.
         pub since: Timestamp,
         pub fix: RecipeText,
     }
@@ -248,7 +248,7 @@ fact!(
         pub application: Verbatim,
         pub shard: FactPath,
         pub member: Excerpt,
-        /// When the console first saw it.
+        /// The time at which the console first saw the problem.
         pub since: Timestamp,
         pub fix: RecipeText,
     }

@@ -1,4 +1,4 @@
-//! Whether the console itself still watches a cluster, and can save its data and deliver its alerts.
+//! Findings about the console itself: whether it still watches a cluster, can save its data, and can deliver its alerts.
 
 use super::definition::{FindingType, Names, Tense};
 #[cfg(test)]
@@ -9,7 +9,7 @@ use crate::fact::mirror_error::MirrorError;
 use crate::fact::{Verbatim, Wording as _, fact};
 use crate::finding::summary::Summary;
 
-/// These are found also while the mirror is not live, and say nothing about ZooKeeper's health.
+/// The profile of problems in the console itself. These problems are detected even while the mirror is not live, and say nothing about ZooKeeper's health.
 const CONSOLE_FAULT: Profile = Profile::new(FindingRole::Fault, Evidence::Ensemble(None));
 
 fact!(
@@ -53,7 +53,7 @@ impl FindingType for NoLiveData {
     fn sentence(&self) -> String {
         let since = self.since;
         let cause = match &self.cause {
-            // Alerts are plain text.
+            // The backticks are removed because alerts are plain text.
             Some(cause) => cause.sentence().replace('`', ""),
             None => "Check the server that it is connected to.".to_owned(),
         };
@@ -127,7 +127,7 @@ impl FindingType for NoLiveData {
 fact!(
     /// The last write to the audit log has failed or hangs, or the log is damaged.
     pub struct AuditLogUnwritable {
-        /// `None` if the log is damaged.
+        /// The error of the last write. `None` if the log is damaged.
         pub error: Option<Verbatim>,
     }
 );
@@ -225,7 +225,7 @@ impl FindingType for RecordingFailed {
 fact!(
     /// The disk of the data folder is nearly full.
     pub struct LowDiskSpace {
-        /// Less than this is free.
+        /// The free space has fallen below this limit, in MiB.
         pub limit_mib: u64,
         /// False if the recording is switched off.
         pub has_recording: bool,
@@ -274,12 +274,12 @@ impl FindingType for LowDiskSpace {
 }
 
 fact!(
-    /// A receiver of alerts has accepted none since a delivery failed at least five minutes ago.
+    /// A delivery to an alert receiver failed at least five minutes ago, and the receiver has accepted no alert since.
     pub struct ReceiverFailing {
-        /// The rest of its address may be secret.
+        /// The host of the receiver. The rest of its URL is omitted, because it may be secret.
         pub host: Verbatim,
         pub since: Timestamp,
-        /// The HTTP status of its last answer. `None` if it did not answer.
+        /// The HTTP status of the receiver's last response. `None` if the receiver did not respond.
         pub status: Option<u16>,
     }
 );

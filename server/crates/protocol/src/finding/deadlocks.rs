@@ -116,7 +116,7 @@ impl Deadlock {
         }
     }
 
-    /// A sentence that ends with the locks of the cycle.
+    /// Returns a sentence that begins with `start` and ends with the locks of the cycle.
     fn lock_phrases(&self, start: &str) -> Vec<Phrase> {
         let path = |wait: &DeadlockWait| Phrase::Path(wait.holds.text().to_owned());
 
@@ -136,7 +136,7 @@ impl Deadlock {
         }
     }
 
-    /// Both clients, or the first one and the number of the others.
+    /// Names both clients of the cycle. For a longer cycle, names the first client and counts the others.
     fn clients(&self) -> String {
         let clients: Vec<&Client> = self.cycle.iter().map(|wait| &wait.client).collect();
 
@@ -189,11 +189,11 @@ fact!(
             lock: FactPath,
             holder: Client,
             next_holder: Option<Box<Client>>,
-            /// Whether it was preferred to another lock of the cycle, which may be an election.
+            /// Whether this lock was chosen to avoid releasing another lock of the cycle that may be an election.
             #[serde(default)]
             avoids_election: bool,
         },
-        /// No single release resolves it.
+        /// No single release resolves the deadlock, so a process must be ended.
         EndProcess,
     }
 );
@@ -239,12 +239,12 @@ fact!(
     /// One `Lock` object of kazoo has created two contenders (kazoo#732).
     pub struct LeakedContender {
         pub session: SessionId,
-        /// The client of that session, for its name or address.
+        /// The client that owns the session, which provides a name or an address for the sentence.
         #[serde(default)]
         pub client: Option<Client>,
         pub first: FactPath,
         pub second: FactPath,
-        /// Whether the first one holds the lock.
+        /// Whether the first of the two contenders holds the lock.
         pub is_holding: bool,
     }
 );

@@ -4,53 +4,52 @@ use super::profile::Profile;
 use crate::Timestamp;
 use crate::finding::summary::Summary;
 
-/// Implemented by the struct with the evidence of a finding.
+/// The definition of one type of finding, implemented by the struct that holds its evidence.
 ///
-/// The evidence has start times and rounded numbers, so that it does not change every second. It is redacted before any of these
-/// methods is called.
+/// The evidence contains start times and rounded numbers, so that it does not change every second. The evidence is redacted before any of these methods is called.
 pub(super) trait FindingType: Sized {
     const PROFILE: Profile;
     const NAMES: Names;
-    /// When it is reported, and what follows from it.
+    /// Explains when the finding is reported, and what its consequences are.
     const MEANING: &str;
     /// What an operator should do, the safest way first.
     const FIX: &str;
 
-    /// Who is doing what, the consequence, and what to do about it.
+    /// Returns a text that says who is doing what, what the consequence is, and what to do about it.
     fn sentence(&self) -> String;
 
-    /// The facts in at most 25 words, without advice. One sentence as a `String` is enough.
+    /// Returns the facts in at most 25 words, without advice. An implementation can simply return one sentence as a `String`.
     ///
-    /// In the past tense it tells what happened, and has no running clock.
+    /// A summary in the past tense says what happened, and contains no running clock.
     fn summary(&self, tense: Tense) -> impl Into<Summary>;
 
-    /// What happened, if that needs other words than the summary in the past tense.
+    /// Returns what happened. Override this only if the past tense of the summary is not the right wording.
     fn past_sentence(&self) -> Option<String> {
         None
     }
 
-    /// The name of the client, item or server that causes the problem. A client that merely waits is no blocker.
+    /// Returns the name of the client, item or server that causes the problem. A client that only waits does not count as a blocker.
     fn blocker(&self) -> Option<String> {
         None
     }
 
-    /// When the fault began, if the evidence tells.
+    /// Returns when the fault began, if the evidence shows that.
     fn began(&self) -> Option<Timestamp> {
         None
     }
 
-    /// One example for each form of its texts. The snapshots list them.
+    /// Returns one example for each form that the finding's texts can take. The snapshot tests list these texts.
     #[cfg(test)]
     fn examples() -> Vec<Self>;
 }
 
-/// What screens call a type of problem. The names start in lower case, except for proper nouns.
+/// The names that screens use for a type of problem. The names start in lower case, except for proper nouns.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Names {
-    /// At most six words, for titles and counts.
+    /// The name for titles and counts, in at most six words.
     pub singular: &'static str,
     pub plural: &'static str,
-    /// Stands beside the affected contender or queue, such as `held too long`.
+    /// The label that is shown beside the affected contender or queue, such as `held too long`.
     pub label: &'static str,
 }
 

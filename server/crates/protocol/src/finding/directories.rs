@@ -13,7 +13,7 @@ use crate::text::size::format_size;
 fact!(
     /// A lock or queue has a child that its clients did not create.
     pub struct ForeignChild {
-        /// `null` if none was among the sampled children.
+        /// One of the foreign children. `null` if the sampled children included none.
         pub example: Option<FactPath>,
         pub is_only: bool,
         pub expected_creator: Creator,
@@ -175,7 +175,7 @@ fact!(
 fact!(
     /// How the library of a lock or queue treats a child that it did not create.
     pub enum ForeignChildEffect {
-        /// It sorts first, so the library takes it for the holder.
+        /// The child sorts first, so the library mistakes it for the holder.
         BlocksLock {
             library: Verbatim,
         },
@@ -186,16 +186,16 @@ fact!(
         CountsAsLease,
         TakenAsItem,
         IgnoredByConsumers,
-        /// It does not match the declared recipe.
+        /// The child does not match the declared recipe.
         NotDeclared,
         Unknown,
-        /// It has a sequence number, so it may hold the lock for an unknown application.
+        /// The child has a sequence number, so it may hold the lock for an unknown application.
         MayBeContender,
-        /// It counts as overdue in Curator's delay queue, so consumers set no timer.
+        /// Curator's delay queue treats the child as overdue, so consumers set no timer.
         StopsDelayQueue,
-        /// It has children, so consumers of kazoo's `Queue` fail to delete it.
+        /// The child has children of its own, so consumers of kazoo's `Queue` fail to delete it.
         StopsKazooQueue,
-        /// Its name begins like that of a Curator item.
+        /// The child's name begins like the name of a Curator item.
         DeletedByCurator,
     }
 );
@@ -436,7 +436,7 @@ fact!(
     pub struct SequenceEnd {
         pub next: u32,
         pub last: u32,
-        /// How many contenders hold the lock there at once because of it. 0 if at most one does.
+        /// The number of contenders that hold the lock at the same time because the sequence numbers ran out. 0 if the lock has at most one holder.
         pub holder_count: u32,
     }
 );

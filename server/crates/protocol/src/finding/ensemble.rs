@@ -1,4 +1,4 @@
-//! Whether ZooKeeper's servers form one ensemble with one state.
+//! Findings about whether ZooKeeper's servers form one ensemble with one state.
 
 use super::definition::{FindingType, Names, Tense};
 #[cfg(test)]
@@ -15,7 +15,7 @@ fact!(
         pub since: Timestamp,
         /// The number of servers that answer status queries.
         pub answering: u32,
-        /// Set if there is a sign that ZooKeeper may still serve other clients.
+        /// The evidence that ZooKeeper may still be serving other clients, if there is any.
         pub doubt: Option<OutageDoubt>,
     }
 );
@@ -39,7 +39,7 @@ fact!(
 );
 
 impl OutageDoubt {
-    /// Continues the sentence that the console has no session.
+    /// Returns the clause that continues the sentence saying that the console has no session.
     fn circumstance(self) -> &'static str {
         match self {
             Self::UnseenServers => "because no server that it reaches is in a quorum",
@@ -87,7 +87,7 @@ impl EnsembleDown {
         !matches!(self.doubt, None | Some(OutageDoubt::UnseenServers))
     }
 
-    /// Whether no server is seen to serve, so that their other problems can be neither found nor ruled out.
+    /// Returns whether the console sees no server that serves clients. Other problems of the servers can then be neither detected nor ruled out.
     pub fn hides_servers(&self) -> bool {
         self.answering == 0 || !self.points_to_console()
     }
@@ -184,10 +184,10 @@ impl FindingType for EnsembleDown {
 fact!(
     /// A voting server is out, and the loss of one more ends the quorum.
     pub struct QuorumAtRisk {
-        /// `None` if some voters were not seen, whose weight makes no difference.
+        /// The number of voting servers that are available. `None` if the console could not see some voters, whose state makes no difference to the finding.
         pub available: Option<u32>,
         pub voters: u32,
-        /// Whether no missing voter has returned for five minutes.
+        /// Whether five minutes have passed without any missing voter returning.
         #[serde(default)]
         pub is_prolonged: bool,
     }
@@ -309,11 +309,11 @@ fact!(
     pub struct ServerUnavailable {
         pub server: Verbatim,
         pub since: Timestamp,
-        /// Whether it answers.
+        /// Whether the server answers.
         pub is_running: bool,
         #[serde(default)]
         pub was_leader: bool,
-        /// From the last sample in which it led to the first with another leader, rounded up to seconds.
+        /// How long the ensemble may have had no leader: the time from the last sample in which this server was the leader to the first sample with another leader, rounded up to whole seconds.
         pub leaderless_ms: Option<u64>,
     }
 );
@@ -328,7 +328,7 @@ impl ServerUnavailable {
         }
     }
 
-    /// A sentence with a space before it, or nothing.
+    /// Returns a sentence, with a leading space, that says that the server was the leader. Returns an empty string if it was not.
     fn leadership(&self) -> String {
         match self.leaderless_ms {
             Some(millis) => format!(
@@ -515,7 +515,7 @@ impl FindingType for MixedVersions {
 }
 
 fact!(
-    /// The addresses of the cluster lead to servers with trees of their own.
+    /// The addresses of the cluster lead to servers that do not share one tree.
     pub struct SeparateServers {
         pub servers: Vec<Verbatim>,
         pub since: Timestamp,
@@ -600,11 +600,11 @@ fact!(
     /// How the console knows that servers are not one ensemble.
     #[derive(Copy)]
     pub enum SplitEvidence {
-        /// They run alone, and there is another server.
+        /// The servers run in standalone mode, although the cluster has another server.
         Standalone,
-        /// Each of them leads.
+        /// Each of the servers is a leader.
         Leaders,
-        /// They follow, but their ids or zxids don't fit the ensemble of the others.
+        /// The servers are followers, but their IDs or zxids don't fit the ensemble of the other servers.
         OtherEnsemble,
     }
 );
@@ -724,7 +724,6 @@ impl FindingType for DigestMismatch {
         format!("{} {is_counting} digest mismatches.", self.server.text())
     }
 
-    /// The fault may be the leader's.
     fn began(&self) -> Option<Timestamp> {
         Some(self.since)
     }
@@ -739,7 +738,7 @@ impl FindingType for DigestMismatch {
 }
 
 fact!(
-    /// ZooKeeper has an earlier state than before.
+    /// ZooKeeper has gone back to an earlier state.
     pub struct ZxidWentBack {
         pub at: Timestamp,
         pub from: Zxid,
@@ -748,7 +747,7 @@ fact!(
 );
 
 impl ZxidWentBack {
-    /// The zxid may have gone on although the znodes went back.
+    /// Describes how far ZooKeeper went back. The zxid may have advanced even though the znodes went back, and the text then names only the old zxid.
     fn states(&self) -> String {
         let Self { from, to, .. } = *self;
         if to < from {

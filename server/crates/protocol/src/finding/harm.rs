@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use crate::finding::FindingRole;
 use crate::{Finding, Severity};
 
-/// The ranking of problems, locks and queues. The greater one is worse.
+/// The value by which problems, locks and queues are ranked. A greater value is worse.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Harm {
@@ -30,12 +30,12 @@ pub enum HarmLevel {
 }
 
 impl HarmLevel {
-    /// `Info` comes and goes under load, so it counts as healthy.
+    /// Returns whether the level counts as a problem. `Info` does not, because such findings come and go under normal load.
     pub fn is_problem(self) -> bool {
         self >= Self::Warn
     }
 
-    /// The ascending key of lists with the worst first.
+    /// Returns a sort key that puts the worst level first in ascending order.
     pub fn rank(self) -> i64 {
         if self.is_problem() { -(self as i64) } else { 0 }
     }
@@ -45,7 +45,7 @@ impl HarmLevel {
         Self::at_severity(finding, finding.severity)
     }
 
-    /// The same if the symptoms of the finding raise its severity.
+    /// Like [`Self::of`], but with the given severity, for a finding whose symptoms raise its severity.
     pub fn at_severity(finding: &Finding, severity: Severity) -> Self {
         match (finding.profile().role, severity) {
             (FindingRole::Outage, Severity::Critical) => Self::EnsembleDown,

@@ -182,9 +182,9 @@ fact!(
         pub kind: LockKind,
         pub holder: Client,
         pub released: Timestamp,
-        /// Whether the session is known to exist. Otherwise the servers do not show it.
+        /// Whether the session is known to exist. False if the servers do not show the session.
         pub is_confirmed: bool,
-        /// Whether the session has asked for the lock again since, and has held it.
+        /// Whether the session has requested and held the lock again since the release.
         #[serde(default)]
         pub has_reacquired: bool,
         /// For how many seconds the lock must stay free to end a chain of late unlocks. `null` unless the holder may have started one.
@@ -320,7 +320,7 @@ impl FindingType for ReleasedHolderAlive {
 fact!(
     /// An election has had many short terms in a row.
     pub struct LeaderFlapping {
-        /// Rounded down to a multiple of the threshold.
+        /// The number of short terms, rounded down to a multiple of the threshold.
         pub min_terms: u32,
         pub since: Timestamp,
     }
@@ -477,11 +477,11 @@ fact!(
     /// Why a writer and a reader hold a lock together.
     #[derive(Copy)]
     pub enum Overlap {
-        /// A reader of Curator has outlived a writer of its session, and watches no other writer.
+        /// A Curator reader remains after the writer of the same session has gone, and does not watch any other writer.
         Downgrade,
-        /// The same, but its watches are unknown. It may be the waiting reader of another thread.
+        /// The lock looks like a downgrade, but the reader's watches are unknown. The reader may instead belong to another thread and still be waiting.
         PossibleDowngrade,
-        /// A contender of kazoo does not watch the reader before it.
+        /// A kazoo contender does not watch the reader ahead of it.
         ReadersIgnored,
     }
 );
@@ -583,11 +583,11 @@ fact!(
     /// Whether the later of two libraries' contenders waits for the earlier one.
     #[derive(Copy)]
     pub enum Exclusion {
-        /// Its watch or the source of its library shows that it waits.
+        /// The later contender waits, as shown by its watch or by the source code of its library.
         Waits,
-        /// Two successive reports of its server show that it watches no other contender.
+        /// Both contenders hold the lock: two successive reports from the later contender's server show that it watches no other contender.
         BothHold,
-        /// The first holds Curator's mutex, and the second a lease of its semaphore.
+        /// The first contender holds Curator's mutex, and the second holds a lease of Curator's semaphore.
         MutexAndSemaphore,
         Unknown,
     }

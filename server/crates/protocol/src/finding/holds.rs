@@ -164,7 +164,7 @@ impl FindingType for HeldLong {
 }
 
 fact!(
-    /// A long hold where nothing tells a stuck lock from a healthy election.
+    /// A hold has lasted long, but the console cannot tell whether this is a stuck lock or a healthy election.
     pub struct HeldLongOrElection {
         pub hold: LongHold,
     }
@@ -252,23 +252,23 @@ impl FindingType for HeldLongOrElection {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum Demand {
-    /// They wait in line, or have waited and given up.
+    /// Other clients wait in line, or have waited and given up.
     #[default]
     Waiters,
-    /// They try it and give up at once. Only the counters of its directory show them.
+    /// Other clients try the lock and give up at once. Only the counters of the lock's directory show these attempts.
     Attempts,
-    /// The console does not know: the lock is one znode without known watchers, or its contenders may share it.
+    /// The console does not know whether other clients want the lock. Either the lock is a single znode without known watchers, or its contenders may be sharing it.
     Unknown,
-    /// The lock is one znode, and the servers report that sessions which have held it before watch it now.
+    /// The lock is a single znode, and the servers report that previous holders are watching it now.
     Watchers,
 }
 
-/// Why a long hold may block nobody. It is then at most a warning, and no release is proposed.
+/// Why a long hold may not be blocking any client. With such a doubt, the finding is at most a warning, and no release is proposed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum HoldDoubt {
-    /// Only the behaviour of the clients suggests a lock: no library, name or declaration.
+    /// Only the behaviour of the clients suggests that this is a lock. No library, name or declaration confirms it.
     Guess,
     /// The contenders have different labels, which may stand for different resources.
     Labels,
@@ -295,17 +295,17 @@ impl HoldDoubt {
 #[serde(rename_all = "snake_case")]
 pub enum HoldStart {
     Acquired,
-    /// The holder queued. It may have acquired the lock later.
+    /// The start is the time at which the holder joined the line. The holder may have acquired the lock later.
     #[default]
     Queued,
-    /// The console found its private znode. It may have acquired the lock earlier.
+    /// The start is the time at which the console found the holder's znode, whose stat is withheld. The holder may have acquired the lock earlier.
     Found,
-    /// The console began to follow this holder of a lock that clients can share. It may have acquired the lock earlier.
+    /// The start is the time at which the console began to track this holder of a shared lock. The holder may have acquired the lock earlier.
     Oldest,
 }
 
 impl HoldStart {
-    /// `is_seen` tells whether the console saw the acquisition.
+    /// Classifies the start of a hold. `is_seen` is true if the console saw the holder acquire the lock.
     pub fn new(is_seen: bool, has_stat: bool) -> Self {
         match (is_seen, has_stat) {
             (true, _) => Self::Acquired,
@@ -314,7 +314,7 @@ impl HoldStart {
         }
     }
 
-    /// Of many holders, only the first ones are followed.
+    /// Like [`Self::new`], but for the first holder of a lock that may have many. The console tracks only the first few holders, so it may have noticed this one late.
     pub fn of_first(kind: LockKind, is_seen: bool, has_stat: bool) -> Self {
         match is_seen && kind.has_shared_holds() {
             true => Self::Oldest,
@@ -344,15 +344,15 @@ fact!(
         #[serde(default)]
         pub other_holders: u32,
         pub since: Timestamp,
-        /// The event at `since`.
+        /// What happened at the time `since`.
         #[serde(default)]
         pub start: HoldStart,
         /// The median of the lock's last holds. `null` if too few were recorded and there is no estimate.
         pub usual_ms: Option<u32>,
-        /// Whether `usual_ms` is instead an upper bound for the mean hold, from the age and the counters of the directory.
+        /// Whether `usual_ms` is an estimate instead of a median. The estimate is an upper bound for the mean hold, computed from the age and the counters of the directory.
         #[serde(default)]
         pub is_usual_estimated: bool,
-        /// The clients in line, or those that have timed out if they are more.
+        /// The number of clients in line, or the number of clients that have timed out if that is higher.
         pub waiter_count: u32,
         /// Whether clients have waited for this holder and given up.
         #[serde(default)]
@@ -363,7 +363,7 @@ fact!(
         #[serde(default)]
         pub has_own_waiters: bool,
         pub doubt: Option<HoldDoubt>,
-        /// The lock's ordinary time, while the hold is within twice that.
+        /// The ordinary hold time of the lock. It is set only while this hold has lasted less than twice as long.
         pub ordinary_ms: Option<u64>,
     }
 );
@@ -375,7 +375,7 @@ impl LongHold {
             && self.ordinary_ms.is_none()
     }
 
-    /// Each sentence begins with a space.
+    /// Returns additional remarks about the hold. Each sentence begins with a space.
     fn remarks(&self) -> String {
         let ordinary = self
             .ordinary_ms
@@ -435,7 +435,7 @@ impl LongHold {
         }
     }
 
-    /// The start of the hold and its usual length.
+    /// Returns the sentences that state when the hold started and how long holds usually last.
     fn start_sentences(&self) -> String {
         let since = self.since;
         let start = match self.start {
@@ -504,7 +504,7 @@ fact!(
     pub struct WaitingLong {
         pub waiter: Client,
         pub since: Timestamp,
-        /// Whether ZooKeeper withholds the stat of its znode. `since` is then when the console first saw it.
+        /// Whether ZooKeeper withholds the stat of the waiter's znode. If so, `since` is the time at which the console first saw the znode.
         #[serde(default)]
         pub is_private: bool,
     }

@@ -13,7 +13,7 @@ fact!(
     /// An item has been taken for longer than the threshold.
     pub struct TakenLong {
         pub claim: ItemClaim,
-        /// The median of the last claims in its queue. `null` while too few are known.
+        /// The median duration of recent claims in the queue. `null` while too few claims are known.
         pub usual_ms: Option<u32>,
     }
 );
@@ -162,9 +162,9 @@ fact!(
     pub struct ItemClaim {
         pub item: FactPath,
         pub since: Timestamp,
-        /// `null` if the claim is persistent, or its owner is unknown.
+        /// The consumer's session. `null` if the claim is persistent, or its owner is unknown.
         pub session: Option<SessionId>,
-        /// `null` in the incidents of older versions.
+        /// The consumer that has taken the item. `null` in incidents that older versions recorded.
         #[serde(default)]
         pub consumer: Option<Client>,
         pub activity: ConsumerActivity,
@@ -205,7 +205,7 @@ impl ItemClaim {
         self.consumer.as_ref()?.visible_name_or_address()
     }
 
-    /// Its name or its address, or else its session.
+    /// Returns the consumer's name or address, or its session if neither is known.
     fn consumer(&self) -> Option<String> {
         match self.consumer_name() {
             Some(name) => Some(name.to_owned()),
@@ -236,9 +236,9 @@ fact!(
     #[derive(Copy)]
     pub enum ConsumerActivity {
         Disconnected,
-        /// Its last request was a ping.
+        /// The session's last request was a ping.
         Idle,
-        /// It sends requests, or no server has reported it.
+        /// The session is sending requests, or no server has reported it.
         Unknown,
     }
 );
@@ -305,7 +305,7 @@ fact!(
     /// Consumers take and return one item again and again.
     pub struct PoisonLoop {
         pub item: FactPath,
-        /// Rounded down to 1, 2, 5, 10, 20, 50 and so on.
+        /// The number of retries, rounded down to 1, 2, 5, 10, 20, 50 and so on.
         pub min_retries: u32,
         pub since: Timestamp,
         pub evidence: RetryEvidence,
@@ -420,16 +420,16 @@ impl FindingType for PoisonLoop {
 }
 
 fact!(
-    /// Why an item is considered to be retried.
+    /// The evidence that consumers keep retrying an item.
     #[derive(Copy)]
     pub enum RetryEvidence {
         /// The same znode was claimed again.
         Claims,
-        /// The same, with claims in the directory of the items. The console does not move the items of such a queue.
+        /// The same znode was claimed again, in a queue that stores its claims in the directory of the items. The console does not move the items of such a queue.
         ClaimsBesideItem,
-        /// An item with the same data was added right after it had left.
+        /// An item with the same data was added right after the item had left the queue.
         SameDataAtOnce,
-        /// An item with the same data was added some time after it had left.
+        /// An item with the same data was added some time after the item had left the queue.
         SameDataLater,
     }
 );

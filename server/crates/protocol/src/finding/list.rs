@@ -10,7 +10,7 @@ use crate::access::redact::{Reader, Redact};
 use crate::fact::{Fact, Wording, serde_methods};
 use crate::finding::summary::Summary;
 
-/// Declares the enums of facts and of codes, with one variant for each struct, and forwards their methods to it.
+/// Declares the enums [`FindingFact`] and [`FindingCode`] with one variant for each struct, and forwards their methods to that struct.
 macro_rules! findings {
     ($($topic:ident::$name:ident,)*) => {
         /// A problem with its evidence.
@@ -35,7 +35,7 @@ macro_rules! findings {
                 match self { $(Self::$name => super::$topic::$name::NAMES),* }
             }
 
-            /// The same for all findings with this code, so it needs no redaction.
+            /// Returns the documentation of this code. The text is the same for all findings with the code, so it needs no redaction.
             pub fn explanation(self) -> Explanation {
                 match self {
                     $(Self::$name => Explanation {
@@ -45,7 +45,7 @@ macro_rules! findings {
                 }
             }
 
-            /// The schema of the struct itself, not a reference to it.
+            /// Returns the inline schema of the finding's struct, instead of a reference to that schema.
             #[cfg(test)]
             fn evidence_schema(self, generator: &mut schemars::SchemaGenerator) -> schemars::Schema {
                 use schemars::JsonSchema as _;

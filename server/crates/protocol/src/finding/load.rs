@@ -132,7 +132,7 @@ fact!(
 );
 
 impl RefusedHost {
-    /// The object of "to refuse".
+    /// Describes the refused connections, in a phrase that can follow the verb "refuse".
     fn connections(&self) -> String {
         match self {
             Self::AtLimit { host, .. } => format!("new connections from {}", host.text()),
@@ -212,7 +212,7 @@ fact!(
     pub struct NeverPurged {
         pub server: Verbatim,
         pub since: Timestamp,
-        /// Their size, rounded down.
+        /// The size of the snapshots and logs in GB, rounded down.
         pub size_gb: u64,
     }
 );
@@ -405,9 +405,9 @@ fact!(
     pub struct SlowWrites {
         pub servers: Vec<Verbatim>,
         pub since: Timestamp,
-        /// The highest mean between two queries, rounded down.
+        /// The write time in seconds, rounded down. It is the highest mean that was measured between two queries of a server.
         pub seconds: u64,
-        /// Whether that is the time to sync the transaction log.
+        /// Whether `seconds` is the time that it takes to sync the transaction log.
         pub is_disk: bool,
     }
 );

@@ -13,9 +13,9 @@ fact!(
     /// Many attempts wait for a lock and then give up, although no holder is stuck.
     pub struct Overloaded {
         pub lock: FactPath,
-        /// When the first of them gave up.
+        /// The time at which the first of these attempts gave up.
         pub since: Timestamp,
-        /// Their share of all attempts in the last two minutes.
+        /// The percentage of all attempts in the last two minutes that gave up.
         pub percent: u32,
         /// The main cause of the waiting, if it is known.
         pub cause: Option<WaitCause>,

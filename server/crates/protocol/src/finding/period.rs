@@ -3,7 +3,7 @@
 use crate::fact::fact;
 
 fact!(
-    /// The upper bound of an estimate.
+    /// The period within which a limit is expected to be reached.
     #[derive(Copy)]
     pub enum Period {
         Hour,
@@ -12,7 +12,7 @@ fact!(
     }
 );
 
-/// A sentence with a space before it, or nothing.
+/// Returns a sentence, with a leading space, that says how soon the limit will be reached. Returns an empty string if there is no estimate.
 pub(super) fn time_to_limit(estimate: Option<Period>) -> &'static str {
     match estimate {
         Some(Period::Hour) => " At the current rate, the limit will be reached within an hour.",

@@ -2,14 +2,14 @@
 
 use serde::{Deserialize, Serialize};
 
-/// What is the same for all findings with one code, apart from their texts.
+/// The properties that all findings with the same code share, apart from their texts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Profile {
     pub role: FindingRole,
     pub evidence: Evidence,
-    /// What ends it: mostly an action on the first znode of its evidence. A lock's known blockage is fixed first, whatever this says.
+    /// The fix that ends the problem, usually an action on the first znode of the evidence. If a lock has a known blockage, that blockage is fixed first, regardless of this field.
     pub fix: Option<FixKind>,
-    /// The figure on a page that takes its colour.
+    /// The figure that a page highlights in the finding's colour.
     pub figure: Option<Figure>,
 }
 
@@ -38,40 +38,40 @@ impl Profile {
 /// The part that a finding plays when findings are grouped and ranked.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FindingRole {
-    /// ZooKeeper serves no client. It outranks everything.
+    /// ZooKeeper serves no client. The finding outranks all others.
     Outage,
-    /// It explains the waits at all its locks, and outranks every other fault of a lock or queue.
+    /// The finding explains the waits at all locks in the deadlock, and outranks every other fault of a lock or queue.
     Deadlock,
-    /// It says why a lock or queue does not move, so it leads the findings there.
+    /// The finding explains why a lock or queue makes no progress, so it is the main finding of that lock or queue.
     ExplainsStall,
-    /// A holder keeps its lock. It leads the waits at that lock.
+    /// A holder keeps its lock. The finding takes precedence over the findings about waits at that lock.
     Hold,
-    /// A lock does not move, for an unknown reason.
+    /// A lock does not change hands, for an unknown reason.
     Wait,
-    /// Every busy lock has it now and then. As an info it is no problem.
+    /// Every busy lock has this finding now and then. At the severity `info` it does not count as a problem.
     Routine,
     /// The clients that seem to hold the lock may not be its holders.
     DoubtsHolders,
-    /// A server is out. It leads the findings of that server.
+    /// A server is unavailable. The finding is the main finding of that server.
     LostServer,
-    /// It belongs to a lost server, if there is one.
+    /// The finding is grouped under the finding of a lost server, if there is one.
     FollowsLostServer,
-    /// It is ranked by its severity alone.
+    /// The finding is ranked by its severity alone.
     Fault,
 }
 
-/// The source of a finding. It decides how long the finding needs to appear again after an interruption.
+/// The data from which a finding is detected. The source determines how long the finding takes to reappear after an interruption.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Evidence {
-    /// The znodes as they are.
+    /// The current state of the znodes.
     Tree,
-    /// How the znodes have changed since the console's start, for as long as a threshold says.
+    /// The changes of the znodes since the console started. They must be observed for as long as the threshold says.
     Changes(Threshold),
     /// The servers' lists of sessions and connections.
     Sessions,
     /// The servers' lists of watches.
     Watches,
-    /// The samples of the ensemble, which continue while the mirror is not live. With the health check that it fails, if any.
+    /// The samples of the ensemble, which are taken even while the mirror is not live. The value is the health check that fails because of the finding, if any.
     Ensemble(Option<CheckTopic>),
 }
 
@@ -97,7 +97,7 @@ pub enum CheckTopic {
 }
 
 impl CheckTopic {
-    /// In the order in which screens list them.
+    /// All health checks, in the order in which screens list them.
     pub const ALL: &[Self] = <Self as strum::VariantArray>::VARIANTS;
 }
 
@@ -109,7 +109,7 @@ pub enum Threshold {
     Held,
     LeaderChanges,
     Outage,
-    /// It has no key, and is always two minutes.
+    /// This threshold has no configuration key, and is always two minutes.
     Overload,
     Queue,
     Returns,

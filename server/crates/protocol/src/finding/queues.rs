@@ -89,9 +89,9 @@ fact!(
         pub since: Timestamp,
         /// The end of the last measurement.
         pub until: Timestamp,
-        /// The number of items that arrived between these two times.
+        /// The number of items that arrived between `since` and `until`.
         pub added: u32,
-        /// The number of items that left between them.
+        /// The number of items that left between `since` and `until`.
         pub removed: u32,
         /// Why the queue should be left alone, if it belongs to another application.
         pub protection: Option<Protection>,
@@ -162,7 +162,7 @@ impl FindingType for QueueGrows {
 }
 
 impl QueueGrows {
-    /// `6 items per minute: 60 in, 54 out`, with a longer unit if the growth is slow.
+    /// Formats the growth, such as `6 items per minute: 60 in, 54 out`. Slow growth is given in a longer unit of time.
     fn rate(&self) -> String {
         let (growth, flow) = self.growth_and_flow();
         format!("{growth}: {flow}")
@@ -179,7 +179,7 @@ impl QueueGrows {
         let unit = units.find(|(_, unit_ms)| rate(surplus, *unit_ms) >= 2);
         let (unit, unit_ms) = unit.unwrap_or(DAY);
 
-        // Rounding all three numbers would make them disagree.
+        // If all three numbers were rounded separately, they would not add up.
         let growth = rate(surplus, unit_ms);
         let out = rate(self.removed, unit_ms);
         let items = counted(growth, "item");
@@ -197,7 +197,7 @@ fact!(
         pub since: Timestamp,
         /// Why the queue should be left alone, if it belongs to another application.
         pub protection: Option<Protection>,
-        /// Whether only older items have left, so that no consumer may have listed the queue since the item arrived.
+        /// Whether only older items have left the queue. In that case, it is possible that no consumer has listed the queue since this item arrived.
         #[serde(default)]
         pub may_be_unseen: bool,
     }
@@ -374,7 +374,7 @@ impl FindingType for ItemWaitsLong {
     }
 }
 
-/// The usual advice does not apply to a protected queue.
+/// Returns the `usual` advice, unless the queue is protected. For a protected queue, returns the reason for the protection instead.
 fn queue_advice(protection: Option<&Protection>, usual: &str) -> String {
     protection.map_or_else(|| usual.to_owned(), Wording::sentence)
 }

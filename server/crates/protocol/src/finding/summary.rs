@@ -9,9 +9,9 @@ use crate::text::duration::Elapsed;
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Summary {
-    /// At most eight words, without a full stop. If it is empty, the name of the problem is the headline.
+    /// The headline, in at most eight words and without a full stop. If the list is empty, the name of the problem serves as the headline.
     pub headline: Vec<Phrase>,
-    /// Whole sentences. It may be empty.
+    /// The text below the headline, in whole sentences. It may be empty.
     pub detail: Vec<Phrase>,
 }
 
@@ -40,7 +40,7 @@ impl Summary {
         self.headline.iter().chain(&self.detail)
     }
 
-    /// The headline and the detail in one line, with the durations that they have at `now`.
+    /// Returns the headline and the detail in one line, and computes running durations at `now`.
     pub fn text(&self, now: Timestamp) -> String {
         let headline = Phrase::join(&self.headline, now);
         let detail = Phrase::join(&self.detail, now);
@@ -61,7 +61,7 @@ impl Summary {
     }
 }
 
-/// A short sentence is the headline. A longer one stands below the name of the problem.
+/// Uses a short sentence as the headline. A longer sentence becomes the detail, which is shown below the name of the problem.
 impl From<String> for Summary {
     fn from(sentence: String) -> Self {
         if sentence.split(' ').count() > Self::MAX_HEADLINE_WORDS {
@@ -79,7 +79,7 @@ impl From<String> for Summary {
 }
 
 impl Phrase {
-    /// Plain text, with the durations that the phrases have at `now`.
+    /// Joins the phrases into plain text, and computes running durations at `now`.
     pub fn join(phrases: &[Self], now: Timestamp) -> String {
         let text = |phrase: &Self| match phrase {
             Self::Text(text) | Self::Blocker(text) | Self::Path(text) | Self::Fix(text) => {

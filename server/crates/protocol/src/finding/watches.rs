@@ -183,7 +183,7 @@ impl FindingType for WatchesSuccessor {
 }
 
 fact!(
-    /// The apparent holder watches another contender, so the lock has another recipe.
+    /// The apparent holder watches another contender, so the lock must follow a different recipe than the console assumed.
     pub struct HolderWaits {
         pub holder: Client,
     }
@@ -232,7 +232,7 @@ fact!(
     /// A session watches a contender, but has no znode in the lock.
     pub struct PhantomWaiter {
         pub session: SessionId,
-        /// The client of that session, for its name or address.
+        /// The client that owns the session, which provides a name or an address for the sentence.
         #[serde(default)]
         pub client: Option<Client>,
         pub watched: FactPath,
