@@ -9,7 +9,7 @@ const TREE_TOO_LARGE: &str = "The connection works, but the tree does not fit in
     subtrees, add a chroot, or raise the memory limit. If you save the cluster and it does not fit, the Overview suggests subtrees.";
 
 impl ConnectionCheck {
-    /// The headline above its sentence.
+    /// Returns the headline that is shown above the sentence of the check.
     #[rustfmt::skip]
     pub fn title(&self) -> String {
         match self {
@@ -33,7 +33,7 @@ impl ConnectionCheck {
 }
 
 impl Wording for ConnectionCheck {
-    // A table with one line for each check.
+    // This function is laid out as a table, with one line for each check.
     #[rustfmt::skip]
     fn sentence(&self) -> String {
         match self {

@@ -9,7 +9,7 @@ use crate::text::size::{format_memory, format_size};
 const DAY_MS: u64 = 86_400_000;
 
 impl ConsoleLoad {
-    /// Traffic, requests and memory.
+    /// Returns the figures for the console's traffic, requests and memory.
     pub fn figures(&self) -> [CostFigure; 3] {
         [
             self.traffic_figure(),
@@ -75,7 +75,7 @@ impl ConsoleLoad {
 }
 
 impl CostFigure {
-    /// How far the recording will reach. `period` is `None` while it is unknown.
+    /// Returns the figure that says how far back the recording will reach. `period` is `None` while the recorded period is unknown.
     pub fn of_recording(period: Option<&RecordedPeriod>) -> Self {
         let forecast = period.and_then(|period| period.forecast);
         let notes = match (period, forecast) {

@@ -1,4 +1,4 @@
-//! Why a directory is taken for a lock or a queue.
+//! The sentences that explain why the console considers a directory a lock or a queue.
 
 use super::Wording;
 use crate::fact::Verbatim;

@@ -3,7 +3,7 @@
 use crate::cluster::ensemble::{BlindSpot, EnsembleHealth, EnsembleMark, MarkKind, ServerRole};
 
 impl EnsembleHealth {
-    /// In lower case, to follow "ZooKeeper is".
+    /// Returns the health in lower case, so that it can follow "ZooKeeper is".
     pub fn label(self) -> &'static str {
         match self {
             Self::Unknown => "not monitored",
@@ -16,7 +16,7 @@ impl EnsembleHealth {
 }
 
 impl ServerRole {
-    /// In lower case.
+    /// Returns the name of the role in lower case.
     pub fn label(self) -> &'static str {
         match self {
             Self::Leader => "leader",
@@ -34,7 +34,7 @@ impl ServerRole {
 }
 
 impl BlindSpot {
-    /// The cause and its fix, in whole sentences.
+    /// Returns the cause of the blind spot and its fix, in whole sentences.
     pub fn advice(self) -> &'static str {
         match self {
             Self::NoAddress => {
@@ -75,7 +75,7 @@ impl BlindSpot {
 }
 
 impl EnsembleMark {
-    /// Without its times, such as `Election: zk2:2181 became the leader`.
+    /// Describes the event without its times, such as `Election: zk2:2181 became the leader`.
     pub fn label(&self) -> String {
         match (self.kind, &self.server) {
             (MarkKind::Election, Some(leader)) => format!("Election: {leader} became the leader"),

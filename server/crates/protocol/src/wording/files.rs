@@ -1,4 +1,4 @@
-//! The contents of a data directory, and the doubts about them.
+//! The sentences that describe the contents of a data directory, and what is uncertain about them.
 
 use super::{Wording, counted};
 use crate::cluster::files::{
@@ -9,7 +9,7 @@ use crate::cluster::startup::{StartCheck, StartObstacle};
 use crate::text::size::format_size;
 
 impl OpeningStage {
-    /// For a progress bar.
+    /// Returns the name of the stage for a progress bar.
     pub fn label(self) -> &'static str {
         match self {
             Self::NewestFiles => "Reading the newest files",
@@ -20,7 +20,7 @@ impl OpeningStage {
 }
 
 impl ChangeKind {
-    /// For a row in a list of changes.
+    /// Returns the label for a row in a list of changes.
     pub fn label(self) -> &'static str {
         match self {
             Self::Created => "created",
@@ -132,7 +132,7 @@ impl Wording for ClockStep {
 }
 
 impl StartCheck {
-    /// The whole answer for a terminal.
+    /// Returns the whole result of the check as paragraphs for a terminal.
     pub fn paragraphs(&self) -> Vec<String> {
         let entries = self.obstacles.iter().flat_map(StartObstacle::entries);
         let details = entries.map(|(title, text)| format!("{title}: {text}"));

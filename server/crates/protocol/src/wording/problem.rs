@@ -11,7 +11,7 @@ use crate::zookeeper::address::host_of;
 use crate::{Finding, FindingFact, FindingScope, Lock, ZnodePath};
 
 impl Lock {
-    /// The name of its worst problem. `None` without one.
+    /// Returns the name of the lock's worst problem, or `None` if the lock has no problem.
     pub fn problem_label(&self) -> Option<String> {
         if self.deadlocked {
             return Some("Deadlock".to_owned());
@@ -20,7 +20,7 @@ impl Lock {
             return None;
         }
 
-        // The first of the worst findings. A lock without any is affected by the problem of another.
+        // Take the first finding with the highest severity. A lock without such a finding is only affected by another lock's problem.
         let worst = self
             .findings
             .iter()
@@ -32,7 +32,7 @@ impl Lock {
 }
 
 impl Finding {
-    /// What happened, with the holder that was to blame. Redact both first.
+    /// Returns what happened, including the holder that was to blame. Redact the finding and the blocker first.
     pub fn past_sentence_with(&self, blocker: Option<&Blocker>) -> String {
         match (blocker, self.profile().role) {
             (None, _) => self.past_sentence(),
@@ -41,7 +41,7 @@ impl Finding {
         }
     }
 
-    /// The title without its subject, such as `Poison item`.
+    /// Returns the title of the problem without its subject, such as `Poison item`.
     pub fn name(&self) -> String {
         match self.severity == Severity::Info && self.code() == FindingCode::HeldLong {
             true => "Long hold".to_owned(),
@@ -49,7 +49,7 @@ impl Finding {
         }
     }
 
-    /// The title of the problem that it causes, such as `Poison item: /jobs/mail`. Redact the finding first.
+    /// Returns the title of the problem that the finding causes, such as `Poison item: /jobs/mail`. Redact the finding first.
     pub fn title(&self) -> String {
         const MAX_LOCKS: usize = 3;
 
@@ -73,13 +73,12 @@ impl Finding {
 }
 
 impl Blocker {
-    /// Who held the lock, where, for how long, how many clients it blocked, and who released it or that its session expired.
-    /// Redact the blocker first.
+    /// Describes the hold: who held the lock, where, for how long, how many clients were blocked, and whether the lock was released or the session expired. Redact the blocker first.
     pub fn sentence(&self) -> String {
         Phrase::join(&self.phrases(None), self.until)
     }
 
-    /// The same in parts, with the usual hold of its lock if the finding of its problem has one.
+    /// Like [`Self::sentence`], but returns phrases. Adds the lock's usual hold time if `finding` contains it.
     pub fn recap(&self, finding: &Finding) -> Vec<Phrase> {
         self.phrases(match finding.statement.fact() {
             Some(FindingFact::HeldLong(fact)) => fact.hold.usual(),
@@ -113,7 +112,7 @@ impl Blocker {
         phrases
     }
 
-    /// The same with a headline, for a hold that has ended.
+    /// Describes a hold that has ended, with a headline that names the blocker.
     pub fn summary(&self) -> Summary {
         let harm = match self.blocked {
             0 => " blocked this lock".to_owned(),
@@ -149,7 +148,7 @@ impl Blocker {
     }
 
     fn end_phrase(&self) -> Option<Phrase> {
-        // The znode of a holder begins with the path of its lock, but a claim is apart from its item.
+        // A holder's znode is below its lock, whereas a consumer's claim is stored apart from its item.
         let is_holder = self.client.znode.as_str().starts_with(self.lock.as_str());
         let action = if is_holder {
             "released it"
@@ -171,7 +170,7 @@ impl Blocker {
     }
 }
 
-/// To follow the label of a client. It is empty, or begins with a space.
+/// Returns where the client runs, as a phrase to append to the client's label. The phrase is either empty or begins with a space.
 fn whereabouts(client: &ProblemClient) -> String {
     let location = client.location.as_deref();
     if let Some(location) = location
@@ -194,7 +193,7 @@ fn whereabouts(client: &ProblemClient) -> String {
     let host = host_name.or_else(|| client.address.as_deref().map(host_of));
     match (&client.name, host, client.session) {
         (Some(name), Some(host), _) if name != host => format!(" on {host}"),
-        // Findings call a client by its session if it is masked or has lost its connection.
+        // Add the session, because findings identify a client by its session if the client is masked or has lost its connection.
         (None, Some(_), Some(session)) => format!(" (session {session})"),
         _ => String::new(),
     }

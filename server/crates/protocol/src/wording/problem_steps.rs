@@ -9,7 +9,7 @@ use crate::history::problem::{Blocker, HoldEnd, ProblemRow, ProblemState, Proble
 use crate::{Event, Timestamp};
 
 impl ProblemRow {
-    /// The course of its newest occurrence, from all blockers and actions of that occurrence.
+    /// Returns the steps of the problem's most recent occurrence, built from all blockers and actions of that occurrence.
     pub fn steps(&self, blockers: &[Blocker], actions: &[Event]) -> Vec<ProblemStep> {
         let mut steps: Vec<ProblemStep> = blockers.iter().flat_map(hold_steps).collect();
 
@@ -40,7 +40,7 @@ impl ProblemRow {
             }
         }));
 
-        // An eviction has one event for each lock.
+        // Duplicate steps are removed, because an eviction has one event for each lock.
         steps.sort_by_key(|step| (step.at, step.kind));
         steps.dedup();
         steps

@@ -13,7 +13,7 @@ use crate::text::size::format_size;
 use crate::tree::session::QueryError;
 
 impl Ensemble {
-    /// Without a full stop, such as `ZooKeeper is degraded: 2 of 3 servers serving`.
+    /// Summarizes the ensemble without a full stop, such as `ZooKeeper is degraded: 2 of 3 servers serving`.
     pub fn summary(&self) -> String {
         let health = match self.may_serve_others() {
             true => "The console cannot open a session".to_owned(),
@@ -25,7 +25,7 @@ impl Ensemble {
         }
     }
 
-    /// Whether the health is `Down` without evidence that the servers are. Where findings have no facts, the numbers alone decide.
+    /// Returns whether the health is `Down` although there is no evidence that the servers themselves are down. If the findings have lost their facts, only the server counts decide.
     pub fn may_serve_others(&self) -> bool {
         let mut facts = self.findings.iter().filter_map(|it| it.statement.fact());
         let points_to_console = facts.any(
@@ -36,7 +36,7 @@ impl Ensemble {
             && (self.count.serving > 0 || self.count.out == 0 || points_to_console)
     }
 
-    /// Without a full stop, such as `2 of 3 servers serving`. `None` if no server was seen.
+    /// Says how many servers are serving, such as `2 of 3 servers serving`, without a full stop. Returns `None` if no server was seen.
     pub fn serving(&self) -> Option<String> {
         let ServerCount {
             serving,
@@ -56,7 +56,7 @@ impl Ensemble {
             });
         }
 
-        // Without the list of members, there may be more.
+        // Without the list of members, the ensemble may have more servers than the console knows.
         let noun = if self.voters.is_some() {
             "server"
         } else {
@@ -76,7 +76,7 @@ impl Ensemble {
         })
     }
 
-    /// How many more servers may fail, as a sentence. `None` unless that is known.
+    /// Returns a sentence that says how many more servers may fail, or `None` if that is unknown.
     pub fn redundancy(&self) -> Option<String> {
         let more = if self.count.out > 0 { " more" } else { "" };
 
@@ -114,7 +114,7 @@ impl Ensemble {
         checks.any(|check| check.topic == topic && check.result == CheckResult::Failed)
     }
 
-    /// The failed checks, and those that were not possible, in whole sentences. Empty if all have passed. It belongs to the summary.
+    /// Lists the checks that failed or could not be run, in whole sentences that accompany the summary. Returns an empty string if all checks passed.
     pub fn caveats(&self) -> String {
         let groups = [
             (CheckResult::Failed, "Failed"),
@@ -151,7 +151,7 @@ impl CheckTopic {
 }
 
 impl HealthCheck {
-    /// Such as `passed`, or `partly checked: needs mntr`.
+    /// Returns the result of the check, such as `passed` or `partly checked: needs mntr`.
     pub fn outcome(&self) -> String {
         let result = match self.result {
             CheckResult::Passed => "passed",
@@ -177,14 +177,14 @@ impl HealthCheck {
 }
 
 impl ClientHosts {
-    /// Such as `312 connections from 47 hosts`. `None` if no server has listed them.
+    /// Summarizes the connections, such as `312 connections from 47 hosts`. Returns `None` if no server has listed its connections.
     pub fn summary(&self) -> Option<String> {
         let connections = counted(self.connections, "connection");
         self.at
             .map(|_| format!("{connections} from {}", counted(self.total, "host")))
     }
 
-    /// One sentence for each part that the figures lack. Names of servers are not escaped.
+    /// Returns one sentence for each thing that is missing from the figures. Server names are not escaped.
     pub fn caveats(&self) -> Vec<String> {
         self.missing.iter().map(MissingServer::sentence).collect()
     }
@@ -198,7 +198,7 @@ impl MissingServer {
 }
 
 impl WatchCount {
-    /// Such as `5001 watches of 2 sessions on 2 of 3 servers`. `None` if no server has listed them.
+    /// Summarizes the watches, such as `5001 watches of 2 sessions on 2 of 3 servers`. Returns `None` if no server has listed its watches.
     pub fn summary(&self, format_number: fn(u64) -> String) -> Option<String> {
         let servers = match (self.servers, self.missing.len() as u64) {
             (0, _) => return None,
@@ -211,7 +211,7 @@ impl WatchCount {
         Some(format!("{watches} of {sessions} on {servers}"))
     }
 
-    /// One sentence for each part that the count lacks. Names of servers are not escaped.
+    /// Returns one sentence for each thing that is missing from the count. Server names are not escaped.
     pub fn caveats(&self, format_number: fn(u64) -> String) -> Vec<String> {
         let sentence = |UnknownWatches { server, error }: &UnknownWatches| {
             format!(
@@ -271,7 +271,7 @@ fn watches(count: u64, format_number: fn(u64) -> String) -> String {
 }
 
 impl ClientHost {
-    /// Its connections to one server, such as `14 of 60`.
+    /// Formats the host's number of connections to one server, with the limit if it is known, such as `14 of 60`.
     pub fn share_of_limit(&self) -> String {
         match self.limit {
             Some(limit) => format!("{} of {limit}", self.server_connections),
@@ -298,7 +298,7 @@ impl EnsembleServer {
         "Serving for",
     ];
 
-    /// Its row in a table, with `None` for unknown values. The name and the version are not escaped.
+    /// Returns the cells of the server's table row, with `None` for unknown values. The name and the version are not escaped.
     pub fn cells(&self, format_number: fn(u64) -> String) -> [Option<String>; 13] {
         let lifetime = || {
             Some(format!(

@@ -7,7 +7,7 @@ use crate::cluster::startup::{
 use crate::fact::FactPath;
 
 const NO_LOSS: &str = "Nothing is lost.";
-/// ZooKeeper also reads a copy such as `log.1.bak`.
+/// The copy must go to another folder, because ZooKeeper would also read a copy such as `log.1.bak`.
 const KEEP_COPY: &str = "Copy this log to another folder";
 
 impl Wording for StartHeadline {

@@ -82,7 +82,7 @@ fn texts_of_findings_keep_their_numbers_apart() {
     }
 }
 
-/// Tooltips and alerts show them as plain text.
+/// Tooltips and alerts show the sentences of findings as plain text.
 #[test]
 fn sentences_of_findings_have_no_backticks() {
     for finding in FindingFact::examples().into_iter().map(finding) {
