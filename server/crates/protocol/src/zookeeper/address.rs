@@ -16,7 +16,7 @@ pub fn host_of(address: &str) -> &str {
     split_port(address).map_or(address, |(host, _)| host)
 }
 
-/// Reads `IP` or `IP:PORT`. `None` also for an address that means another machine everywhere, such as `127.0.1.1`.
+/// Parses `IP` or `IP:PORT`. Also returns `None` for a loopback, link-local or unspecified address such as `127.0.1.1`, because such an address does not identify one machine.
 pub fn routable_address(text: &str) -> Option<IpAddr> {
     let with_port = || text.parse::<SocketAddr>().ok().map(|socket| socket.ip());
     let address = text

@@ -17,8 +17,7 @@ pub struct SessionId(pub i64);
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Default)]
 pub struct Timestamp(pub i64);
 
-/// The number of a revision of a cluster's mirror. It grows with each published change, and starts again with the server's
-/// process.
+/// The number of a revision of a cluster's mirror. The number grows with each published change, and starts over when the server restarts.
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Default, Serialize, Deserialize,
 )]
@@ -27,12 +26,12 @@ pub struct Timestamp(pub i64);
 pub struct RevisionId(pub u64);
 
 impl SessionId {
-    /// The id of the server that created it (`SessionTrackerImpl.initializeNextSessionId`).
+    /// Returns the ID of the server that created the session (`SessionTrackerImpl.initializeNextSessionId`).
     pub fn server_id(self) -> u64 {
         self.0.to_be_bytes()[0].into()
     }
 
-    /// Also accepts a decimal number, as Java prints it. It must be too long for a number of another kind.
+    /// Parses a session ID in hexadecimal, or in decimal as Java prints it. A decimal ID must have at least 16 digits, so that other numbers are not mistaken for session IDs.
     pub fn from_any_base(text: &str) -> Option<Self> {
         const MIN_DECIMAL_DIGITS: usize = 16;
 
@@ -52,7 +51,7 @@ impl SessionId {
 }
 
 impl Timestamp {
-    /// The milliseconds until `later`. 0 if it is earlier, because the clocks of two machines differ.
+    /// Returns the milliseconds until `later`. Returns 0 if `later` is actually earlier, which can happen because the clocks of two machines differ.
     pub fn millis_until(self, later: Self) -> u64 {
         u64::try_from(later.0.saturating_sub(self.0)).unwrap_or(0)
     }
@@ -154,7 +153,7 @@ impl std::str::FromStr for Timestamp {
     }
 }
 
-/// Text in JSON, a number in postcard.
+/// Implements serialization as text in JSON, and as a number in postcard.
 macro_rules! text_or_number {
     ($name:ty) => {
         impl Serialize for $name {

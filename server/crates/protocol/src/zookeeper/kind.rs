@@ -12,18 +12,18 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 #[serde(rename_all = "snake_case")]
 #[strum(serialize_all = "snake_case")]
 pub enum LockKind {
-    /// One holder.
+    /// The lock has one holder at a time.
     #[default]
     Mutex,
-    /// Many readers or one writer.
+    /// The lock is held by many readers or by one writer.
     ReadWrite,
-    /// As many holders as there are leases.
+    /// The lock has as many holders as there are leases.
     Semaphore,
-    /// One leader and its candidates.
+    /// The election has one leader, and the other contenders are candidates.
     Election,
-    /// One holder until a certain time.
+    /// The lock has one holder until a fixed time.
     Lease,
-    /// Participants wait until it opens, and then count as holders.
+    /// Participants wait until the barrier opens, and then count as holders.
     Barrier,
     /// Group membership, without holders.
     Group,
@@ -43,16 +43,16 @@ impl LockKind {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum QueueKind {
-    /// By creation.
+    /// Items are taken in the order of their creation.
     #[default]
     Fifo,
-    /// By priority, then by creation.
+    /// Items are taken by priority, and then in the order of their creation.
     Priority,
-    /// By time, and not before it.
+    /// Items are taken in the order of their due times, and not before they are due.
     Delay,
-    /// By creation. The items have ids.
+    /// Items are taken in the order of their creation, and have IDs.
     Id,
-    /// By creation. Consumers lock an item while they process it.
+    /// Items are taken in the order of their creation. A consumer locks an item while processing it.
     Locking,
     /// Dead letters of this console, which nobody consumes.
     DeadLetter,
@@ -65,14 +65,14 @@ pub enum QueueKind {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum Confidence {
-    /// The configuration declares it.
+    /// The configuration declares the recipe.
     Declared,
     /// No other application is known to create this layout.
     Certain,
-    /// Other applications may create the same layout. Actions are disabled unless the configuration declares it.
+    /// Other applications may create the same layout. Actions are disabled unless the configuration declares the recipe.
     #[default]
     Likely,
-    /// The layout proves nothing, but the console has seen its clients use it this way. Actions come with a warning.
+    /// The layout proves nothing, but the console has seen clients use the directory as this recipe does. Actions come with a warning.
     Observed,
 }
 

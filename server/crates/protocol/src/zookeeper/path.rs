@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Deserializer, Serialize};
 
-/// On texts as short as paths, this pattern is faster than a single `char`, which calls `memchr` and `memcmp`.
+/// The path separator as a string pattern. On texts as short as paths, an array is faster than a single `char`, which calls `memchr` and `memcmp`.
 const SLASH: [char; 1] = ['/'];
 
 /// An absolute path that ZooKeeper's `PathUtils.validatePath` (3.8) accepts: it starts with `/`, has no empty, `.` or `..`
@@ -64,15 +64,17 @@ impl ZnodePath {
     /// Parses the path of a znode that a user wants to see.
     ///
     /// # Errors
-    /// Those of [`Self::parse`] and [`Self::check_openable`].
+    /// Fails if [`Self::parse`] or [`Self::check_openable`] fails.
     pub fn parse_openable(text: &str) -> Result<Self, PathError> {
         let path = Self::parse(text)?;
         path.check_openable()?;
         Ok(path)
     }
 
+    /// Checks that the path is short enough to be opened.
+    ///
     /// # Errors
-    /// [`PathError::TooLongToOpen`] above [`Self::MAX_OPEN_BYTES`].
+    /// Returns [`PathError::TooLongToOpen`] if the path is longer than [`Self::MAX_OPEN_BYTES`].
     pub fn check_openable(&self) -> Result<(), PathError> {
         if self.0.len() > Self::MAX_OPEN_BYTES {
             return Err(PathError::TooLongToOpen);
@@ -138,7 +140,7 @@ impl ZnodePath {
         }
     }
 
-    /// The segments from the root on. None for the root itself.
+    /// Returns the segments of the path, starting at the root. The root itself has no segments.
     #[inline]
     pub fn segments(&self) -> impl DoubleEndedIterator<Item = &str> {
         self.0.split(SLASH).filter(|segment| !segment.is_empty())
@@ -150,7 +152,7 @@ impl ZnodePath {
         self.segments().count()
     }
 
-    /// The path that this one has after the subtree `from` was moved to `to`. `None` if it is not within `from`, or would be too long.
+    /// Returns this path as it would be after moving the subtree `from` to `to`. Returns `None` if the path is not within `from`, or if the result would be too long.
     pub fn rebased(&self, from: &Self, to: &Self) -> Option<Self> {
         if self == from {
             return Some(to.clone());
@@ -211,10 +213,10 @@ impl PartialOrd for ZnodePath {
     }
 }
 
-/// The order of `str` and of byte slices. It skips equal bytes eight at a time, because the `memcmp` of musl takes them one by one.
+/// Compares bytes in the same order as `str` and byte slices do. This function skips equal bytes eight at a time, because musl's `memcmp` compares them one by one.
 #[inline]
 pub fn compare_bytes(mut left: &[u8], mut right: &[u8]) -> Ordering {
-    // Without optimisation the loop is the slower one.
+    // In an unoptimised build, the loop below is slower than the standard comparison.
     if cfg!(debug_assertions) && !cfg!(test) {
         return left.cmp(right);
     }

@@ -7,7 +7,7 @@ use std::fmt;
 
 use crate::{PathError, ZnodePath};
 
-/// A pattern that covers a queue also covers the directory that has its name with this suffix.
+/// The suffix that turns the name of a queue into the name of its dead-letter directory. A pattern that covers a queue also covers that directory.
 pub(crate) const DEAD_LETTER_SUFFIX: &str = "-dead-letter";
 
 /// A pattern of paths, for example `/app/*/locks/**`.
@@ -67,14 +67,14 @@ impl PathPattern {
     /// Parses a filter as users type it: a path without a star also stands for everything below it.
     ///
     /// # Errors
-    /// Those of [`Self::parse`].
+    /// Fails in the same cases as [`Self::parse`].
     pub fn parse_filter(text: &str) -> Result<Self, PathPatternError> {
         let text = text.trim_end_matches('/');
         let descendants = if text.contains('*') { "" } else { "/**" };
         Self::parse(&format!("{text}{descendants}"))
     }
 
-    /// Its text, in which each star is an ordinary character.
+    /// Returns the text of the pattern as a path, in which each star is an ordinary character.
     pub fn as_path(&self) -> &ZnodePath {
         &self.text
     }
@@ -86,7 +86,7 @@ impl PathPattern {
         )
     }
 
-    /// Whether a path matches or belongs to the dead letters of a path that does: `/a/q/*` covers `/a/q-dead-letter/x`.
+    /// Returns whether the path matches, either directly or with a dead-letter directory read as the name of its queue. For example, `/a/q/*` covers `/a/q-dead-letter/x`.
     pub fn covers(&self, path: &ZnodePath) -> bool {
         self.accepts(path.segments().fold(self.start(), |progress, name| {
             self.covering_step(progress, name)
@@ -103,13 +103,13 @@ impl PathPattern {
             })
     }
 
-    /// Whether it covers a path, or can match one below it.
+    /// Returns whether the pattern covers `top`, or can match a path below `top`.
     pub fn may_cover_within(&self, top: &ZnodePath) -> bool {
         let step = |progress, name| self.covering_step(progress, name);
         self.covers(top) || !top.segments().fold(self.start(), step).is_dead_end()
     }
 
-    /// The progress of the root.
+    /// Returns the progress at the root, before any segment has been matched.
     pub fn start(&self) -> PatternProgress {
         self.skip_any(1)
     }
@@ -185,7 +185,7 @@ impl PathPattern {
         self.skip_any(next)
     }
 
-    /// `**` also stands for no segment.
+    /// Adds the position after each reachable `**`, because `**` can also match no segment.
     fn skip_any(&self, positions: u128) -> PatternProgress {
         PatternProgress(self.segments.iter().enumerate().fold(
             positions,

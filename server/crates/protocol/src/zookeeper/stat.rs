@@ -4,42 +4,41 @@ use serde::{Deserialize, Serialize};
 
 use crate::{SessionId, Timestamp, Zxid};
 
-/// ZooKeeper's `Stat`, with its names in JSON.
+/// ZooKeeper's `Stat`. The JSON uses ZooKeeper's own field names.
 ///
-/// Since 3.8.4 and 3.9.2, servers withhold the stat of a znode that the client may not read (ZOOKEEPER-2590). `version` is -2 then, `ctime`
-/// is the latest time at which the znode can have been created, and a 0 in any other field means unknown.
+/// Since 3.8.4 and 3.9.2, servers withhold the stat of a znode that the client may not read (ZOOKEEPER-2590). In that case, `version` is -2, `ctime` is the latest time at which the znode can have been created, and a 0 in any other field means unknown.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct Stat {
     /// The transaction that created the znode.
     pub czxid: Zxid,
-    /// The transaction that last changed its data.
+    /// The transaction that last changed the znode's data.
     pub mzxid: Zxid,
-    /// When it was created, by the leader's clock.
+    /// The time at which the znode was created, by the leader's clock.
     pub ctime: Timestamp,
-    /// When its data was last changed, by the leader's clock.
+    /// The time at which the znode's data was last changed, by the leader's clock.
     pub mtime: Timestamp,
-    /// The number of changes of its data; -2 if ZooKeeper withholds the stat.
+    /// The number of changes to the znode's data, or -2 if ZooKeeper withholds the stat.
     pub version: i32,
-    /// The number of changes of its children: creations and deletions.
+    /// The number of changes to the znode's children, counting creations and deletions.
     pub cversion: i32,
-    /// The number of changes of its ACL.
+    /// The number of changes to the znode's ACL.
     pub aversion: i32,
-    /// The session that owns it, as a number in postcard; 0 for a persistent, container or TTL znode.
+    /// The session that owns the znode, or 0 for a persistent, container or TTL znode. Postcard encodes the session as a number.
     #[serde(with = "owner")]
     #[cfg_attr(test, schemars(with = "SessionId"))]
     pub ephemeral_owner: i64,
-    /// The size of its data in bytes.
+    /// The size of the znode's data in bytes.
     pub data_length: i32,
-    /// The number of its children.
+    /// The number of children that the znode has.
     pub num_children: i32,
     /// The transaction that last created or deleted a child.
     pub pzxid: Zxid,
 }
 
 impl Stat {
-    /// Not -1, which `/zookeeper/config` really has in an ensemble (observed with 3.9.5).
+    /// The `version` that marks a withheld stat. The marker cannot be -1, because `/zookeeper/config` really has that version in an ensemble (observed with 3.9.5).
     pub const UNKNOWN_VERSION: i32 = -2;
 
     /// False if ZooKeeper withholds the stat.
@@ -47,7 +46,7 @@ impl Stat {
         self.version != Self::UNKNOWN_VERSION
     }
 
-    /// Distinguishes a znode from an earlier one at its path, also if its czxid is withheld or was given out again after a restore.
+    /// Returns the czxid and the creation time. Together they distinguish a znode from an earlier one at the same path, even if the czxid is withheld or was reused after a restore.
     pub fn creation(&self) -> (Zxid, Timestamp) {
         (self.czxid, self.ctime)
     }
@@ -71,7 +70,7 @@ impl Stat {
     }
 }
 
-/// `ephemeralOwner` as a session id, `0x0000000000000000` if there is none.
+/// Serializes `ephemeralOwner` as a session ID, which is `0x0000000000000000` if the znode has no owner.
 mod owner {
     use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
