@@ -5,9 +5,9 @@ use std::ops::Range;
 
 use crate::text::escape::escape_invisible;
 
-/// Texts with more differences are shown as replaced, because the search takes quadratic time.
+/// The maximum number of edits that the diff searches for, because the search takes quadratic time. A text with more differences is shown as completely replaced.
 const MAX_EDITS: usize = 1_000;
-/// Bounds the memory for deeply nested JSON.
+/// The maximum indentation of JSON members, which bounds the memory use for deeply nested JSON.
 const MAX_INDENTATION: usize = 30;
 /// Unchanged lines shown before and after each change.
 const CONTEXT: usize = 3;
@@ -23,11 +23,11 @@ pub enum DiffKind {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DiffLine {
     pub kind: DiffKind,
-    /// Without line end, and with invisible characters escaped. If nothing but its white space has changed, that is written out too.
+    /// The text of the line, without its line ending and with invisible characters escaped. If only the white space of the line has changed, the white space is made visible too.
     pub text: String,
 }
 
-/// JSON on a single line is compared by its members, each on a line of its own.
+/// Compares two texts line by line. Single-line JSON is first split so that each member is on a line of its own.
 pub fn diff_lines(before: &str, after: &str) -> Vec<DiffLine> {
     let before = split_lines(before);
     let after = split_lines(after);
@@ -52,7 +52,7 @@ pub fn diff_lines(before: &str, after: &str) -> Vec<DiffLine> {
     lines
 }
 
-/// A line that differs from one on the other side only in white space would look the same, so it shows its white space.
+/// Returns the diff lines for a block of replaced lines. If a removed and an added line differ only in white space, they would look the same, so their white space is made visible.
 fn replacement(removed: &[Line<'_>], added: &[Line<'_>]) -> Vec<DiffLine> {
     let sides = [
         (DiffKind::Removed, removed, added),
@@ -74,7 +74,7 @@ fn replacement(removed: &[Line<'_>], added: &[Line<'_>]) -> Vec<DiffLine> {
     lines
 }
 
-/// The lines to fold in a run of `length` lines of one kind. `is_first` and `is_last` give the place of the run in the diff.
+/// Returns which lines to fold in a run of `length` lines of the same kind. `is_first` and `is_last` say whether the run is at the start or the end of the diff.
 pub fn folded_range(kind: DiffKind, length: usize, is_first: bool, is_last: bool) -> Range<usize> {
     let folded = match kind {
         DiffKind::Same => {
@@ -84,7 +84,7 @@ pub fn folded_range(kind: DiffKind, length: usize, is_first: bool, is_last: bool
         DiffKind::Removed | DiffKind::Added => MAX_CHANGED..length,
     };
 
-    // A fold takes one line itself.
+    // A fold takes up one line itself, so folding a single line gains nothing.
     if folded.len() > 1 { folded } else { 0..0 }
 }
 
@@ -120,7 +120,7 @@ pub struct MergeRegion {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RegionText {
     pub text: String,
-    /// Like [`DiffLine::text`].
+    /// The lines of the region, formatted like [`DiffLine::text`].
     pub lines: Vec<String>,
 }
 
@@ -145,7 +145,7 @@ impl MergeRegion {
         self.changed_by() == ChangedBy::Nobody
     }
 
-    /// `None` if both sides changed the region in different ways.
+    /// Returns the merged text of the region, or `None` if both sides changed it in different ways.
     pub fn merged(&self) -> Option<&RegionText> {
         match self.changed_by() {
             ChangedBy::Nobody | ChangedBy::You | ChangedBy::BothAlike => Some(&self.yours),
@@ -230,7 +230,7 @@ fn paired_lines(before: &[Line], after: &[Line]) -> Vec<(usize, usize)> {
         let added = next_after..in_after;
 
         if removed.len() == added.len() {
-            // Nothing may follow a line without line end.
+            // A line without a line ending must stay last, so pair two lines only if both or neither have one.
             let has_line_end = |line: &Line| line.text.ends_with('\n');
             let is_replaced = |(removed, added): &(usize, usize)| {
                 has_line_end(&before[*removed]) == has_line_end(&after[*added])
@@ -256,7 +256,7 @@ fn region_text(lines: &[Line]) -> RegionText {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Line<'a> {
-    /// With its line end.
+    /// The text of the line, including its line ending.
     text: &'a str,
     /// How far a member of single-line JSON is indented.
     depth: usize,
@@ -308,7 +308,7 @@ fn split_lines(text: &str) -> Vec<Line<'_>> {
         .collect()
 }
 
-/// Splits the text where indented JSON has line breaks.
+/// Splits single-line JSON at the places where pretty-printed JSON would have line breaks.
 fn split_json(text: &str) -> Vec<Line<'_>> {
     let mut lines = Vec::new();
     let mut start = 0;
@@ -449,7 +449,7 @@ mod tests {
 
     use super::*;
 
-    /// `=a -b +c`
+    /// Summarizes the diff in the form `=a -b +c`.
     fn summary(before: &str, after: &str) -> String {
         let sign = |kind| match kind {
             DiffKind::Same => '=',

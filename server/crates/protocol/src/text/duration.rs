@@ -4,12 +4,12 @@ use serde::{Deserialize, Serialize};
 
 use crate::Timestamp;
 
-/// The duration of a hold, a wait or a problem. It has its start instead of its length, so it does not change every second.
+/// The duration of a hold, a wait or a problem. It stores the start time instead of the length, so the value does not change every second.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Elapsed {
     pub since: Timestamp,
-    /// `None` while it lasts.
+    /// The end time. `None` while the hold, wait or problem continues.
     pub until: Option<Timestamp>,
     pub bound: Bound,
 }
@@ -22,7 +22,7 @@ pub enum Bound {
     Exact,
     AtMost,
     AtLeast,
-    /// It may have begun later, and may have ended later.
+    /// The true duration may be shorter or longer, because both its start and its end may be later than measured.
     About,
 }
 
@@ -35,7 +35,7 @@ impl Elapsed {
         }
     }
 
-    /// `1m 54s`, or `≤ 1m 54s` for an upper bound.
+    /// Formats the duration as `1m 54s`, or as `≤ 1m 54s` if it is an upper bound.
     pub fn text(self, now: Timestamp) -> String {
         let length = match self.until {
             Some(until) => format_duration(self.since.millis_until(until)),
@@ -46,7 +46,7 @@ impl Elapsed {
 }
 
 impl Bound {
-    /// Precedes a duration, and includes the space.
+    /// Returns the sign to write before a duration, including the space after the sign.
     pub fn sign(self) -> &'static str {
         match self {
             Self::Exact => "",
@@ -57,7 +57,7 @@ impl Bound {
     }
 }
 
-/// `0.4 s`, `42 s`, `2m 14s`, `3h 05m` or `4d 11h`.
+/// Formats a duration, such as `0.4 s`, `42 s`, `2m 14s`, `3h 05m` or `4d 11h`.
 pub fn format_duration(millis: u64) -> String {
     let seconds = millis / 1000;
     let minutes = seconds / 60;
@@ -76,7 +76,7 @@ pub fn format_duration(millis: u64) -> String {
     }
 }
 
-/// Like [`format_duration`], but `390 ms` below a second.
+/// Like [`format_duration`], but formats durations below a second in milliseconds, such as `390 ms`.
 pub fn format_short_duration(millis: u64) -> String {
     match millis {
         0..1_000 => format!("{millis} ms"),
@@ -112,8 +112,7 @@ pub fn format_duration_seconds(millis: u64) -> String {
     }
 }
 
-/// A duration that still grows. It is the difference between the whole seconds of both times, so it is the same for a start that is known
-/// in milliseconds and for the timestamp in a sentence, which has only seconds.
+/// Formats a duration that is still growing. Both times are truncated to whole seconds first, so the result is the same whether the start is known in milliseconds or comes from a timestamp in a sentence, which has only seconds.
 pub fn format_elapsed(since: Timestamp, now: Timestamp) -> String {
     let whole = |time: Timestamp| Timestamp(time.0.saturating_sub(time.0.rem_euclid(1_000)));
     format_duration_seconds(whole(since).millis_until(whole(now)))

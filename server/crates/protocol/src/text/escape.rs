@@ -4,16 +4,15 @@ use std::borrow::Cow;
 
 use percent_encoding::percent_decode_str;
 
-/// Whether a character is escaped: control characters, and those that change the direction of text, have no width or are drawn as
-/// nothing. Line breaks and tabs are not.
+/// Returns whether a character must be escaped. This applies to control characters, and to characters that change the direction of text, have no width, or are drawn as nothing. Line breaks and tabs are not escaped.
 pub fn is_invisible(c: char) -> bool {
     match c {
         '\n' | '\r' | '\t' => false,
         c if c.is_control() => true,
-        // A soft hyphen, joiners, fillers.
+        // These are the soft hyphen, joiners and fillers.
         '\u{ad}' | '\u{34f}' | '\u{115f}' | '\u{1160}' | '\u{17b4}' | '\u{17b5}' | '\u{3164}'
         | '\u{ffa0}' => true,
-        // Marks of Arabic, Syriac and Mongolian that belong to no letter.
+        // These are Arabic, Syriac and Mongolian marks that belong to no letter.
         '\u{600}'..='\u{605}'
         | '\u{61c}'
         | '\u{6dd}'
@@ -22,12 +21,12 @@ pub fn is_invisible(c: char) -> bool {
         | '\u{891}'
         | '\u{8e2}'
         | '\u{180b}'..='\u{180f}' => true,
-        // No width, or another direction.
+        // These characters have no width, or change the direction of the text.
         '\u{200b}'..='\u{200f}'
         | '\u{2028}'..='\u{202e}'
         | '\u{2060}'..='\u{206f}'
         | '\u{feff}' => true,
-        // Braille that is blank, variation selectors, annotations, tags, musical beams, parts of shorthand and hieroglyphs.
+        // These are blank Braille, variation selectors, annotations, tags, musical beams, and parts of shorthand and hieroglyphs.
         '\u{2800}' | '\u{110bd}' | '\u{110cd}' | '\u{13430}'..='\u{1345f}' => true,
         '\u{fe00}'..='\u{fe0f}' | '\u{fff0}'..='\u{fffb}' | '\u{1bca0}'..='\u{1bca3}' => true,
         '\u{1d173}'..='\u{1d17a}' | '\u{e0000}'..='\u{e0fff}' => true,
@@ -49,7 +48,7 @@ pub fn escape_invisible(text: &str) -> String {
     escaped
 }
 
-/// One word of a command that operators paste into a POSIX shell or into fish.
+/// Quotes the text as one word of a command that operators paste into a POSIX shell or into fish.
 pub fn quote_for_shell(text: &str) -> Cow<'_, str> {
     let is_plain = |c: char| c.is_ascii_alphanumeric() || "/._-:".contains(c);
     if !text.is_empty() && text.chars().all(is_plain) {
@@ -59,7 +58,7 @@ pub fn quote_for_shell(text: &str) -> Cow<'_, str> {
     let mut word = String::from("'");
     for c in text.chars() {
         match c {
-            // Within single quotes, fish takes a backslash for an escape, and other shells don't. Outside, they agree.
+            // Inside single quotes, fish treats a backslash as an escape, but other shells don't. All shells agree outside of quotes, so the character is escaped there.
             '\'' | '\\' => word.extend(['\'', '\\', c, '\'']),
             _ => word.push(c),
         }
@@ -67,7 +66,7 @@ pub fn quote_for_shell(text: &str) -> Cow<'_, str> {
     (word + "'").into()
 }
 
-/// The text of a URL-encoded name, as Dubbo's registrations have. `None` if the name has no escapes, or is not UTF-8 without them.
+/// Decodes a URL-encoded name, such as the name of a Dubbo registration. Returns `None` if the name has no escapes, or if the decoded bytes are not UTF-8.
 pub fn url_decoded(name: &str) -> Option<String> {
     let decoded = name
         .contains('%')

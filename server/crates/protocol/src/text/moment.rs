@@ -83,7 +83,7 @@ fn millis_of_day(text: &str) -> Option<i64> {
     Some(time.0)
 }
 
-/// The offset depends on the result, because of daylight saving time. So it is looked up twice.
+/// Converts a local time to a timestamp. Because of daylight saving time, the UTC offset depends on the result, so the offset is looked up twice.
 fn from_local(local: i64, offset: fn(Timestamp) -> i64) -> Timestamp {
     let estimate = Timestamp(local - offset(Timestamp(local)) * MINUTE_MS);
     Timestamp(local - offset(estimate) * MINUTE_MS)
@@ -97,7 +97,7 @@ mod tests {
         text.parse().unwrap()
     }
 
-    /// Central Europe in spring.
+    /// Returns the UTC offset of Central Europe in spring.
     fn offset(at: Timestamp) -> i64 {
         if at < utc("2026-03-29T01:00:00Z") {
             60

@@ -58,7 +58,7 @@ pub fn read_varint(data: &mut &[u8]) -> Option<u64> {
     None
 }
 
-/// Removes the header that HBase puts before a message: the byte `ff`, the length of the writer's id, and that id. `None` without it.
+/// Removes the header that HBase puts before a message: the byte `ff`, the length of the writer's ID, and that ID. Returns `None` if the data has no such header.
 ///
 /// Source: HBase 1.x, `RecoverableZooKeeper.removeMetaData`.
 pub fn strip_hbase_header(data: &[u8]) -> Option<&[u8]> {

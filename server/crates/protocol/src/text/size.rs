@@ -1,6 +1,6 @@
 //! Formats sizes for the frontend and the command line.
 
-/// `0.4 MiB`, `512 MiB` or `1.5 GiB`: the units of memory limits.
+/// Formats a size in the binary units of memory limits, such as `0.4 MiB`, `512 MiB` or `1.5 GiB`.
 pub fn format_memory(bytes: u64) -> String {
     let mib = bytes as f64 / 1024.0 / 1024.0;
     match mib {
@@ -10,7 +10,7 @@ pub fn format_memory(bytes: u64) -> String {
     }
 }
 
-/// `512 B`, `1.5 kB`, `2.0 MB` or `38.4 GB`.
+/// Formats a size in decimal units, such as `512 B`, `1.5 kB`, `2.0 MB` or `38.4 GB`.
 pub fn format_size(bytes: u64) -> String {
     match bytes {
         0..1_000 => format!("{bytes} B"),
