@@ -30,7 +30,7 @@ use crate::{
     ZnodePath, Zxid,
 };
 
-/// The header of every request that changes something, with the value `1`. Pages of other sites cannot set it.
+/// Every request that changes something must send this header with the value `1`. Pages of other sites cannot set it.
 pub const CSRF_HEADER: &str = "x-zooscope";
 
 /// The header with [`Freshness::status`], in every response about a cluster.
@@ -48,7 +48,7 @@ pub const ZXID_HEADER: &str = "x-zooscope-zxid";
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Freshness {
     pub status: DataStatus,
-    /// An upper bound. `None` without data, and on a read-only server, which does not know how far it is behind.
+    /// An upper bound for the age of the data. `None` if there is no data, or if the server is read-only and cannot know how far it is behind.
     pub age_ms: Option<u64>,
 }
 
@@ -57,11 +57,11 @@ pub struct Freshness {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum DataStatus {
-    /// The recording, because the request has the parameter `at`.
+    /// The response comes from the recording, because the request has the parameter `at`.
     Past,
-    /// The same, but that time was thinned out: a lock that is missing may have been held.
+    /// The response comes from a part of the recording whose short holds were removed, so a lock that is missing may have been held.
     Thinned,
-    /// A data directory, with or without `at`.
+    /// The response comes from a data directory, with or without `at`.
     Files,
     #[serde(untagged)]
     Mirror(ClusterStatus),
@@ -107,7 +107,7 @@ pub struct ClusterBody {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "{T}Page"))]
 pub struct Page<T> {
-    /// The revision from which it was read.
+    /// The revision from which the page was read.
     pub revision: RevisionId,
     /// The number of all matching rows.
     pub total: u64,
@@ -128,7 +128,7 @@ impl<T: Redact> Redact for Page<T> {
 pub struct ChildrenBody {
     #[serde(flatten)]
     pub page: Page<Child>,
-    /// The order of the children. Except for `line`, it is by name if more than [`ChildSort::MAX_CHILDREN`] match.
+    /// The order of the children. If more than [`ChildSort::MAX_CHILDREN`] match, any order except `line` falls back to sorting by name.
     pub sort: ChildSort,
 }
 
@@ -138,7 +138,7 @@ pub struct ChildrenBody {
 pub struct NodeBody {
     #[serde(flatten)]
     pub node: Node,
-    /// `None` in the past, and at the first request: it makes the console ask the servers, which takes about five seconds.
+    /// The sessions that watch the znode. `None` for a past moment. The first request also gets `None`, and makes the console query the servers, which takes about five seconds.
     pub watchers: Option<Watchers>,
 }
 
@@ -148,11 +148,11 @@ pub struct NodeBody {
 pub struct LockBody {
     #[serde(flatten)]
     pub lock: Lock,
-    /// How long the first holder has held it, in milliseconds.
+    /// How long the first holder has held the lock, in milliseconds.
     pub held_ms: Option<u64>,
     /// How long the first waiter has waited, in milliseconds.
     pub longest_wait_ms: Option<u64>,
-    /// How it was recognised. Absent in lists.
+    /// Why the directory was recognised as a lock. Absent in lists.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub detection_reason: Option<Statement<DetectionReason>>,
     /// Remedies for the first 20 holders, sorted by path. Absent in lists.
@@ -174,7 +174,7 @@ pub struct QueueBody {
     pub queue: Queue,
     /// The age of the oldest item in milliseconds.
     pub oldest_ms: Option<u64>,
-    /// How it was recognised. Absent in lists.
+    /// Why the directory was recognised as a queue. Absent in lists.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub detection_reason: Option<Statement<DetectionReason>>,
     /// The 500 oldest claims, the oldest first. Absent in lists.
@@ -190,19 +190,19 @@ pub struct ClientSessionBody {
     /// Client details from the servers.
     #[serde(flatten)]
     pub client_info: ClientInfo,
-    /// The milliseconds until it expires if its client stays silent.
+    /// The milliseconds until the session expires if its client stays silent.
     pub expires_in_ms: Option<u64>,
-    /// The client's name, if its library stores one, or else that of its location.
+    /// The name that the client's library stores, or else the name of its pod or host.
     pub identity: Option<String>,
     /// The client's pod or host, if a look-up has found one.
     pub location: Option<Box<Location>>,
-    /// The locks that it holds.
+    /// The locks that the session holds.
     pub holds: Vec<ZnodePath>,
-    /// The locks for which it waits.
+    /// The locks for which the session waits.
     pub waits: Vec<ZnodePath>,
     /// The number of its ephemeral znodes.
     pub ephemerals: u32,
-    /// The number of contenders that wait for it, directly or through other sessions.
+    /// The number of contenders that wait for this session, directly or through other sessions.
     pub blocked_total: u32,
 }
 
@@ -224,23 +224,23 @@ pub struct RecipesBody {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct DeletionBody {
-    /// `None` if the znode exists, or the console knows of no deletion.
+    /// The last deletion at the path. `None` if the znode exists, or the console knows of no deletion.
     pub deletion: Option<DeletedZnode>,
 }
 
-/// The last znode at a path.
+/// The znode that was most recently deleted at a path.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct DeletedZnode {
     /// When the console noticed the deletion.
     pub at: Timestamp,
-    /// Set if the console did not see it happen. The znode was then deleted between this time and `at`.
+    /// Set if the console did not see the deletion happen. The znode was then deleted between this time and `at`.
     pub after: Option<Timestamp>,
     /// The owner of an ephemeral znode.
     pub session: Option<SessionId>,
     /// The owner's name, or else its address.
     pub client: Option<String>,
-    /// Only if the console saw the data change, and it is not masked.
+    /// The last value of the znode. Set only if the console saw the data change, and the data is not masked.
     pub value: Option<ZnodeValue>,
 }
 
@@ -248,11 +248,11 @@ pub struct DeletedZnode {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ZnodeValue {
-    /// The data version. A missing number is a value that the console has not seen.
+    /// The data version. A gap in the versions means that the console has not seen the values in between.
     pub version: i32,
-    /// The transaction that wrote it.
+    /// The transaction that wrote this value.
     pub mzxid: Zxid,
-    /// When it was written, by the leader's clock.
+    /// When the value was written, by the leader's clock.
     pub modified: Timestamp,
     /// The data, or its first 4,096 bytes.
     pub data: Bytes,
@@ -265,7 +265,7 @@ pub struct ZnodeValue {
 pub struct JournalPage {
     /// The events, the oldest first.
     pub events: Vec<Event>,
-    /// The number of dropped events between `after` and the first of these.
+    /// The number of events that were dropped between `after` and the first event of this page.
     pub dropped: u64,
     /// The number of the newest event. If there are fewer events than the limit, the next request can begin after it.
     pub newest: u64,
@@ -304,11 +304,11 @@ pub struct PermissionsBody {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct PermissionBody {
     pub permission: Permission,
-    /// Whether the user has it.
+    /// Whether the user has this permission.
     pub allowed: bool,
-    /// Why the user does not have it.
+    /// Why the permission is denied.
     pub denial_reason: Option<Refusal>,
-    /// The requirements for its use.
+    /// The requirements for using the permission.
     pub requirements: Requirements,
 }
 
@@ -357,7 +357,7 @@ pub struct UserBody {
     /// The display name. Without authentication, the account of the operating system, or else `local user`.
     pub name: String,
     pub role: Role,
-    /// The unique name, which never changes.
+    /// The user's unique name, which never changes.
     pub subject: String,
     /// How the user was authenticated.
     pub mode: AuthMode,
@@ -373,7 +373,7 @@ pub struct UserBody {
     pub frozen: Option<Statement<FreezeNotice>>,
     /// Set while the audit log is damaged, which disables all actions.
     pub audit_damage: Option<Refusal>,
-    /// The links of the configuration, for all clusters.
+    /// The link templates from the configuration, for all clusters.
     pub links: Vec<LinkTemplate>,
     /// The version of the server.
     pub version: String,
@@ -400,19 +400,19 @@ fact!(
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct SignInSession {
-    /// Not a secret.
+    /// The ID of the sign-in. It is not a secret.
     pub id: String,
-    /// Whether this request belongs to it.
+    /// Whether the current request uses this sign-in.
     pub current: bool,
-    /// The user agent that started it, at most 200 characters. Not trusted.
+    /// The user agent that signed in, at most 200 characters. The client chooses this text, so do not trust it.
     pub agent: String,
-    /// The address that last used it.
+    /// The IP address from which the sign-in was last used.
     pub address: IpAddr,
-    /// How long ago it started, in milliseconds.
+    /// How long ago the user signed in, in milliseconds.
     pub age_ms: u64,
-    /// How long ago it was last used, in milliseconds.
+    /// How long ago the sign-in was last used, in milliseconds.
     pub unused_ms: u64,
-    /// The milliseconds until it expires if it stays unused.
+    /// The milliseconds until the sign-in expires if it stays unused.
     pub left_ms: u64,
 }
 
@@ -513,7 +513,7 @@ impl ClientSessionBody {
 }
 
 impl ClientSessionDetail {
-    /// `None` if the session is unknown.
+    /// Builds the answer for one session at the time `now`. Returns `None` if the session is unknown.
     pub fn at(detail: SessionDetail, now: Timestamp) -> Option<Self> {
         Some(Self {
             session: ClientSessionBody::at(*detail.session?, now),

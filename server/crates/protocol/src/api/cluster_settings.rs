@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Environment, Refusal};
 
-/// How to reach a cluster. It has no secrets and no paths of files.
+/// The settings for connecting to a cluster. They contain no secrets and no file paths.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
@@ -15,7 +15,7 @@ pub struct ClusterSettings {
     pub name: String,
     /// `HOST:PORT[,HOST:PORT…]`, or a whole connect string.
     pub address: String,
-    /// Empty for the whole tree, or if `address` ends with it.
+    /// The chroot path. Empty for the whole tree, or if `address` already ends with the chroot.
     pub chroot: String,
     pub environment: Environment,
     /// Disables all actions in this cluster.
@@ -42,7 +42,7 @@ pub struct Login {
 #[serde(rename_all = "snake_case")]
 pub enum PasswordScheme {
     Digest,
-    /// With DIGEST-MD5.
+    /// SASL with the DIGEST-MD5 mechanism.
     Sasl,
 }
 
@@ -51,14 +51,13 @@ pub enum PasswordScheme {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Tls {
-    /// Those that sign the certificates of the servers.
+    /// The CA certificates that sign the certificates of the servers.
     pub ca: String,
-    /// The console's own, if the servers ask for one.
+    /// The console's client certificate, if the servers ask for one.
     pub certificate: Option<String>,
 }
 
-/// The body that adds, changes or tests a cluster. A missing secret stands for the saved one, as long as address, chroot, authentication
-/// and TLS are unchanged.
+/// The request body that adds, changes or tests a cluster. If a secret is omitted, the saved secret is used, as long as the address, chroot, authentication and TLS settings are unchanged.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
@@ -73,9 +72,9 @@ pub struct ClusterForm {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ClusterList {
-    /// Why clusters cannot be added or changed. A saved one can always be removed.
+    /// Why clusters cannot be added or changed. Removing a saved cluster is always possible.
     pub refusal: Option<Refusal>,
-    /// The console was started with `--zookeeper`, so the next such start hides a cluster that is added now.
+    /// Whether the console was started with `--zookeeper`. If so, a cluster that is added now will be hidden the next time the console starts with that flag.
     pub hides_saved: bool,
     pub items: Vec<ListedCluster>,
 }
@@ -84,11 +83,11 @@ pub struct ClusterList {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ListedCluster {
     pub origin: ClusterOrigin,
-    /// Authentication and TLS are set only for a saved cluster.
+    /// The settings of the cluster. Authentication and TLS are included only for a saved cluster.
     pub settings: ClusterSettings,
     /// Why a saved cluster is not used. `None` for a cluster that runs.
     pub unused: Option<Refusal>,
-    /// Suggestions that an administrator has accepted. They are left out in addition to those of the settings.
+    /// The suggested patterns that an administrator has accepted. Their subtrees are excluded from the mirror in addition to the patterns in the settings.
     pub accepted_patterns: Vec<String>,
 }
 
@@ -96,16 +95,16 @@ pub struct ListedCluster {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum ClusterOrigin {
-    /// The file, a variable or a flag.
+    /// The cluster comes from the configuration file, an environment variable or a flag.
     Configuration,
-    /// It was added in the browser.
+    /// The cluster was added in the browser.
     Saved,
     /// ZooKeeper's default address, which the console tries while it has no other cluster.
     Default,
 }
 
 impl ClusterSettings {
-    /// Whether the secrets of `saved` would go to the same place, in the same way.
+    /// Returns whether these settings would send the secrets of `saved` to the same servers in the same way, which makes it safe to reuse them.
     pub fn may_reuse_secrets_of(&self, saved: &Self) -> bool {
         self.address == saved.address
             && self.chroot == saved.chroot

@@ -17,7 +17,7 @@ use crate::history::{Incident, MuteRequest};
 use crate::tree::compare::Upload;
 use crate::tree::recipe::{Declaration, RecipeTrial};
 
-/// A request with another method than `GET`. Its fields fill the placeholders of [`Self::PATH`], and the others are its query parameters.
+/// A request with any method except `GET`. Fields named in [`Self::PATH`] fill its placeholders, and the remaining fields become query parameters.
 pub trait Command: Serialize {
     const METHOD: Method;
     /// The path below `/api/v1`, such as `/clusters/{cluster}/plans/{id}/stop`.
@@ -34,7 +34,7 @@ pub trait Command: Serialize {
     }
 }
 
-/// The HTTP methods that the API uses. It is displayed in upper case.
+/// An HTTP method that the API uses. It is displayed in upper case.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, strum::Display, strum::IntoStaticStr)]
 #[strum(serialize_all = "UPPERCASE")]
 pub enum Method {
@@ -101,16 +101,16 @@ commands! {
 
     UploadExport {}: Post("/clusters/{cluster}/uploads"), File => Upload;
 
-    /// Changes nothing. It is a `POST` because the selection may not fit into a URL.
+    /// Exports the selected subtrees without changing anything. This is a `POST` because the selection may not fit into a URL.
     ExportSelection {}: Post(request::ExportRequest::PATH), SelectionExport => Download;
 }
 
 // These commands are about problems and alerts.
 commands! {
-    /// Ends the problem about the released holders of a lock.
+    /// Dismisses the warning that the force-released holders of a lock may still be running.
     DismissProblem {}: Post("/clusters/{cluster}/problems/dismiss"), DismissRequest => ();
 
-    /// A mute of 0 minutes ends the current one.
+    /// Mutes the alerts of an incident. A duration of 0 minutes ends the current mute.
     MuteIncident { id: u64 }:
         Post("/clusters/{cluster}/incidents/{id}/mute"), MuteRequest => Incident;
 

@@ -1,6 +1,6 @@
-//! Links to other tools, such as the logs of a holder, from the templates in the configuration.
+//! Builds links to other tools, such as the logs of a holder, from the templates in the configuration.
 //!
-//! A link contains only values of an answer or an alert that is already redacted, so it cannot reveal more than these.
+//! The values in a link come from an answer or alert that is already redacted, so a link reveals nothing new.
 
 mod template;
 
@@ -14,7 +14,7 @@ use crate::tree::location::Location;
 use crate::zookeeper::address::host_of;
 use crate::{Member, Session, SessionId, Timestamp};
 
-/// A problem may have a hundred clients, and each would get every link.
+/// The maximum number of clients that get links. A problem may have a hundred clients, and each would get a link from every template.
 const MAX_CLIENTS: usize = 4;
 const MARGIN_MS: i64 = 60_000;
 const DEFAULT_PERIOD_MS: i64 = 3_600_000;
@@ -24,7 +24,7 @@ const DEFAULT_PERIOD_MS: i64 = 3_600_000;
 pub struct Link {
     /// The name of its template.
     pub name: String,
-    /// The client that it is about. `None` if all clients have this link. It may come from a znode, so escape it.
+    /// The client that the link is about. `None` if the link is the same for all clients. The text may come from a znode, so escape it.
     pub client: Option<String>,
     /// An `http` or `https` URL in ASCII, without spaces and without any of `"<>|\`.
     pub url: String,
@@ -33,7 +33,7 @@ pub struct Link {
 /// What is known of the client that a link is about.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct LinkClient {
-    /// Tells its links from those of other clients.
+    /// The label that distinguishes this client's links from the links of other clients.
     pub label: Option<String>,
     pub host: Option<String>,
     pub ip: Option<String>,
@@ -50,8 +50,7 @@ pub struct Period {
 }
 
 impl Period {
-    /// Adds a minute on each side, because clocks differ and a cause precedes its effect. Without `since`, it takes the hour before
-    /// `until`.
+    /// Returns the period with a minute added on each side, because clocks differ and a cause precedes its effect. Without `since`, the period covers the hour before `until`.
     pub fn around(since: Option<Timestamp>, until: Timestamp) -> Self {
         let since = since.map_or(until.0.saturating_sub(DEFAULT_PERIOD_MS), |since| since.0);
 
@@ -63,7 +62,7 @@ impl Period {
 }
 
 impl Link {
-    /// `Logs`, or `Logs: worker-1`.
+    /// Returns the text of the link, such as `Logs` or `Logs: worker-1`.
     pub fn label(&self) -> String {
         match &self.client {
             Some(client) => format!("{}: {client}", self.name),
@@ -72,8 +71,7 @@ impl Link {
     }
 }
 
-/// The links of a cluster for the first few clients, in the order of the templates. A link with an unknown value is left out, so without
-/// clients only those remain that need nothing but the period.
+/// Returns a cluster's links for the first few clients, in the order of the templates. A link is omitted if one of its values is unknown. Without clients, the result therefore has only links that need nothing but the period.
 pub fn links(
     templates: &[LinkTemplate],
     cluster: &str,
@@ -111,7 +109,7 @@ fn links_of(template: &LinkTemplate, clients: &[LinkClient], period: Period) -> 
 }
 
 impl LinkClient {
-    /// Curator's name for a client is its address. That is preferred to the address of the connection, which may be that of a proxy.
+    /// Curator uses a client's IP address as its name. That address is preferred to the address of the connection, which may belong to a proxy.
     fn new(location: Option<&Location>, name: Option<&str>, connection: Option<&str>) -> Self {
         let parse = |text: &str| text.trim_matches(['[', ']']).parse::<IpAddr>().ok();
         let ip = location

@@ -2,7 +2,7 @@
 
 use strum::EnumMessage as _;
 
-/// The doc comments are the help texts, and the source of `docs/reference/metrics.md`.
+/// A metric at `/metrics`. The doc comments of the variants are the help texts, and the source of `docs/reference/metrics.md`.
 #[derive(
     Debug,
     Clone,
@@ -102,7 +102,7 @@ pub enum Metric {
 }
 
 impl Metric {
-    /// Without `zooscope_` and `_total`.
+    /// Returns the name of the metric without the prefix `zooscope_` and the suffix `_total`.
     pub fn name(self) -> &'static str {
         self.into()
     }
@@ -111,7 +111,7 @@ impl Metric {
         self.get_documentation().unwrap_or_default().trim()
     }
 
-    /// All others are gauges.
+    /// Returns whether the metric is a counter. All other metrics are gauges.
     pub fn is_counter(self) -> bool {
         matches!(
             self,
@@ -134,7 +134,7 @@ impl Metric {
         )
     }
 
-    /// The labels that all its series have.
+    /// Returns the labels that every series of this metric has.
     pub fn labels(self) -> &'static [&'static str] {
         match self {
             Self::Incident => &["cluster", "problem", "severity"],

@@ -32,7 +32,7 @@ pub use znodes::*;
 
 /// A `GET` request. Its fields are its query parameters, unless [`Self::PATH`] has a placeholder with their name.
 pub trait Request: Serialize {
-    /// Below `/api/v1`, such as `/clusters/{cluster}/plans/{id}`.
+    /// The path below `/api/v1`, such as `/clusters/{cluster}/plans/{id}`.
     const PATH: &str;
 
     /// The JSON of a successful response, or [`Download`].
@@ -48,7 +48,7 @@ pub trait Request: Serialize {
 #[derive(Debug)]
 pub enum Download {}
 
-/// Empty for a request with a list or a map, which a query cannot express. The server then names the missing parameter.
+/// Encodes a request as a query string. The result is empty if the request has a list or a map, which a query cannot express. The server's error then names the missing parameter.
 pub(super) fn query(request: &(impl Serialize + ?Sized)) -> String {
     serde_urlencoded::to_string(request).unwrap_or_default()
 }
@@ -65,7 +65,7 @@ pub(super) fn url(template: &str, cluster: &str, query: &str) -> String {
             continue;
         }
 
-        // Paths and times stay readable.
+        // Slashes and colons are left unescaped, so that paths and times stay readable.
         let value = value.replace("%2F", "/").replace("%3A", ":");
         url += &format!("{separator}{name}={value}");
         separator = '&';
@@ -73,7 +73,7 @@ pub(super) fn url(template: &str, cluster: &str, query: &str) -> String {
     url
 }
 
-/// A form encodes a space as `+`, which a path would keep as a plus sign.
+/// Converts a form-encoded value into a path segment. Form encoding writes a space as `+`, which in a path would mean a plus sign.
 fn path_segment(form_encoded: &str) -> String {
     form_encoded.replace('+', "%20")
 }

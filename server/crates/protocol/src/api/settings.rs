@@ -11,13 +11,13 @@ use crate::{Declaration, Finding, FindingCode, Refusal, Severity, Timestamp, Zno
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Settings {
-    /// In the order of the configuration.
+    /// The receivers of alerts, in the order of the configuration.
     pub receivers: Vec<ListedReceiver>,
-    /// `None` without a `[heartbeat]`.
+    /// The state of the heartbeat. `None` if the configuration has no `[heartbeat]`.
     pub heartbeat: Option<ListedHeartbeat>,
-    /// `None` without a `[group]`.
+    /// The console's role in its group. `None` if the configuration has no `[group]`.
     pub group: Option<ListedGroup>,
-    /// Sorted by path.
+    /// The settings of paths, sorted by path.
     pub paths: Vec<ListedSetting>,
     pub mutes: Vec<ListedMute>,
     pub defaults: DefaultLimits,
@@ -28,23 +28,23 @@ pub struct Settings {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ListedHeartbeat {
     pub host: String,
-    /// The last call that was accepted since the console started.
+    /// When a heartbeat call last succeeded. `None` if none has succeeded since the console started.
     pub called_at: Option<Timestamp>,
-    /// Set while no call has succeeded since one failed.
+    /// When the calls began to fail. The next successful call clears it.
     pub failing_since: Option<Timestamp>,
     /// The HTTP status of the last failure. `None` if there was no answer.
     pub status: Option<u16>,
-    /// Whether the console makes no calls, because it could not deliver an alert.
+    /// Whether the console has suspended its heartbeat calls because it could not deliver an alert.
     pub is_withheld: bool,
 }
 
-/// The console's part in its `[group]`, for one cluster.
+/// The console's role in its `[group]`, for one cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ListedGroup {
     pub name: String,
     pub role: GroupRole,
-    /// Whether it has its znode. Without one, other consoles do not stand by for it.
+    /// Whether this console has its znode in the group. Without that znode, other consoles do not leave the alerts to this console.
     pub is_member: bool,
 }
 
@@ -52,14 +52,14 @@ pub struct ListedGroup {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(tag = "type", rename_all = "snake_case")]
 pub enum GroupRole {
-    /// It has not read the group's znodes yet, and holds back its alerts for a few seconds.
+    /// The console has not read the group's znodes yet, and holds back its alerts for a few seconds.
     Starting,
     Sends,
-    /// The console at this address sends.
+    /// This console stands by, and the console at the given address sends the alerts.
     StandsBy {
         url: String,
     },
-    /// It cannot read the group's znodes, so it sends.
+    /// The console cannot read the group's znodes, so it sends the alerts itself.
     CannotTell,
 }
 
@@ -71,21 +71,21 @@ pub struct ListedReceiver {
     /// `Webhook`, `Slack` or `Alertmanager`.
     pub format: String,
     pub min_severity: Severity,
-    /// Empty for all.
+    /// The types of findings that the receiver gets. An empty list means all types.
     pub types: Vec<FindingCode>,
-    /// Whether it gets only the alerts of some paths.
+    /// Whether the receiver gets alerts only for some paths.
     pub has_path: bool,
-    /// Their pattern, if the caller may see it.
+    /// The pattern of the paths for which the receiver gets alerts, if the caller may see it.
     pub path: Option<String>,
-    /// When it last accepted an alert or a test.
+    /// When the receiver last accepted an alert or a test.
     pub delivered_at: Option<Timestamp>,
-    /// The subject of that alert, if it is in this cluster.
+    /// The incident of the last delivered alert, if it belongs to this cluster.
     pub delivered: Option<NamedIncident>,
-    /// Set while no delivery has succeeded since one failed.
+    /// When deliveries began to fail. The next successful delivery clears it.
     pub failing_since: Option<Timestamp>,
     /// The HTTP status of the last failure. `None` if there was no answer.
     pub status: Option<u16>,
-    /// How many alerts of this cluster wait for it while it fails.
+    /// The number of this cluster's alerts that wait for delivery while the receiver is failing.
     pub undelivered: u32,
 }
 
@@ -93,9 +93,9 @@ pub struct ListedReceiver {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct NamedIncident {
     pub id: u64,
-    /// Such as `Poison item`.
+    /// The name of the type of problem, such as `Poison item`.
     pub name: String,
-    /// Its lock, queue or directory.
+    /// The lock, queue or directory that the incident is about.
     pub path: Option<ZnodePath>,
     pub severity: Severity,
     pub is_open: bool,
@@ -114,15 +114,15 @@ pub struct ReceiverTest {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ListedSetting {
     pub setting: Declaration,
-    /// Whether it is in the configuration file, and cannot be changed in the console.
+    /// Whether the setting comes from the configuration file, and therefore cannot be changed in the console.
     pub is_configured: bool,
-    /// Of its last change in the console, if that is known.
+    /// Who last changed the setting in the console, if that is known.
     pub author: Option<Author>,
     pub now: PathActivity,
 }
 
 impl ListedSetting {
-    /// Says so if the stated kind has no effect, because a known library or application shows another one.
+    /// Returns a notice if the declared kind has no effect, because the path's recipe or another setting gives it a different kind.
     pub fn contradiction(&self) -> Option<&'static str> {
         let stated = self
             .setting
@@ -151,18 +151,18 @@ pub struct Author {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ListedMute {
-    /// The newest of its problem.
+    /// The newest incident of the muted problem.
     pub incident: NamedIncident,
     pub until: Timestamp,
-    /// `None` if the audit log no longer has it.
+    /// Who muted the problem. `None` if the audit log no longer has that entry.
     pub author: Option<Author>,
 }
 
-/// The seconds until a warning at a path without a past, from `[thresholds]`.
+/// The default warning limits from `[thresholds]`, in seconds. They apply to paths without a history to learn from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct DefaultLimits {
-    /// While a client waits. No learned limit is lower.
+    /// The limit for a hold while another client waits. A learned limit is never lower.
     pub hold_s: u64,
     pub claim_s: u64,
     pub pause_s: u64,
@@ -172,26 +172,26 @@ pub struct DefaultLimits {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct PathActivity {
-    /// How many it lists now.
+    /// The number of locks and queues that currently match.
     pub matches: u32,
-    /// `mutex`, `election` or `queue`: that of the first, or of one that it remembers.
+    /// The kind of the first match, or of an earlier match that the console remembers: `mutex`, `election` or `queue`.
     pub kind: Option<DeclaredKind>,
-    /// Whether it names exactly one lock, one queue or one family of locks.
+    /// Whether the path names exactly one lock, one queue or one family of locks.
     pub is_one_subject: bool,
     /// The pattern of the family to which a single lock belongs.
     pub family: Option<ZnodePath>,
-    /// One for each limit that would have an effect.
+    /// The observed values, one entry for each limit that would have an effect at this path.
     pub seen: Vec<SeenValue>,
 }
 
-/// In seconds, rounded up, in items for the depth, or in percent.
+/// The observed values that a limit would apply to. Durations are in seconds, rounded up; the depth is in items, and shares are in percent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct SeenValue {
     pub limit: Limit,
-    /// The highest at this moment.
+    /// The highest current value.
     pub present: Option<u32>,
-    /// The highest that has ended, as far as the console remembers it. It remembers no depths and waits.
+    /// The highest earlier value that the console remembers. Earlier depths and waits are not remembered.
     pub earlier: Option<u32>,
 }
 
@@ -199,12 +199,12 @@ pub struct SeenValue {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct PathSetting {
-    /// The saved setting with exactly this path that a save by the caller would replace.
+    /// The saved setting that has exactly this path, and that the caller would overwrite by saving.
     pub saved: Option<Declaration>,
-    /// The settings of the configuration file that match. Their fields win.
+    /// The matching settings from the configuration file. Their fields take precedence over saved settings.
     pub configured: Vec<Declaration>,
     pub activity: PathActivity,
-    /// The resolved incidents that a limit has decided, the newest first.
+    /// The resolved incidents that were raised because a limit was exceeded, the newest first.
     pub incidents: Vec<PastIncident>,
     /// Whether the caller may change more than times, the depth and the note.
     pub may_declare: bool,
@@ -216,7 +216,7 @@ pub struct PathSetting {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct PastIncident {
     pub limit: Limit,
-    /// Its longest hold, claim or pause.
+    /// The duration of the incident's longest hold, claim or pause.
     pub lasted_ms: u64,
 }
 
@@ -224,11 +224,11 @@ pub struct PastIncident {
 #[derive(Debug, Clone, Copy)]
 pub struct ActivityQuery<'a> {
     pub pattern: &'a crate::PathPattern,
-    /// The revision of a quiet cluster may be much older.
+    /// The current time. The time of the revision is no substitute, because in a quiet cluster it may be much older.
     pub now: Timestamp,
 }
 
-// They are made from restricted revisions and redacted incidents.
+// These answers are built from restricted revisions and redacted incidents, so they need no further redaction.
 already_restricted!(Settings, PathSetting, PathActivity);
 
 /// A statement about a path, in three parts so that its value can be emphasised.
@@ -240,7 +240,7 @@ pub struct Clause {
 }
 
 impl Declaration {
-    /// What it says, apart from its note.
+    /// Returns one clause for each statement that the setting makes, except for its note.
     pub fn clauses(&self) -> Vec<Clause> {
         let clause = |before, value: &str, after| Clause {
             before,
@@ -279,7 +279,7 @@ impl PathActivity {
 }
 
 impl Finding {
-    /// The limit with which a user can call it normal.
+    /// Returns the limit that a user can raise to make this finding count as normal.
     pub fn limit(&self) -> Option<Limit> {
         match self.code() {
             FindingCode::HeldLong | FindingCode::HeldLongOrElection => Some(Limit::Hold),

@@ -6,17 +6,17 @@ use super::Request;
 use crate::Timestamp;
 use crate::stream::view::{ApplicationDetail, ApplicationList};
 
-/// The known applications by name, then the other children of `/` by path.
+/// Lists the known applications by name, then the other children of `/` by path.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct ApplicationsRequest {
-    /// Only those whose name, root or leader contains this text, ignoring case.
+    /// Selects only the rows whose name, root or leader contains this text, ignoring case.
     #[serde(default)]
     pub q: String,
-    /// The maximum number of rows, 1 to 10,000. By default 500.
+    /// The maximum number of rows, 1 to 10,000. The default is 500.
     pub limit: Option<u32>,
-    /// A time in a data directory. By default its end.
+    /// A time within the files of a data directory. The default is their last moment.
     pub at: Option<Timestamp>,
 }
 
@@ -30,9 +30,9 @@ impl Request for ApplicationsRequest {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct ApplicationRequest {
-    /// As in the list.
+    /// The `key` of the application, from the list of applications.
     pub key: String,
-    /// A time in a data directory. By default its end.
+    /// A time within the files of a data directory. The default is their last moment.
     pub at: Option<Timestamp>,
 }
 

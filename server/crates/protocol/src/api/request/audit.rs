@@ -6,14 +6,14 @@ use super::Request;
 use crate::Timestamp;
 use crate::action::audit::{AuditAction, AuditPage};
 
-/// A page of entries, the newest first. An empty filter matches all; none may be longer than 200 characters.
+/// A page of audit log entries, the newest first. An empty filter matches all entries, and no filter may be longer than 200 characters.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct AuditRequest {
-    /// `next` of the page before.
+    /// The value of `next` from the previous page.
     pub after: Option<u64>,
-    /// The maximum number of entries, 1 to 10,000. By default 100.
+    /// The maximum number of entries, 1 to 10,000. The default is 100.
     pub limit: Option<u32>,
     /// The name of a user.
     pub who: Option<String>,
@@ -28,9 +28,9 @@ pub struct AuditRequest {
     pub to: Option<Timestamp>,
     /// A text to search for.
     pub q: Option<String>,
-    /// By default `line`.
+    /// Whether to list every entry, or one entry for each action. The default is `line`.
     pub each: Option<AuditGranularity>,
-    /// Only for the export.
+    /// The file format. Only the export uses it.
     pub format: Option<AuditFormat>,
 }
 

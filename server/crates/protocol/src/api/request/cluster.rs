@@ -15,7 +15,7 @@ use crate::{Timestamp, ZnodePath};
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct EnsembleRequest {
-    /// A time in the past. By default now. The past has the highest values of each ten seconds.
+    /// A time in the past. The default is now. For a past time, each value is the maximum of a ten-second interval.
     pub at: Option<Timestamp>,
 }
 
@@ -24,22 +24,20 @@ impl Request for EnsembleRequest {
     type Answer = Ensemble;
 }
 
-/// Connections, sessions and requests by host, and the sessions and directories with the most watches. It waits up to six seconds for
-/// the servers, and six more for a count.
+/// Connections, sessions and requests by host, and the sessions and directories with the most watches. The request waits up to six seconds for the servers, and six more if it counts watches.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct ClientHostsRequest {
-    /// Whether to count the watches. That is costly for a server, so it is done at most every 30 seconds, and only up to 20,000
-    /// watches on a server, or 500 without its AdminServer.
+    /// Whether to count the watches. Counting is costly for a server, so it happens at most every 30 seconds, and only on servers with up to 20,000 watches (500 without the AdminServer).
     #[serde(default)]
     pub watches: bool,
-    /// Raises the limit of 20,000 to 200,000. **A server may then apply no write for three seconds.** Needs the role `operator`.
+    /// Raises the limit from 20,000 to 200,000 watches. **A server may then block all writes for three seconds.** Needs the role `operator`.
     #[serde(default)]
     pub force: bool,
     #[serde(default)]
     pub sort: HostSort,
-    /// The maximum number of hosts, 1 to 10,000. By default 500.
+    /// The maximum number of hosts, 1 to 10,000. The default is 500.
     pub limit: Option<u32>,
 }
 
@@ -67,9 +65,9 @@ pub struct EventsRequest {
     /// The number of the last event that the caller knows.
     #[serde(default)]
     pub after: u64,
-    /// Only those at or below this znode.
+    /// Returns only the events at or below this znode.
     pub path: Option<ZnodePath>,
-    /// The maximum number of events, 1 to 10,000. By default 1,000.
+    /// The maximum number of events, 1 to 10,000. The default is 1,000.
     pub limit: Option<u32>,
 }
 
@@ -130,7 +128,7 @@ impl Request for SettingsRequest {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct PathSettingRequest {
-    /// A path or a pattern. It need not exist.
+    /// A path or a pattern. No matching znode needs to exist.
     pub path: ZnodePath,
 }
 

@@ -12,19 +12,19 @@ use crate::tree::compare::{ComparedZnode, Comparison};
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct CompareRequest {
-    /// The top of the target.
+    /// The root of the target subtree.
     pub path: ZnodePath,
-    /// The top of the source, unless that is an upload.
+    /// The root of the source subtree. Omit it if the source is an upload.
     pub source: Option<ZnodePath>,
-    /// By default that of the target.
+    /// The cluster of the source. The default is the cluster of the target.
     pub source_cluster: Option<String>,
     /// The ID of an upload, instead of `source`.
     pub upload: Option<String>,
-    /// Whether to compare ACLs. By default if the smaller side has up to 10,000 znodes.
+    /// Whether to compare ACLs. By default they are compared if the smaller side has at most 10,000 znodes.
     pub acl: Option<bool>,
-    /// `next` of the page before.
+    /// The value of `next` from the previous page.
     pub after: Option<u32>,
-    /// The maximum number of rows, 1 to 10,000. By default 100.
+    /// The maximum number of rows, 1 to 10,000. The default is 100.
     pub limit: Option<u32>,
 }
 
@@ -38,15 +38,15 @@ impl Request for CompareRequest {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct CompareZnodeRequest {
-    /// The top of the target.
+    /// The root of the target subtree.
     pub path: ZnodePath,
-    /// The top of the source, unless that is an upload.
+    /// The root of the source subtree. Omit it if the source is an upload.
     pub source: Option<ZnodePath>,
-    /// By default that of the target.
+    /// The cluster of the source. The default is the cluster of the target.
     pub source_cluster: Option<String>,
     /// The ID of an upload, instead of `source`.
     pub upload: Option<String>,
-    /// Its path in the target.
+    /// The path of the compared znode in the target.
     pub znode: ZnodePath,
 }
 
@@ -55,5 +55,5 @@ impl Request for CompareZnodeRequest {
     type Answer = ComparedZnode;
 }
 
-// Each side is read with the rules of its own cluster.
+// Each side is already read with the access rules of its own cluster.
 already_restricted!(Comparison, ComparedZnode);

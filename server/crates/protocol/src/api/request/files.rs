@@ -1,4 +1,4 @@
-//! What only the files of a data directory know.
+//! Requests that can only be answered from the files of a data directory.
 
 use serde::{Deserialize, Serialize};
 
@@ -31,7 +31,7 @@ impl Request for FilesSentencesRequest {
     type Answer = FilesSentences;
 }
 
-/// The period, the result of the digest check, and each doubt.
+/// Sentences that state the period of the files, the result of the digest check, and each reason to doubt the data.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct FilesSentences(pub Vec<Statement<FilesNote>>);
@@ -48,7 +48,7 @@ pub struct LoggedChangesRequest {
     pub session: Option<SessionId>,
     /// Only transactions with a lower zxid.
     pub before: Option<Zxid>,
-    /// The page ends with the transaction that reaches this many changes, 1 to 10,000. By default 50.
+    /// The number of changes on a page, 1 to 10,000. The default is 50. A page may have more, because it never ends inside a transaction.
     pub limit: Option<u32>,
 }
 
@@ -64,9 +64,9 @@ impl Request for LoggedChangesRequest {
 pub struct TotalsRequest {
     #[serde(default)]
     pub by: TotalsBy,
-    /// Paths are cut after this many names. By default 2.
+    /// The number of path segments by which changes are grouped. The default is 2.
     pub depth: Option<u8>,
-    /// The maximum number of rows, 1 to 10,000. By default 50.
+    /// The maximum number of rows, 1 to 10,000. The default is 50.
     pub limit: Option<u32>,
 }
 
@@ -85,14 +85,14 @@ impl Request for ActivityRequest {
     type Answer = FilesActivity;
 }
 
-/// The last deletion of each matching path, the best matches first. Znodes that went with a matching ancestor are part of its row.
+/// The last deletion of each matching path, the best matches first. A znode that was deleted together with a matching ancestor is counted in the ancestor's row.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct DeletionsRequest {
-    /// A part of the path, in any case.
+    /// The text to search for in the paths, ignoring case.
     pub q: String,
-    /// The maximum number of rows, 1 to 10,000. By default 20.
+    /// The maximum number of rows, 1 to 10,000. The default is 20.
     pub limit: Option<u32>,
 }
 

@@ -29,11 +29,11 @@ impl Request for RecordedPeriodRequest {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct HistorySummaryRequest {
-    /// By default one hour before `to`.
+    /// The start of the time range. The default is one hour before `to`.
     pub from: Option<Timestamp>,
-    /// By default `at`.
+    /// The end of the time range. The default is `at`.
     pub to: Option<Timestamp>,
-    /// Incidents have the state of this time. By default now.
+    /// The time as of which the state of incidents is reported. The default is now.
     pub at: Option<Timestamp>,
     /// Only incidents with this text in their title, or in a client's name, address or session.
     pub q: Option<String>,
@@ -44,11 +44,11 @@ impl Request for HistorySummaryRequest {
     type Answer = HistorySummary;
 }
 
-/// Each list has at most 200 entries, the newest first.
+/// The incidents, ZooKeeper elections and gaps in a time range. Each list has at most 200 entries, the newest first.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct HistorySummary {
-    /// One row for each incident, without its clients, symptoms and item. Those that have not ended come first.
+    /// One row for each incident, without its clients, symptoms and item. Incidents that have not ended come first.
     pub incidents: Vec<ProblemRow>,
     pub elections: Vec<EnsembleMark>,
     pub gaps: Vec<RecordingGap>,
@@ -66,7 +66,7 @@ pub struct HistoryStepRequest {
     /// Where the search starts.
     pub at: Timestamp,
     pub to: Direction,
-    /// The path of a lock, or of a queue for the changes of its claims and its depth. By default all locks.
+    /// The lock whose changes are searched. For a queue, the changes of its claims and depth are searched. The default is all locks.
     pub path: Option<ZnodePath>,
 }
 
@@ -80,11 +80,11 @@ impl Request for HistoryStepRequest {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct NearbyChangesRequest {
-    /// A time in the past. By default now.
+    /// A time in the past. The default is now.
     pub at: Option<Timestamp>,
-    /// The path of a lock. By default all locks.
+    /// The path of a lock. The default is all locks.
     pub path: Option<ZnodePath>,
-    /// The maximum number of changes on each side, 1 to 10,000. By default 10.
+    /// The maximum number of changes on each side, 1 to 10,000. The default is 10.
     pub limit: Option<u32>,
 }
 
@@ -99,11 +99,11 @@ impl Request for NearbyChangesRequest {
 #[serde(deny_unknown_fields)]
 pub struct LockTimelineRequest {
     pub path: ZnodePath,
-    /// By default one hour before `to`.
+    /// The start of the time range. The default is one hour before `to`.
     pub from: Option<Timestamp>,
-    /// By default now.
+    /// The end of the time range. The default is now.
     pub to: Option<Timestamp>,
-    /// The maximum number of contenders, 1 to 10,000. By default 1,000.
+    /// The maximum number of contenders, 1 to 10,000. The default is 1,000.
     pub limit: Option<u32>,
 }
 
@@ -119,9 +119,9 @@ impl Request for LockTimelineRequest {
 pub struct FamilyStatisticsRequest {
     /// The pattern of the family, such as `/locks/order-*`, or the path of one of its locks.
     pub path: ZnodePath,
-    /// By default one hour before `to`.
+    /// The start of the time range. The default is one hour before `to`.
     pub from: Option<Timestamp>,
-    /// By default now.
+    /// The end of the time range. The default is now.
     pub to: Option<Timestamp>,
 }
 
@@ -136,9 +136,9 @@ impl Request for FamilyStatisticsRequest {
 #[serde(deny_unknown_fields)]
 pub struct QueueHistoryRequest {
     pub path: ZnodePath,
-    /// By default one hour before `to`.
+    /// The start of the time range. The default is one hour before `to`.
     pub from: Option<Timestamp>,
-    /// By default now.
+    /// The end of the time range. The default is now.
     pub to: Option<Timestamp>,
 }
 
@@ -147,20 +147,20 @@ impl Request for QueueHistoryRequest {
     type Answer = QueueHistory;
 }
 
-/// The items that left a queue last.
+/// The items that most recently left a queue.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct LeftItemsRequest {
     pub path: ZnodePath,
-    /// Only those whose name contains this text, ignoring case.
+    /// Selects only the rows whose name contains this text, ignoring case.
     #[serde(default)]
     pub q: String,
-    /// Only the znodes of one returning item.
+    /// Returns only the znodes with this `chain` number, which all belong to one item that kept coming back.
     pub chain: Option<u64>,
-    /// Only those that had left by this time. By default now.
+    /// Returns only the items that had left by this time. The default is now.
     pub at: Option<Timestamp>,
-    /// The maximum number of items, 1 to 10,000. By default 100.
+    /// The maximum number of items, 1 to 10,000. The default is 100.
     pub limit: Option<u32>,
 }
 
@@ -175,9 +175,9 @@ impl Request for LeftItemsRequest {
 #[serde(deny_unknown_fields)]
 pub struct ItemWaitsRequest {
     pub path: ZnodePath,
-    /// By default one hour before `to`.
+    /// The start of the time range. The default is one hour before `to`.
     pub from: Option<Timestamp>,
-    /// By default now.
+    /// The end of the time range. The default is now.
     pub to: Option<Timestamp>,
 }
 
@@ -191,9 +191,9 @@ impl Request for ItemWaitsRequest {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct LoadHistoryRequest {
-    /// By default one hour before `to`.
+    /// The start of the time range. The default is one hour before `to`.
     pub from: Option<Timestamp>,
-    /// By default now.
+    /// The end of the time range. The default is now.
     pub to: Option<Timestamp>,
 }
 
@@ -207,15 +207,15 @@ impl Request for LoadHistoryRequest {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct ContentionRequest {
-    /// By default one hour before `to`.
+    /// The start of the time range. The default is one hour before `to`.
     pub from: Option<Timestamp>,
-    /// By default now.
+    /// The end of the time range. The default is now.
     pub to: Option<Timestamp>,
     #[serde(default)]
     pub by: ContentionBy,
     /// Counts only the locks of this family, such as `/locks/order-*`.
     pub family: Option<ZnodePath>,
-    /// The maximum number of rows, 1 to 10,000. By default 50.
+    /// The maximum number of rows, 1 to 10,000. The default is 50.
     pub limit: Option<u32>,
 }
 
@@ -229,27 +229,25 @@ impl Request for ContentionRequest {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct ContentionProfileRequest {
-    /// The path of a lock, or the pattern of a family, such as `/locks/order-*`. By default all locks.
+    /// The path of a lock, or the pattern of a family, such as `/locks/order-*`. The default is all locks.
     pub path: Option<ZnodePath>,
-    /// By default one hour before `to`.
+    /// The start of the time range. The default is one hour before `to`.
     pub from: Option<Timestamp>,
-    /// By default now.
+    /// The end of the time range. The default is now.
     pub to: Option<Timestamp>,
-    /// The start of a part of the range to which the figures and the ranking are limited. It is widened to whole bars of the chart.
-    /// If it is outside the range, the figures are unknown.
+    /// The start of a selection within the range. The figures and the ranking then cover only the selection, which is widened to whole bars of the chart. If the selection is outside the range, the figures are unknown.
     pub selected_from: Option<Timestamp>,
-    /// The end of that part. By default `to`.
+    /// The end of the selection. The default is `to`.
     pub selected_to: Option<Timestamp>,
-    /// Counts only the locks whose path, or one of whose clients or sessions, contains this text, ignoring case. The locks of a family
-    /// are then ranked one by one, unless the text has a `*`. With a `path`, it only limits the ranked keys.
+    /// A text to search for, ignoring case. Only locks that contain it in their path, a client or a session are counted. The locks of a family are then ranked one by one, unless the text has a `*`. If `path` is set, the text filters only the ranked `keys`.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub q: String,
-    /// Ranks the locks by the waiting that the client with this name has caused and suffered.
+    /// The name of a client. Locks are then ranked by how long this client waited and made others wait.
     pub client: Option<String>,
-    /// Whether to add the waiting over time.
+    /// Whether to include a chart of the waiting over time.
     #[serde(default)]
     pub chart: bool,
-    /// The maximum number of locks, and of clients, 1 to 10,000. By default 50.
+    /// The maximum number of locks, and of clients, 1 to 10,000. The default is 50.
     pub limit: Option<u32>,
 }
 
@@ -260,7 +258,7 @@ impl Request for ContentionProfileRequest {
 
 nothing_to_redact!(HistoryStep);
 
-// The pattern follows from the request, and a family with hidden members has no values.
+// Nothing needs redaction: the pattern comes from the request, and a family with hidden members gets no statistics.
 nothing_to_redact!(FamilyStatistics);
 
 impl Redact for RecordedPeriod {
@@ -296,7 +294,7 @@ impl Redact for ContentionProfile {
     }
 }
 
-/// Its contenders are only those that the reader may see.
+/// The timeline already has only the contenders that the reader may see.
 impl Redact for LockTimeline {
     fn redact(&mut self, reader: &dyn Reader) {
         self.gaps.redact(reader);

@@ -14,10 +14,10 @@ use crate::{LockFamily, Timestamp, ZnodePath};
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct LocksRequest {
-    /// Only those whose path, identity or session contains this text, ignoring case.
+    /// Selects only the rows whose path, identity or session contains this text, ignoring case.
     #[serde(default)]
     pub q: String,
-    /// Leave out the groups of members, which have nothing to hold.
+    /// Whether to omit membership groups, whose members neither hold nor wait.
     #[serde(default)]
     pub without_groups: bool,
     /// Leave out the members of families, unless they have a problem. `locks/families` lists the families.
@@ -27,11 +27,11 @@ pub struct LocksRequest {
     pub family: Option<ZnodePath>,
     #[serde(default)]
     pub sort: LockSort,
-    /// The maximum number of rows, 1 to 10,000. By default 500.
+    /// The maximum number of rows, 1 to 10,000. The default is 500.
     pub limit: Option<u32>,
-    /// `next` of the page before.
+    /// The value of `next` from the previous page.
     pub after: Option<String>,
-    /// A time in the past. By default now.
+    /// A time in the past. The default is now.
     pub at: Option<Timestamp>,
 }
 
@@ -45,7 +45,7 @@ impl Request for LocksRequest {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct FamiliesRequest {
-    /// A time in the past. By default now.
+    /// A time in the past. The default is now.
     pub at: Option<Timestamp>,
 }
 
@@ -60,7 +60,7 @@ impl Request for FamiliesRequest {
 #[serde(deny_unknown_fields)]
 pub struct LockRequest {
     pub path: ZnodePath,
-    /// A time in the past. By default now.
+    /// A time in the past. The default is now.
     pub at: Option<Timestamp>,
 }
 
@@ -74,7 +74,7 @@ impl Request for LockRequest {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct DeadlocksRequest {
-    /// A time in the past. By default now.
+    /// A time in the past. The default is now.
     pub at: Option<Timestamp>,
 }
 

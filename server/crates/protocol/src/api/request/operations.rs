@@ -1,4 +1,4 @@
-//! Planned, running and finished actions and jobs. The rules of all clusters that one touches apply to it.
+//! Planned, running and finished actions and jobs. An operation is subject to the access rules of every cluster that it touches.
 
 use serde::{Deserialize, Serialize};
 
@@ -23,9 +23,9 @@ impl Request for OperationsRequest {
 pub struct OperationRequest {
     /// The ID of the operation, or the digest of its plan.
     pub id: String,
-    /// `next` of the page before.
+    /// The value of `next` from the previous page.
     pub after: Option<u32>,
-    /// The maximum number of results, 1 to 10,000. By default 100.
+    /// The maximum number of results, 1 to 10,000. The default is 100.
     pub limit: Option<u32>,
 }
 
@@ -34,16 +34,16 @@ impl Request for OperationRequest {
     type Answer = OperationBody;
 }
 
-/// A page of the changes of a job on trees.
+/// A page of the znode changes that a job plans.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct PlannedChangesRequest {
     /// The ID of the operation, or the digest of its plan.
     pub id: String,
-    /// `next` of the page before.
+    /// The value of `next` from the previous page.
     pub after: Option<u32>,
-    /// The maximum number of changes, 1 to 10,000. By default 100.
+    /// The maximum number of changes, 1 to 10,000. The default is 100.
     pub limit: Option<u32>,
 }
 

@@ -9,24 +9,24 @@ use crate::history::{Incident, IncidentPage};
 use crate::stream::view::FindingList;
 use crate::{FindingCode, Severity, Timestamp, ZnodePath};
 
-/// The open problems by harm, then the others.
+/// Lists the open problems, the most harmful first, followed by the other problems.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct ProblemsRequest {
-    /// Only the open ones, or only the others.
+    /// If true, returns only open problems. If false, returns only problems that are not open.
     pub open: Option<bool>,
-    /// The code of the cause or of a symptom.
+    /// Selects only the problems whose cause or one of whose symptoms has this code.
     pub code: Option<FindingCode>,
-    /// The lowest severity.
+    /// The minimum severity of the listed problems.
     pub severity: Option<Severity>,
-    /// Only those at or below this znode.
+    /// Returns only the problems at or below this znode.
     pub path: Option<ZnodePath>,
     /// A part of the title, or of a client's name, address or session.
     pub q: Option<String>,
-    /// A time in the past. By default now.
+    /// A time in the past. The default is now.
     pub at: Option<Timestamp>,
-    /// The maximum number of rows, 1 to 10,000. By default 100.
+    /// The maximum number of rows, 1 to 10,000. The default is 100.
     pub limit: Option<u32>,
 }
 
@@ -40,9 +40,9 @@ impl Request for ProblemsRequest {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct ProblemRequest {
-    /// The key of a symptom leads to its cause. `incident:17` selects that incident instead of the newest.
+    /// The key of the problem. The key of a symptom selects the problem that causes it. A key such as `incident:17` selects that incident instead of the newest.
     pub key: String,
-    /// A time in the past. By default now.
+    /// A time in the past. The default is now.
     pub at: Option<Timestamp>,
 }
 
@@ -57,9 +57,9 @@ impl Request for ProblemRequest {
 #[serde(deny_unknown_fields)]
 pub struct FindingsRequest {
     pub code: Option<FindingCode>,
-    /// The maximum number of rows, 1 to 10,000. By default 500.
+    /// The maximum number of rows, 1 to 10,000. The default is 500.
     pub limit: Option<u32>,
-    /// A time in the past. By default now.
+    /// A time in the past. The default is now.
     pub at: Option<Timestamp>,
 }
 
@@ -73,13 +73,13 @@ impl Request for FindingsRequest {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct IncidentsRequest {
-    /// Only the open ones, or only the others.
+    /// If true, returns only open incidents. If false, returns only incidents that are not open.
     pub open: Option<bool>,
-    /// Only those at or below this znode.
+    /// Returns only the incidents at or below this znode.
     pub path: Option<ZnodePath>,
-    /// `next` of the page before.
+    /// The value of `next` from the previous page.
     pub before: Option<u64>,
-    /// The maximum number of rows, 1 to 10,000. By default 100.
+    /// The maximum number of rows, 1 to 10,000. The default is 100.
     pub limit: Option<u32>,
 }
 

@@ -13,16 +13,16 @@ use crate::{Item, Timestamp, ZnodePath};
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct QueuesRequest {
-    /// Only those whose path contains this text, ignoring case.
+    /// Selects only the rows whose path contains this text, ignoring case.
     #[serde(default)]
     pub q: String,
     #[serde(default)]
     pub sort: QueueSort,
-    /// The maximum number of rows, 1 to 10,000. By default 500.
+    /// The maximum number of rows, 1 to 10,000. The default is 500.
     pub limit: Option<u32>,
-    /// `next` of the page before.
+    /// The value of `next` from the previous page.
     pub after: Option<String>,
-    /// A time in the past. By default now.
+    /// A time in the past. The default is now.
     pub at: Option<Timestamp>,
 }
 
@@ -52,9 +52,9 @@ impl Request for QueueRequest {
 #[serde(deny_unknown_fields)]
 pub struct QueueItemsRequest {
     pub path: ZnodePath,
-    /// The name of the last item of the page before.
+    /// The name of the last item of the previous page.
     pub after: Option<String>,
-    /// The maximum number of rows, 1 to 10,000. By default 100.
+    /// The maximum number of rows, 1 to 10,000. The default is 100.
     pub limit: Option<u32>,
     /// A time in the past, if the source has the capability `past_tree`.
     pub at: Option<Timestamp>,

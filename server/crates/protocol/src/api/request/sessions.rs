@@ -13,12 +13,12 @@ use crate::{SessionId, SessionSource, Timestamp};
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct SessionsRequest {
-    /// Only those whose id, client, identity or lock contains this text, ignoring case.
+    /// Selects only the rows whose id, client, identity or lock contains this text, ignoring case.
     #[serde(default)]
     pub q: String,
-    /// The maximum number of rows, 1 to 10,000. By default 500.
+    /// The maximum number of rows, 1 to 10,000. The default is 500.
     pub limit: Option<u32>,
-    /// A time in the past. By default now.
+    /// A time in the past. The default is now.
     pub at: Option<Timestamp>,
 }
 
@@ -33,7 +33,7 @@ impl Request for SessionsRequest {
 #[serde(deny_unknown_fields)]
 pub struct SessionRequest {
     pub session: SessionId,
-    /// A time in the past. By default now.
+    /// A time in the past. The default is now.
     pub at: Option<Timestamp>,
 }
 
@@ -57,7 +57,7 @@ impl Request for SessionSourcesRequest {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct WaitsRequest {
-    /// A time in the past. By default now.
+    /// A time in the past. The default is now.
     pub at: Option<Timestamp>,
 }
 

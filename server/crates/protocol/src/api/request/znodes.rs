@@ -28,7 +28,7 @@ impl Request for NodeRequest {
 
 impl NodeRequest {
     pub const DEFAULT_BYTES: usize = 256 * 1024;
-    /// Larger data can only be downloaded.
+    /// The maximum value of `bytes`. Larger data can only be downloaded.
     pub const MAX_BYTES: usize = 16 * 1024 * 1024;
 }
 
@@ -47,7 +47,7 @@ impl Request for NodeDataRequest {
     type Answer = Download;
 }
 
-/// Up to 1,000 earlier values of a znode that the console has seen, the newest first. Also for a deleted znode.
+/// Up to 1,000 earlier values of a znode that the console has seen, the newest first. The znode may have been deleted.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
@@ -81,7 +81,7 @@ impl Request for DeletedZnodeRequest {
 #[serde(deny_unknown_fields)]
 pub struct ChildrenRequest {
     pub path: ZnodePath,
-    /// Only those whose name contains this text, ignoring case.
+    /// Selects only the rows whose name contains this text, ignoring case.
     #[serde(default)]
     pub q: String,
     #[serde(default)]
@@ -89,9 +89,9 @@ pub struct ChildrenRequest {
     /// Whether to include the beginning of their data.
     #[serde(default)]
     pub values: bool,
-    /// `next` of the page before.
+    /// The value of `next` from the previous page.
     pub after: Option<String>,
-    /// The maximum number of rows, 1 to 10,000. By default 500.
+    /// The maximum number of rows, 1 to 10,000. The default is 500.
     pub limit: Option<u32>,
     /// A time in the past, if the source has the capability `past_tree`.
     pub at: Option<Timestamp>,
@@ -102,19 +102,19 @@ impl Request for ChildrenRequest {
     type Answer = ChildrenBody;
 }
 
-/// A page of the znodes that match a search. It ends after 250 ms, and may then be empty.
+/// A page of the znodes that match a search. The search stops after 250 ms, so a page may be empty although more pages follow.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct SearchRequest {
-    /// At most 1,024 bytes.
+    /// The search query, at most 1,024 bytes.
     pub q: String,
     /// Whether data that is longer than 4,096 bytes is read from ZooKeeper.
     #[serde(default)]
     pub all_data: bool,
-    /// `next` of the page before.
+    /// The value of `next` from the previous page.
     pub after: Option<String>,
-    /// The maximum number of rows, 1 to 10,000. By default 100.
+    /// The maximum number of rows, 1 to 10,000. The default is 100.
     pub limit: Option<u32>,
     /// A time in the past, if the source has the capability `past_tree`.
     pub at: Option<Timestamp>,
@@ -131,7 +131,7 @@ impl Request for SearchRequest {
 #[serde(deny_unknown_fields)]
 pub struct ExportRequest {
     pub path: ZnodePath,
-    /// Whether to include ACLs. By default for up to 10,000 znodes.
+    /// Whether to include ACLs. By default they are included for up to 10,000 znodes.
     pub acl: Option<bool>,
     /// A time in the past, if the source has the capability `past_tree`.
     pub at: Option<Timestamp>,
@@ -144,9 +144,9 @@ pub struct ExportRequest {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct SelectionExport {
-    /// At most 1,000 paths. A path below another one counts once.
+    /// The roots of the subtrees to export, at most 1,000. A subtree inside another selected subtree is exported once.
     pub trees: Vec<ZnodePath>,
-    /// Whether to include ACLs. By default for up to 10,000 znodes.
+    /// Whether to include ACLs. By default they are included for up to 10,000 znodes.
     pub acl: Option<bool>,
     /// A time in the past, if the source has the capability `past_tree`.
     pub at: Option<Timestamp>,

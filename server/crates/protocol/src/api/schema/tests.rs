@@ -13,7 +13,7 @@ use crate::{Bytes, RecipeNames, SessionId, Timestamp, ZnodePath, Zxid};
 
 pub(super) type Entry = (&'static str, fn(&mut SchemaGenerator) -> Schema);
 
-/// For types that implement `Serialize` by hand.
+/// Implements `JsonSchema` for a type that implements `Serialize` by hand.
 macro_rules! schema {
     ($name:ident, $schema:tt) => {
         impl JsonSchema for $name {
@@ -49,7 +49,7 @@ fn generate(entries: &[Entry], generator: &mut SchemaGenerator) -> Map<String, V
     entries.iter().map(entry).collect()
 }
 
-/// One line for each schema, so that changes of different types merge.
+/// Formats a section of the file with one line for each schema, so that changes to different types merge without conflicts.
 fn section(name: &str, schemas: &Map<String, Value>) -> String {
     let lines: Vec<String> = schemas
         .iter()
