@@ -17,7 +17,7 @@ pub enum TreeSource {
         upload: String,
     },
     Subtree {
-        /// By default the cluster of the target.
+        /// The cluster of the source. The default is the cluster of the target.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         cluster: Option<String>,
         path: ZnodePath,
@@ -29,13 +29,13 @@ pub enum TreeSource {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Upload {
     pub id: String,
-    /// The path of its top znode when it was exported.
+    /// The path that the root of the subtree had when it was exported.
     pub path: ZnodePath,
-    /// The cluster from which it was exported. `None` for a file of another tool.
+    /// The cluster from which the export was made. `None` for a file of another tool.
     pub cluster: Option<String>,
-    /// `None` for a file of another tool.
+    /// When the export was made. `None` for a file of another tool.
     pub exported_at: Option<Timestamp>,
-    /// Including ephemeral ones.
+    /// The number of znodes, including ephemeral ones.
     pub znodes: u64,
     pub has_acls: bool,
 }
@@ -51,7 +51,7 @@ struct FolderEntry {
 }
 
 impl FolderUpload {
-    /// `content` is `None` for a folder. Those that contain a file need not be added.
+    /// Adds a file, or a folder if `content` is `None`. Folders that contain a file need not be added.
     pub fn add(&mut self, path: ZnodePath, content: Option<Bytes>) {
         self.0.insert(path, FolderEntry { content });
     }
@@ -64,9 +64,9 @@ pub struct Comparison {
     /// The path of the top znode in the source.
     pub source_path: ZnodePath,
     pub counts: ComparisonCounts,
-    /// If not, znodes that count as the same may have different ACLs.
+    /// Whether ACLs were compared. If not, znodes that count as the same may have different ACLs.
     pub acls_compared: bool,
-    /// Depth first: each znode comes before its children.
+    /// The differences in depth-first order: each znode comes before its children.
     pub items: Vec<ZnodeDifference>,
     /// The value of `after` for the next page. `None` on the last page.
     pub next: Option<u32>,
@@ -78,13 +78,13 @@ pub struct Comparison {
 pub struct ComparisonCounts {
     pub only_in_source: u64,
     pub only_in_target: u64,
-    /// With different data, a different ACL, or both.
+    /// The number of znodes with different data, a different ACL, or both.
     pub different: u64,
-    /// On both sides, but masked or unreadable on at least one.
+    /// The number of znodes that exist on both sides, but are masked or unreadable on at least one.
     pub unknown: u64,
-    /// Otherwise the same, but with a lower sequence counter in the target.
+    /// The number of znodes that differ only in having a lower sequence counter in the target.
     pub lower_counter: u64,
-    /// The number of subtrees that are left out on at least one side. The znodes below their tops are in no count.
+    /// The number of subtrees that are left out on at least one side. The znodes below their roots are not counted anywhere.
     pub left_out: u64,
     pub same: u64,
 }
@@ -93,7 +93,7 @@ pub struct ComparisonCounts {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ZnodeDifference {
-    /// Its path in the target, also if it exists only in the source.
+    /// The path of the znode in the target, even if it exists only in the source.
     pub path: ZnodePath,
     pub kind: DifferenceKind,
 }
@@ -105,15 +105,15 @@ pub struct ZnodeDifference {
 pub enum DifferenceKind {
     OnlyInSource,
     OnlyInTarget,
-    /// Null differs from empty data.
+    /// The data differs. Null data and empty data count as different.
     Data,
     Acl,
     DataAndAcl,
-    /// The next sequential child would get a lower number in the target, even with the children that the target lacks.
+    /// The next sequential child would get a lower number in the target, even after the missing children have been created there.
     Counter,
-    /// It is masked or unreadable on at least one side.
+    /// The znode is masked or unreadable on at least one side.
     Unknown,
-    /// The znodes below it are left out on at least one side, and are not compared. If the znode itself differs, it is listed twice.
+    /// The descendants of the znode are left out on at least one side, and are not compared. If the znode itself differs, it is listed twice.
     LeftOut,
 }
 
@@ -130,9 +130,9 @@ pub struct ComparedZnode {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ZnodeContent {
     pub path: ZnodePath,
-    /// `None` if it is masked or unreadable.
+    /// The data of the znode. `None` if it is masked or unreadable.
     pub data: Option<ShownData>,
-    /// `None` if it is unknown. Only administrators get the hashes of passwords.
+    /// The ACL of the znode, or `None` if it is unknown. Only administrators get the password hashes.
     pub acl: Option<Vec<AclEntry>>,
 }
 
@@ -140,14 +140,14 @@ pub struct ZnodeContent {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ShownData {
-    /// `None` for null data. It may be only the start.
+    /// The data, which may be truncated. `None` for null data.
     pub bytes: Option<Bytes>,
     /// The size of the whole data in bytes.
     pub size: u32,
 }
 
 impl ShownData {
-    /// `None` is null data.
+    /// Wraps the complete data of a znode. `None` stands for null data.
     pub fn whole(data: Option<&[u8]>) -> Self {
         Self {
             bytes: data.map(|data| Bytes(data.to_vec())),

@@ -15,7 +15,7 @@ use crate::{Lock, Timestamp, ZnodePath};
 pub struct LockFamily {
     /// The path of the members with `*` in place of each number or id in their name, such as `/locks/order-*`.
     pub pattern: ZnodePath,
-    /// The number of members that exist, including the empty directories that lists omit. 0 if ZooKeeper has just removed all empty directories.
+    /// The number of locks in the family, including the empty directories that lists omit. It can be 0 if ZooKeeper has just removed all empty directories.
     pub locks: u32,
     /// The number of members that are held.
     pub held: u32,
@@ -23,12 +23,11 @@ pub struct LockFamily {
     pub contended: u32,
     /// The number of waiters of all members. Not meaningful unless `waiters_are_known`.
     pub waiter_count: u32,
-    /// False if the waiters of its locks create no znodes.
+    /// Whether the waiters can be counted. False if waiters at these locks create no znodes.
     pub waiters_are_known: bool,
     /// When the oldest waiter of any member queued.
     pub waiting_since: Option<Timestamp>,
-    /// Acquisitions per second of all members, also of those that no longer exist. Measured like the rate of a lock. Also `None` if
-    /// the policy may hide members from the reader.
+    /// The acquisitions per second of all members, including members that no longer exist. It is measured like the rate of a lock, and is also `None` if the policy may hide members from the reader.
     pub rate: Option<f64>,
     /// The level of the worst problem of a member.
     pub harm_level: HarmLevel,
@@ -37,7 +36,7 @@ pub struct LockFamily {
 }
 
 impl LockFamily {
-    /// The order of two families in a list. Never equal, because the pattern decides last.
+    /// The order of two families in a list. Ties are broken by pattern.
     pub fn order(&self, other: &Self, sort: LockSort) -> Ordering {
         (self.sort_key(sort), &self.pattern).cmp(&(other.sort_key(sort), &other.pattern))
     }

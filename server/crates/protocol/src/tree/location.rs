@@ -9,15 +9,15 @@ use crate::ZnodePath;
 use crate::access::redact::Reader;
 use crate::zookeeper::address::routable_host;
 
-/// The name behind the address of a session. It has no name if later evidence has contradicted the first.
+/// The host or pod behind the address of a session. Both are removed if later evidence contradicts the first look-up.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Location {
     pub address: IpAddr,
     pub source: AddressSource,
-    /// The znode that the session created while it had the address. A reader gets the location only if it is neither masked nor hidden.
+    /// The znode that the session created while it had the address. A reader gets the location only if this znode is neither masked nor hidden.
     pub znode: ZnodePath,
-    /// From reverse DNS. `null` if the pod is known.
+    /// The host name from reverse DNS. `null` if the pod is known.
     pub host: Option<String>,
     /// The only pod that had the address when the znode was created.
     pub pod: Option<Pod>,
@@ -28,9 +28,9 @@ pub struct Location {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum AddressSource {
-    /// The client has written it into its znode, as Curator does.
+    /// The client has written the address into its znode, as Curator does.
     Znode,
-    /// A server has reported it. It may be that of a proxy.
+    /// A server has reported the address of the connection, which may belong to a proxy.
     Connection,
 }
 
@@ -41,10 +41,10 @@ pub struct Pod {
     pub name: String,
     pub namespace: String,
     pub node: Option<String>,
-    /// Its own addresses and those of its node, from which its connections can come.
+    /// The addresses from which the pod's connections can come: its own and its node's.
     #[serde(default)]
     pub source_addresses: Vec<IpAddr>,
-    /// Whether the console has seen that it was deleted or has finished. Another pod may have its name now.
+    /// Whether the console has seen that the pod was deleted or has finished. Another pod may have its name now.
     #[serde(default)]
     pub has_ended: bool,
 }
@@ -56,8 +56,7 @@ impl Location {
         pod.or(self.host.as_deref())
     }
 
-    /// The address of the client's connection (`HOST:PORT`), if it belongs to neither the pod nor its node. The client may then run
-    /// elsewhere, because other Kubernetes clusters use the same addresses for their pods.
+    /// Returns the IP address of the client's connection (`HOST:PORT`) if it belongs to neither the pod nor its node. The client may then run elsewhere, because other Kubernetes clusters use the same addresses for their pods.
     pub fn foreign_address(&self, connection: Option<&str>) -> Option<IpAddr> {
         let pod = self.pod.as_ref()?;
         let address = routable_host(connection?)?;
@@ -70,21 +69,20 @@ impl Location {
 }
 
 impl Pod {
-    /// The shell command that stops it.
+    /// Returns the shell command that deletes the pod.
     pub fn delete_command(&self) -> String {
         format!("kubectl delete pod {} -n {}", self.name, self.namespace)
     }
 }
 
-/// `NAMESPACE/NAME`.
+/// Formats the pod as `NAMESPACE/NAME`.
 impl fmt::Display for Pod {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}/{}", self.namespace, self.name)
     }
 }
 
-/// Whether a text has only letters, digits, `-`, `_` and `.`, and begins with a letter or a digit. A shell takes such a name for one
-/// argument, and no command for an option.
+/// Returns whether a text has only letters, digits, `-`, `_` and `.`, and begins with a letter or a digit. Such a name is safe in a shell command: it is a single argument, and cannot be mistaken for an option.
 pub fn is_dns_name(text: &str) -> bool {
     const MAX_LENGTH: usize = 253;
 

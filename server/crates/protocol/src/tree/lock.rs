@@ -27,11 +27,11 @@ pub struct Lock {
     /// The pattern of its family, such as `/locks/order-*`, if lists show the family as one row.
     pub family: Option<ZnodePath>,
     pub kind: LockKind,
-    /// Why it is taken for this kind.
+    /// The evidence that this is a lock and not an election, or the reverse.
     pub kind_evidence: KindEvidence,
     /// The libraries that create such locks.
     pub recipe: RecipeNames,
-    /// The application that owns it, such as `Kafka`.
+    /// The application that owns the lock, such as `Kafka`.
     pub application: Option<String>,
     /// How certain the recognition is.
     pub confidence: Confidence,
@@ -41,8 +41,7 @@ pub struct Lock {
     pub holders: Vec<Member>,
     /// The first waiters, the next holder first.
     pub waiters: Vec<Member>,
-    /// The first waiters of a lock of one znode: the sessions that have held it before, and watch it now. The console knows them only
-    /// while the lock has an incident, or while its page is open.
+    /// The first waiters of a single-znode lock: the sessions that have held the lock before and now watch it. The console knows them only while the lock has an incident, or while its page is open.
     #[serde(default)]
     pub watchers: Vec<Watcher>,
     /// The number of all holders.
@@ -51,31 +50,28 @@ pub struct Lock {
     pub waiter_count: u32,
     /// Whether waiters create no znodes, as at a lock of one znode. Any number of clients may then be waiting.
     pub waiters_unknown: bool,
-    /// The number of contenders that wait for it, directly or through other locks. At least `blocked`.
+    /// The number of contenders that wait for this lock, directly or through other locks. It includes the lock's own waiters.
     pub blocked_total: u32,
-    /// Whether it is in the cycle of a confirmed deadlock.
+    /// Whether the lock is in the cycle of a confirmed deadlock.
     pub deadlocked: bool,
-    /// The level of the problem that it has, or behind which its holder waits.
+    /// The level of the lock's own problem, or of the problem that blocks its holder.
     pub harm_level: HarmLevel,
-    /// When the first holder acquired the lock, if the console saw it. Otherwise when it queued, which is all that ZooKeeper stores.
-    /// With more than 16 holders it may be later than the acquisition.
+    /// When the first holder acquired the lock. If the console did not see that, this is when the holder queued, which is all that ZooKeeper stores. With more than 16 holders, the time may be later than the acquisition.
     pub held_since: Option<Timestamp>,
     /// Whether the console saw the first holder acquire.
     pub held_seen: bool,
-    /// The median of its last holds, in milliseconds. Siblings whose names differ only in a number or id share it. `None` in an
-    /// election, and before five holds were recorded unless there is an estimate.
+    /// The median of the lock's recent hold times, in milliseconds. Sibling locks whose names differ only in a number or id share one value. `None` for an election, and until five holds are recorded or an estimate exists.
     pub usual_hold_ms: Option<u32>,
-    /// Whether `usual_hold_ms` is instead an upper bound for the mean hold, from the age and the counters of the directory.
+    /// Whether `usual_hold_ms` is an estimate instead of a median. The estimate is an upper bound for the mean hold, computed from the age and the counters of the directory.
     pub usual_hold_estimated: bool,
-    /// For the present hold, or for one that begins now. `None` if no hold is too long, as in an election.
+    /// The time limit for the current hold, or for a hold that would begin now. `None` if holds may last forever, as in an election.
     pub hold_limit: Option<TimeLimit>,
     pub blame: Blame,
     /// When the first waiter queued. `None` in an election, whose standbys are not blocked.
     pub waiting_since: Option<Timestamp>,
-    /// Acquisitions per second over the last 30 seconds, each counted when its hold ends. Includes holds that were too short to be
-    /// seen. `None` until it is measured, in a recording, in an election, and if no directory counts the holders.
+    /// Acquisitions per second over the last 30 seconds, each counted when its hold ends. Holds that were too short to be seen are included. `None` until the rate is measured, in a recording, for an election, and if the lock has no directory whose counters reveal the acquisitions.
     pub rate: Option<f64>,
-    /// Why actions on it are disabled. For example, it belongs to an application that a release would harm.
+    /// Why actions on the lock are disabled. For example, a release would harm the application that owns the lock.
     pub protection: Option<Box<Statement<Protection>>>,
     pub findings: Vec<Finding>,
 }
@@ -85,24 +81,24 @@ pub struct Lock {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum KindEvidence {
-    /// The configuration or an operator has declared it.
+    /// The configuration or an operator has declared the kind.
     Declaration,
-    /// The description of its application.
+    /// The kind is known from the description of the application that owns the lock.
     Application,
-    /// The names of its znodes.
+    /// The names of the znodes show the kind.
     #[default]
     Layout,
-    /// The whole name of its directory or of the parent says election.
+    /// The whole name of the directory, or of its parent, indicates an election.
     Name,
-    /// It has changed hands ten times between clients that came back for another turn, so it is a lock.
+    /// The lock has changed hands ten times between clients that later came back for it, so it is not an election.
     Handovers,
-    /// Most of its last holds were short, so it is a lock.
+    /// Most of the recent holds were short, so this is a lock.
     ShortHolds,
-    /// The age and the counters of its directory show that it used to change hands quickly, so it is a lock.
+    /// The age and the counters of the directory show that it used to change hands quickly, so this is a lock.
     Counters,
-    /// It has go-zookeeper's layout, and its holder has written to the directory, as Vault's leader does.
+    /// The directory has go-zookeeper's layout, and the holder has written to it, as Vault's leader does.
     HolderWrites,
-    /// Locks and elections both create these znodes. It is shown as a mutex, and a long hold is never more than a warning.
+    /// There is no evidence, because locks and elections both create such znodes. The directory is shown as a mutex, and a long hold is never more than a warning.
     Missing,
 }
 
@@ -114,33 +110,33 @@ pub struct Member {
     pub path: ZnodePath,
     /// The name of its znode.
     pub name: String,
-    /// How it holds the lock.
+    /// The mode in which the contender holds or requests the lock.
     pub mode: LockMode,
-    /// The session that owns it. `None` for a persistent znode, and if the console may not read the znode and no server named its owner.
+    /// The session that owns the znode. `None` if the znode is persistent, or if the console may not read it and no server has reported its owner.
     pub session: Option<SessionId>,
-    /// The client's name, from this znode or from others of its session. The name of its location replaces a mere address.
+    /// The client's name, from this znode or from other znodes of its session. If that name is only an address, the name of the pod or host is used instead.
     pub identity: Option<String>,
-    /// Not sent, because a member comes from a view of the znodes that its reader may see.
+    /// Where `identity` came from. This field is not sent, because a member is already built only from znodes that the reader may see.
     #[serde(skip)]
     pub name_sources: NameSources,
     /// The address of the client, if a server reported it.
     pub client: Option<String>,
     /// The client's pod or host, if a look-up has found one.
     pub location: Option<Box<Location>>,
-    /// When it queued.
+    /// When the contender queued.
     pub created: Timestamp,
-    /// Its sequence number, if the recipe has any.
+    /// The sequence number of the znode, if the recipe uses sequential znodes.
     pub sequence: Option<i32>,
     /// The transaction that created the znode.
     pub czxid: Zxid,
     /// The data version of the znode; -2 if ZooKeeper withholds its stat. `created` is then when the console first saw it.
     pub version: i32,
-    /// The znode for which it waits, by the rule of its library.
+    /// The znode for which the contender waits, according to the algorithm of its library.
     pub waits_for: Option<ZnodePath>,
-    /// Whether the servers report that its session watches `waits_for`. Only set in the answer about one lock. False proves nothing.
+    /// Whether the servers report that the contender's session watches `waits_for`. Only the answer about a single lock sets this. False does not prove that there is no watch.
     pub is_watch_reported: bool,
     pub state: MemberState,
-    /// The age of its znode in milliseconds. Only in HTTP answers: postcard, which the stream uses, cannot leave out fields.
+    /// The age of the znode in milliseconds. Only HTTP answers have this field, because the stream's postcard encoding cannot omit fields.
     #[serde(skip_deserializing, skip_serializing_if = "Option::is_none")]
     pub age_ms: Option<u64>,
 }
@@ -171,17 +167,16 @@ impl From<&Member> for Target {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum LockMode {
-    /// As the only holder.
+    /// The contender holds the lock alone.
     #[default]
     Exclusive,
-    /// As the writer of a read/write lock. It sorts before a reader with the same number, which Curator creates for a
-    /// downgrade.
+    /// The contender is the writer of a read/write lock. A writer sorts before a reader with the same sequence number, which Curator creates for a downgrade.
     Write,
-    /// As a reader of a read/write lock.
+    /// The contender is a reader of a read/write lock.
     Read,
     /// One of the leases of a semaphore.
     Lease,
-    /// As a candidate for an election.
+    /// The contender is a candidate in an election.
     Candidate,
 }
 
@@ -195,7 +190,7 @@ pub enum MemberState {
     Holding,
     #[default]
     Waiting,
-    /// Next to hold a Curator semaphore: its lease exists, but waits for a free slot.
+    /// The contender is next in line at a Curator semaphore: its lease znode exists, but it waits for a free slot.
     Pending,
     /// Neither holds nor waits, like a member of a group.
     Present,
@@ -206,17 +201,17 @@ pub enum MemberState {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum LockSort {
-    /// Those with a problem first, the worst first, then all others by path. A lock keeps its place when it changes hands.
+    /// Locks with a problem come first, the worst first, and the rest are sorted by path. A lock keeps its place when it changes hands.
     #[default]
     Worst,
-    /// Those that have been held longest first.
+    /// The locks that have been held longest come first.
     Held,
-    /// Those with the longest wait first, then those that have been held longest.
+    /// The locks with the longest wait come first, then the locks that have been held longest.
     Waiting,
     Path,
 }
 
-/// The part of the list in which a lock is shown, in the order of these parts.
+/// The section of the list in which a lock is shown. The variants are in display order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum LockSection {
     /// Locks and elections with a problem.
@@ -228,7 +223,7 @@ pub enum LockSection {
 }
 
 impl Member {
-    /// Adds its age at a time, for an HTTP answer.
+    /// Sets `age_ms` as of the time `now`, for an HTTP answer.
     #[must_use]
     pub fn with_age(self, now: Timestamp) -> Self {
         Self {
@@ -237,8 +232,7 @@ impl Member {
         }
     }
 
-    /// The order of contenders: pending leases first, which have numbers of their own. Then by sequence number, a writer before a
-    /// reader with the same number, or else by creation.
+    /// Compares two contenders by their place in line. Pending leases come first, because they have their own numbering. The rest are sorted by sequence number, with a writer before a reader of the same number, or else by creation.
     pub fn order(&self, other: &Self) -> Ordering {
         let key = |member: &Self| {
             (
@@ -268,25 +262,25 @@ impl Client {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Blame {
-    /// Their znodes, the worst first.
+    /// The znodes of the blamed holders, the worst first.
     pub holders: Vec<ZnodePath>,
-    /// At least a warning. `None` if no holder is to blame.
+    /// The severity of the blame, which is at least a warning. `None` if no holder is to blame.
     pub severity: Option<Severity>,
-    /// Whether the waiters are known to be blocked by them. Those of a possible election may be standbys.
+    /// Whether the waiters are known to be blocked by these holders. The waiters of a possible election may only be standbys.
     pub are_waiters_blocked: bool,
-    /// Why they may block nobody after all. That a lock may be shared is also said while no holder is to blame.
+    /// Why the holders may not be blocking anyone after all. The doubt that the lock may be shared is set even if no holder is to blame.
     pub doubt: Option<HoldDoubt>,
 }
 
 impl Blame {
-    /// `None` unless this holder is to blame.
+    /// Returns the severity if this holder is to blame, and otherwise `None`.
     pub fn severity_of(&self, holder: &ZnodePath) -> Option<Severity> {
         self.severity.filter(|_| self.holders.contains(holder))
     }
 }
 
 impl Lock {
-    /// The order of two locks in a list. Never equal, because the path decides last.
+    /// The order of two locks in a list. Ties are broken by path.
     pub fn order(&self, other: &Self, sort: LockSort) -> Ordering {
         (self.sort_key(sort), &self.path).cmp(&(other.sort_key(sort), &other.path))
     }
@@ -311,12 +305,12 @@ impl Lock {
         self.harm_level.is_problem()
     }
 
-    /// Whether it is a known election without a problem.
+    /// Returns whether this is a known election without a problem.
     pub fn is_quiet_election(&self) -> bool {
         self.section() == LockSection::Elections
     }
 
-    /// False if its waiters create no znodes, so that [`Self::waiter_count`] says nothing.
+    /// Returns false if waiters at this lock create no znodes, in which case [`Self::waiter_count`] is not meaningful.
     pub fn waiters_are_known(&self) -> bool {
         !self.waiters_unknown
     }
@@ -326,12 +320,12 @@ impl Lock {
         Some(self.waiter_count).filter(|count| *count > 0 || self.waiters_are_known())
     }
 
-    /// Whether no client holds it. A lease that has ended is free, although [`Self::holders`] still has its last holder.
+    /// Returns whether no client holds the lock. A lease that has ended is free, although [`Self::holders`] still has its last holder.
     pub fn is_free(&self) -> bool {
         self.held_by == 0
     }
 
-    /// `None` if the lock [is free](Self::is_free).
+    /// Returns the first holder, or `None` if the lock [is free](Self::is_free).
     pub fn first_holder(&self) -> Option<&Member> {
         if self.is_free() {
             return None;
@@ -340,7 +334,7 @@ impl Lock {
         self.holders.first()
     }
 
-    /// How long the first holder has held it. `None` if it is free, or if that is unknown.
+    /// Returns how long the first holder has held the lock, or `None` if the lock is free or the time is unknown.
     pub fn time_held(&self) -> Option<Elapsed> {
         let has_stats = self.holders.iter().all(Member::has_stat);
         HoldStart::of_first(self.kind, self.held_seen, has_stats).time_held(self.held_since?)

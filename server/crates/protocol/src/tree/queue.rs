@@ -28,17 +28,17 @@ pub struct Queue {
     pub kind: QueueKind,
     /// The libraries that create such queues.
     pub recipe: RecipeNames,
-    /// The application that owns it, such as `ClickHouse`.
+    /// The application that owns the queue, such as `ClickHouse`.
     pub application: Option<String>,
     /// How certain the recognition is.
     pub confidence: Confidence,
-    /// `None` for dead letters, and in the recordings of older versions.
+    /// How the queue is doing. `None` for dead letters, and in the recordings of older versions.
     pub state: Option<QueueState>,
-    /// When it will be empty, in whole minutes from now. Only while it catches up at a steady rate.
+    /// The estimated number of minutes until the queue is empty. Set only while the backlog shrinks at a steady rate.
     pub empty_in_minutes: Option<u64>,
     /// The time from one batch to the next, while it drains in batches.
     pub batch_interval_ms: Option<u64>,
-    /// The median time for which consumers had the last items. `None` while too few claims are known.
+    /// The median duration of the recent claims. `None` while too few claims are known.
     pub usual_claim_ms: Option<u32>,
     /// The number of items, including taken ones.
     pub depth: u32,
@@ -50,17 +50,17 @@ pub struct Queue {
     pub in_rate: Option<f64>,
     /// Removed items per second over the last minute.
     pub out_rate: Option<f64>,
-    /// Since when no item has left although one is due. `None` for the first ten seconds (by default), and for dead letters.
+    /// The time since which no item has left although an item is due. `None` for the first ten seconds (by default), and for dead letters.
     pub stalled_since: Option<Timestamp>,
-    /// For the oldest claim, or for one that begins now. `None` if claims are not visible or not judged.
+    /// The time limit for the oldest claim, or for a claim that would begin now. `None` if claims are not visible or not checked.
     pub claim_limit: Option<TimeLimit>,
-    /// For a time in which no item leaves although one is due. `None` if that is never a warning.
+    /// How long the queue may go without an item leaving while an item is due. `None` if such a pause never causes a warning.
     pub pause_limit: Option<TimeLimit>,
     /// The number of sessions that had an item in the last minute. `None` if the recipe does not show it.
     pub consumers: Option<u32>,
     /// Up to 60 depths at equal intervals, the newest last. The interval grows from one second to four.
     pub trend: Vec<u32>,
-    /// Why actions on it are disabled.
+    /// Why actions on the queue are disabled.
     pub protection: Option<Box<Statement<Protection>>>,
     pub findings: Vec<Finding>,
 }
@@ -78,24 +78,24 @@ pub enum QueueState {
     Stopped,
     /// Items leave, but more arrive.
     FallingBehind,
-    /// It has more items, or a longer wait, than its setting allows.
+    /// The queue has more items, or a longer wait, than its setting allows.
     OverLimit,
-    /// Its backlog shrinks.
+    /// The backlog is shrinking.
     CatchingUp,
     /// Items wait, and then leave together.
     DrainingInBatches,
     /// Items leave as fast as they arrive.
     KeepingUp,
-    /// Its items are not due yet.
+    /// The queue's items are not due yet.
     Scheduled,
-    /// It has items, and the console has seen too little to judge it.
+    /// The queue has items, but the console has seen too little to judge it.
     NotKnownYet,
-    /// It has no items, and none has just left.
+    /// The queue has no items, and no item has left recently.
     Empty,
 }
 
 impl QueueState {
-    /// Its name on screens, in reports and on the command line.
+    /// Returns the name of the state for screens, reports and the command line.
     pub fn label(self) -> &'static str {
         match self {
             Self::Stuck => "Stuck",
@@ -123,35 +123,34 @@ pub struct Item {
     pub name: String,
     /// A sort key: comparing it byte by byte gives the order of the queue.
     pub rank: String,
-    /// Its sequence number, if the recipe has any.
+    /// The sequence number of the znode, if the recipe uses sequential znodes.
     pub sequence: Option<i32>,
-    /// Its priority, if the queue has priorities. The lowest is taken first.
+    /// The item's priority, if the queue has priorities. The lowest number is taken first.
     pub priority: Option<i64>,
-    /// The time before which no consumer takes it, in a delay queue.
+    /// In a delay queue, the time before which no consumer takes the item.
     pub not_before: Option<Timestamp>,
     /// The size of its data in bytes.
     pub size: u32,
     pub created: Timestamp,
     /// The session of the consumer that has taken it.
     pub taken_by: Option<SessionId>,
-    /// The name of the consumer that has taken it, from its claim or from other znodes of its session. The name of its location
-    /// replaces a mere address.
+    /// The name of the consumer that has taken the item, from the claim or from other znodes of its session. If that name is only an address, the name of the pod or host is used instead.
     pub owner: Option<String>,
-    /// The pod or host of that consumer, if a look-up has found one.
+    /// The pod or host of the item's consumer, if a look-up has found one.
     pub location: Option<Box<Location>>,
-    /// The address of that consumer, if a server reported it.
+    /// The address of the item's consumer, if a server reported it.
     pub client: Option<String>,
     /// The first bytes of its data, without the recipe's framing.
     pub preview: Bytes,
-    /// Set if its znode has several messages and its data is not masked. Depth and rates count such a znode once.
+    /// The number of messages, if the znode has several and its data is not masked. The depth and the rates count such a znode once.
     pub messages: Option<MessageCount>,
-    /// The transaction that created it.
+    /// The transaction that created the item.
     pub czxid: Zxid,
-    /// Its data version.
+    /// The data version of the item's znode.
     pub version: i32,
     /// Where a dead letter came from, and why it was moved.
     pub dead_letter_origin: Option<DeadLetterOrigin>,
-    /// Its age in milliseconds. Only in HTTP answers: postcard, which the stream uses, cannot leave out fields.
+    /// The age of the item in milliseconds. Only HTTP answers have this field, because the stream's postcard encoding cannot omit fields.
     #[serde(skip_deserializing, skip_serializing_if = "Option::is_none")]
     pub age_ms: Option<u64>,
 }
@@ -178,15 +177,15 @@ impl From<&Item> for Target {
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Claim {
-    /// The znode of the claim as a holder. Its `created` is when the item was taken.
+    /// The consumer's claim znode, in the same form as the holder of a lock. Its `created` is when the item was taken.
     pub consumer: Member,
     pub item_name: String,
-    /// `None` in a recording, which has no items.
+    /// The claimed item. `None` in a recording, which has no items.
     pub item: Option<Item>,
 }
 
 impl Claim {
-    /// The oldest first.
+    /// Compares two claims so that the oldest comes first.
     pub fn order(&self, other: &Self) -> Ordering {
         let (own, other) = (&self.consumer, &other.consumer);
         (own.created, &own.path).cmp(&(other.created, &other.path))
@@ -197,14 +196,14 @@ impl Claim {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct MessageCount {
-    /// At least 2.
+    /// The number of messages, which is at least 2.
     pub count: u32,
     /// False if there may be more, because the console has only the beginning of the data.
     pub is_exact: bool,
 }
 
 impl MessageCount {
-    /// `data` is the beginning of a znode's data, and `size` its whole length. `None` unless it has several messages.
+    /// Counts the messages in a znode. `data` is the beginning of its data, and `size` the whole length. Returns `None` unless there are several messages.
     pub fn of(data: &[u8], size: usize) -> Option<Self> {
         // Each message begins with the byte 1 and its length. The byte 2 follows the last one.
         const HEADER_BYTES: usize = 5;
@@ -248,7 +247,7 @@ impl fmt::Display for MessageCount {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct DeadLetterOrigin {
-    /// The queue to which it belonged.
+    /// The queue to which the item belonged.
     pub queue: ZnodePath,
     /// The former path of the item.
     pub origin: ZnodePath,
@@ -258,9 +257,9 @@ pub struct DeadLetterOrigin {
     pub czxid: Zxid,
     /// When the item was created.
     pub created: Timestamp,
-    /// When it was moved.
+    /// When the item was moved to the dead letters.
     pub at: Timestamp,
-    /// The user who moved it.
+    /// The user who moved the item.
     pub by: String,
     /// The reason that was given.
     pub reason: String,
@@ -273,12 +272,12 @@ pub struct DeadLetterOrigin {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum QueueSort {
-    /// Those with a problem first, the worst first, then all others by their state.
+    /// Queues with a problem come first, the worst first, and the rest are sorted by their state.
     #[default]
     Worst,
-    /// The one with the oldest item first.
+    /// The queue with the oldest item comes first.
     Oldest,
-    /// The deepest first.
+    /// The queue with the most items comes first.
     Depth,
     Path,
 }
@@ -297,8 +296,7 @@ impl Item {
     /// The first bytes of an item in a Curator queue.
     pub const CURATOR_FRAME: [u8; 4] = [0, 1, 0, 1];
 
-    /// The data of an item of a Curator queue without its framing, or of the first item if several share the znode. `None` for
-    /// other data.
+    /// Strips the framing from the data of a Curator queue item. If several items share the znode, returns the first. Returns `None` for data in any other format.
     pub fn without_curator_frame(data: &[u8]) -> Option<&[u8]> {
         let (length, rest) = data
             .strip_prefix(&Self::CURATOR_FRAME)?
@@ -308,7 +306,7 @@ impl Item {
         Some(&rest[..rest.len().min(length)])
     }
 
-    /// Adds its age at a time, for an HTTP answer.
+    /// Sets `age_ms` as of the time `now`, for an HTTP answer.
     #[must_use]
     pub fn with_age(self, now: Timestamp) -> Self {
         Self {
@@ -329,11 +327,11 @@ impl Item {
 }
 
 impl Queue {
-    /// The items that its problems name, each with the type of one such problem.
+    /// Returns the items that the queue's findings name, each with the code of one such finding.
     pub fn suspect_items(&self) -> BTreeMap<&ZnodePath, FindingCode> {
         use FindingCode::{ConsumerDisconnected, PoisonLoop, StuckHead, TakenLong};
 
-        // A later type replaces an earlier one.
+        // If several findings name the same item, the code that comes last in this list wins.
         [StuckHead, ConsumerDisconnected, PoisonLoop, TakenLong]
             .into_iter()
             .flat_map(|code| {
@@ -345,7 +343,7 @@ impl Queue {
             .collect()
     }
 
-    /// A line below its state, such as `Empty in about 4 minutes`.
+    /// Returns the line that is shown below the queue's state, such as `Empty in about 4 minutes`.
     pub fn state_detail(&self) -> Option<String> {
         Some(match (self.empty_in_minutes, self.batch_interval_ms) {
             (Some(0), _) => "Empty in under a minute".to_owned(),
@@ -369,7 +367,7 @@ impl Queue {
             .any(|finding| HarmLevel::of(finding).is_problem())
     }
 
-    /// A queue that only fills is listed with those that fall behind, although a batch may yet drain it.
+    /// Returns the sort rank of the queue's state. A queue that has only grown so far ranks with the queues that fall behind, although a batch may still drain it.
     fn state_rank(&self) -> i64 {
         const MIN_DEPTH: u32 = 20;
 
@@ -381,7 +379,7 @@ impl Queue {
         }
     }
 
-    /// The order of two queues in a list. Never equal, because the path decides last.
+    /// The order of two queues in a list. Ties are broken by path.
     pub fn order(&self, other: &Self, sort: QueueSort) -> Ordering {
         (self.sort_key(sort), &self.path).cmp(&(other.sort_key(sort), &other.path))
     }

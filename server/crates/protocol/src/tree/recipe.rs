@@ -12,17 +12,17 @@ fact!(
     #[code(DetectionReasonCode)]
     /// Why a directory is considered a lock or queue.
     pub enum DetectionReason {
-        /// It has the layout of a built-in recipe.
+        /// The directory has the layout of a built-in recipe.
         Layout {
             libraries: Vec<Verbatim>,
             /// The recipe's description of its znodes.
             layout: RecipeText,
         },
-        /// It has changed hands like a lock.
+        /// The directory has changed hands like a lock.
         Handovers,
-        /// Its items have left like those of a queue.
+        /// The directory's children were removed in order, like the items of a queue.
         ItemsLeftInOrder,
-        /// A declared recipe matches it.
+        /// A declared recipe matches the directory.
         Declared {
             recipe: Verbatim,
             /// The pattern for directories.
@@ -30,7 +30,7 @@ fact!(
             /// The regular expression for the names of members.
             members: Verbatim,
         },
-        /// A setting states its kind, but not the names of its znodes.
+        /// A setting states the directory's kind, but not the names of its znodes.
         Stated,
     }
 );
@@ -42,38 +42,36 @@ fact!(
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Declaration {
-    /// 1 to 64 letters, digits, `-`, `_` and `.`. By default it is made from the path. With `members`, the recipe is called
-    /// `declared.NAME`.
+    /// The name of the setting: 1 to 64 letters, digits, `-`, `_` and `.`. The default is derived from the path. If `members` is set, the recipe is called `declared.NAME`.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub name: String,
-    /// Without it, a setting of the configuration applies to all clusters. A new one needs it if the console has several.
+    /// The cluster to which the setting applies. In the configuration file, omitting it means all clusters. A setting that is added through the API must name a cluster if the console has several.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster: Option<String>,
     /// The paths of the directories. `*` matches one segment or a part of one, `**` any number of segments.
     pub path: String,
-    /// Required with `members`. Without them, it can be `mutex`, `election`, `queue` or `none`.
+    /// The kind of the directories. It is required if `members` is set. Without `members`, it can be `mutex`, `election`, `queue` or `none`.
     #[serde(default)]
     pub kind: Option<DeclaredKind>,
-    /// After how many seconds a hold is a warning, if others want the lock. It can be critical at one and a half times that.
+    /// The number of seconds after which a hold causes a warning, if other clients want the lock. The hold can become critical after one and a half times as long.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hold_s: Option<u32>,
-    /// From which share of a lock's attempts, 1 to 100, it is a warning if they wait and then give up. By default 10. With 100 it never is.
+    /// The percentage of attempts, 1 to 100, that must wait and then give up to cause a warning. The default is 10, and 100 turns the warning off.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub give_up_percent: Option<u32>,
-    /// Like `hold_s`, for the time that a consumer has an item.
+    /// Like `hold_s`, but for how long a consumer may keep an item.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub claim_s: Option<u32>,
-    /// The same for the time in which no item leaves although one is due.
+    /// Like `hold_s`, but for how long a queue may go without an item leaving while an item is due.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pause_s: Option<u32>,
-    /// After how many seconds an item that is due but not taken is a warning.
+    /// The number of seconds after which an item that is due but not taken causes a warning.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub wait_s: Option<u32>,
-    /// A queue with more items is a warning.
+    /// The number of items above which a queue causes a warning.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_depth: Option<u32>,
-    /// A regular expression for the whole names of the members. They are sorted by the number in the group `sequence`.
-    /// Priority queues sort by the group `priority` first. Without a number they are sorted by creation.
+    /// A regular expression that matches the whole name of each member. Members are sorted by the number in the capture group `sequence`, or by creation if there is no number. Priority queues sort by the capture group `priority` first.
     #[serde(default)]
     pub members: Option<String>,
     /// For a read/write lock: a regular expression for the names of readers.
@@ -112,7 +110,7 @@ fn enabled() -> bool {
 }
 
 impl Declaration {
-    /// All other fields have the defaults of the configuration.
+    /// Creates a setting with a name and a path. All other fields have the same defaults as in the configuration.
     pub fn new(name: String, path: String) -> Self {
         Self {
             name,
@@ -138,7 +136,7 @@ impl Declaration {
         }
     }
 
-    /// In seconds, in items for the depth, or in percent.
+    /// Returns the declared value of a limit: seconds for a duration, items for the depth, or percent for give-ups.
     pub fn limit(&self, limit: Limit) -> Option<u32> {
         match limit {
             Limit::Hold => self.hold_s,
@@ -161,12 +159,12 @@ impl Declaration {
         }
     }
 
-    /// Whether it says nothing about its path.
+    /// Returns whether the setting declares nothing about its path.
     pub fn is_empty(&self) -> bool {
         *self == self.emptied()
     }
 
-    /// Only its name, its cluster and its path.
+    /// Returns a copy that keeps only the name, the cluster and the path.
     pub fn emptied(&self) -> Self {
         Self {
             cluster: self.cluster.clone(),
@@ -189,7 +187,7 @@ impl Declaration {
         ZnodePath::parse(&path).ok()
     }
 
-    /// `None` if it has neither a note nor a runbook.
+    /// Returns the note and the runbook, or `None` if the setting has neither.
     pub fn team_note(&self) -> Option<TeamNote> {
         (self.note.is_some() || self.runbook.is_some()).then(|| TeamNote {
             text: self.note.clone(),
@@ -203,10 +201,10 @@ impl Declaration {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum DeclaredKind {
-    /// The first member holds. `lock` means the same.
+    /// The first member holds the lock. `lock` is an alias for this kind.
     #[serde(alias = "lock")]
     Mutex,
-    /// Readers and writers.
+    /// A read/write lock.
     ReadWrite,
     /// The first `capacity` members hold.
     Semaphore,
@@ -218,7 +216,7 @@ pub enum DeclaredKind {
     Queue,
     /// Items sorted by priority. The lowest is taken first.
     PriorityQueue,
-    /// A lock or lease of one znode: its creator holds. `path` matches that znode, and `members` its name.
+    /// A lock or lease that consists of a single znode, and is held by its creator. `path` matches that znode, and `members` matches its name.
     SingleZnode,
     /// Neither a lock, an election nor a queue, whatever it looks like.
     #[serde(rename = "none")]
@@ -239,7 +237,7 @@ impl DeclaredKind {
         }
     }
 
-    /// Completes the words "It is".
+    /// Returns the name of the kind in a form that can follow "It is".
     pub fn phrase(self) -> &'static str {
         match self {
             Self::Mutex => "a lock",
@@ -277,7 +275,7 @@ pub enum IdentityDecoder {
 pub struct RecipeTrial {
     /// The number of directories that match the path.
     pub paths: u32,
-    /// The number of them that have at least one member, or are empty.
+    /// The number of matching directories that have at least one member, or are empty.
     pub recognised: u32,
     /// The number of matches in protected applications.
     pub protected: u32,
@@ -300,9 +298,9 @@ pub struct TrialMatch {
     pub holders: Vec<Member>,
     /// The number of waiters, or the depth of the queue.
     pub waiting: u32,
-    /// The recipe that is recognised without the declaration.
+    /// The recipe that the console currently recognises, without the declaration.
     pub today: Option<RecipeNames>,
-    /// Why actions on it are disabled without the declaration.
+    /// Why actions on the directory are currently disabled, without the declaration.
     pub protection: Option<Box<Statement<Protection>>>,
 }
 

@@ -16,21 +16,21 @@ pub struct Session {
     pub session: SessionId,
     /// Client details from the servers.
     pub client_info: ClientInfo,
-    /// The client's name, if its library stores one, or else that of its location.
+    /// The name that the client's library stores, or else the name of its pod or host.
     pub identity: Option<String>,
     /// The client's pod or host, if a look-up has found one.
     pub location: Option<Box<Location>>,
-    /// The first 100 locks that it holds.
+    /// The first 100 locks that the session holds.
     pub holds: Vec<ZnodePath>,
-    /// The first 100 locks for which it waits.
+    /// The first 100 locks for which the session waits.
     pub waits: Vec<ZnodePath>,
-    /// The last lock that the console has taken from it. Its client was not notified, and may still be running.
+    /// The last lock that the console has force-released from this session. The client was not notified, and may still be running.
     pub released_from: Option<ZnodePath>,
     /// The number of its ephemeral znodes, which are deleted when it ends.
     pub ephemerals: u32,
-    /// The number of contenders that wait for it, directly or through other sessions.
+    /// The number of contenders that wait for this session, directly or through other sessions.
     pub blocked_total: u32,
-    /// The worst problem of the stuck locks that it holds. At least a warning after a release.
+    /// The level of the worst problem among the stuck locks that the session holds. After a force-release it is at least a warning.
     pub harm_level: HarmLevel,
     /// When the oldest of its ephemeral znodes was created.
     pub since: Timestamp,
@@ -42,15 +42,15 @@ pub struct Session {
 pub struct ClientInfo {
     /// The address of the client, such as `10.2.0.7:51234` or `[::1]:51234`.
     pub client: Option<String>,
-    /// The server to which it is connected, as in [`SessionSource::server`].
+    /// The server to which the client is connected, named as in [`SessionSource::server`].
     pub server: Option<String>,
     /// The negotiated timeout in milliseconds.
     pub timeout_ms: Option<u32>,
     /// When the session expires if its client stays silent, by the console's clock. Accurate to one server tick (2 s by default).
     pub expires: Option<Timestamp>,
-    /// Whether it is connected to a server. `Some(false)` only if all members of the ensemble are known and have answered.
+    /// Whether the client is connected to a server. It is `Some(false)` only if all members of the ensemble are known and have answered.
     pub connected: Option<bool>,
-    /// The last operation that it sent, such as `GETC` or `PING`.
+    /// The last operation that the client sent, such as `GETC` or `PING`.
     pub last_operation: Option<String>,
 }
 
@@ -60,7 +60,7 @@ pub struct ClientInfo {
 pub struct SessionSource {
     /// The server, as `HOST:PORT` of the connect string or of `/zookeeper/config`, or as `server.ID (HOST)` if its address is unknown.
     pub server: String,
-    /// The interface through which it answered.
+    /// The interface through which the server answered.
     pub by: SourceKind,
     /// The missing details, with the settings that enable them.
     pub problems: Vec<Statement<SourceProblem>>,
@@ -82,7 +82,7 @@ impl Redact for SessionSource {
 
 fact!(
     #[code(SourceProblemCode)]
-    /// Why details about the sessions of a server are missing. `admin` is why its AdminServer is no alternative.
+    /// Why details about the sessions of a server are missing. Where a variant has `admin`, that field says why the AdminServer cannot be used instead.
     pub enum SourceProblem {
         NotAnsweredYet,
         /// `/zookeeper/config` has no usable client address for the server.
@@ -138,7 +138,7 @@ fact!(
             url: Verbatim,
             error: QueryError,
         },
-        /// It belongs to the server with the client port `port`.
+        /// The AdminServer belongs to another server, whose client port is `port`.
         OtherServer {
             url: Verbatim,
             port: u32,
@@ -174,14 +174,14 @@ fact!(
         InvalidAnswer,
         /// The query was not sent, because earlier ones were too costly for the server.
         Paused,
-        /// The server was not asked to list them.
+        /// The server has too many watches, so the console did not ask it to list them.
         TooManyWatches {
             count: u64,
             limit: u64,
         },
         /// The cluster's SOCKS proxy is down, or refuses the console. The server was not reached.
         ProxyFailed,
-        /// Something answers, but a certificate was refused, or it does not speak TLS.
+        /// Something answers at the address, but a certificate was refused, or the port does not speak TLS.
         TlsFailed,
         /// The query was not sent, because it could have reached another server.
         LoadBalanced,
@@ -189,7 +189,7 @@ fact!(
 );
 
 impl QueryError {
-    /// Whether the query is paused, or has just earned a pause.
+    /// Returns whether the query is paused, or has failed in a way that will pause it.
     pub fn is_too_costly(self) -> bool {
         matches!(
             self,
@@ -199,13 +199,13 @@ impl QueryError {
 }
 
 fact!(
-    /// Where the console has the address of a server from.
+    /// Where the address of a server comes from.
     #[derive(Copy)]
     pub enum AddressOrigin {
         ConnectString,
-        /// `/zookeeper/config`.
+        /// The address comes from `/zookeeper/config`.
         EnsembleConfig,
-        /// `/zookeeper/config`, with the port of the connect string.
+        /// The host comes from `/zookeeper/config`, and the port is guessed from the connect string.
         GuessedPort,
     }
 );
@@ -215,9 +215,9 @@ fact!(
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum SourceKind {
-    /// By HTTP, with its AdminServer.
+    /// The server reports its sessions over HTTP, through its AdminServer.
     AdminServer,
-    /// With the four-letter words.
+    /// The server reports its sessions through four-letter words.
     FourLetterWords,
     /// The server reports no sessions.
     Nothing,

@@ -9,7 +9,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::{LockKind, RecipeNames, SessionId, SessionSource, Stat, Timestamp, ZnodePath, Zxid};
 
-/// The data of a znode. In JSON base64 (RFC 4648, with padding).
+/// The data of a znode. In JSON it is encoded as base64 (RFC 4648, with padding).
 #[derive(Clone, PartialEq, Eq, Hash, Default)]
 pub struct Bytes(pub Vec<u8>);
 
@@ -17,9 +17,9 @@ pub struct Bytes(pub Vec<u8>);
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct LeftOut {
-    /// The top. It is mirrored itself, but nothing below it is.
+    /// The root of the subtree. The root itself is mirrored, but nothing below it is.
     pub path: ZnodePath,
-    /// The number of children of the top. `None` if ZooKeeper withholds it, or if some of them may be hidden.
+    /// The number of children of the subtree's root. `None` if ZooKeeper withholds the number, or if some children may be hidden.
     pub children: Option<u32>,
 }
 
@@ -31,37 +31,37 @@ pub struct Child {
     pub created: Timestamp,
     /// When its data last changed.
     pub modified: Timestamp,
-    /// Its owner, if it is ephemeral.
+    /// The session that owns the child, if the child is ephemeral.
     pub session: Option<SessionId>,
-    /// The transaction that created it, which distinguishes it from an earlier znode of the same name.
+    /// The transaction that created the child. It distinguishes the child from an earlier znode of the same name.
     pub czxid: crate::Zxid,
-    /// Its data version; -2 if ZooKeeper withholds its stat. Its times, sizes and children are then unknown.
+    /// The data version, or -2 if ZooKeeper withholds the znode's stat. The times, sizes and children are then unknown.
     pub version: i32,
     /// The size of its data in bytes.
     pub data_length: i32,
     /// The number of its children.
     pub num_children: i32,
-    /// The number of znodes below it.
+    /// The number of znodes below the child.
     pub descendants: u64,
     /// The size of its data and of everything below it.
     pub subtree_bytes: u64,
-    /// Whether it or a znode below it is left out. `descendants` and `subtree_bytes` are then lower bounds.
+    /// Whether any part of the child's subtree is left out of the mirror. `descendants` and `subtree_bytes` are then lower bounds.
     pub is_partial: bool,
-    /// Set if the znodes below it are left out.
+    /// Set if the znodes below the child are left out of the mirror.
     pub left_out: Option<LeftOut>,
     /// The first [`Child::VALUE_BYTES`] bytes of its data. `None` if they were not requested.
     pub value: Option<Bytes>,
-    /// Whether the console may read it. If not, its data and children are unknown.
+    /// Whether the console may read the child. If not, its data and children are unknown.
     pub readable: bool,
     /// The recipe, if this directory is a lock or queue.
     pub recipe: Option<RecipeNames>,
-    /// The state of that lock or queue.
+    /// The state of the lock or queue, if this directory is one.
     pub recipe_state: Option<RecipeState>,
-    /// The application that owns it, unless that application also owns its parent.
+    /// The application that owns the znode, unless the same application also owns its parent.
     pub application: Option<String>,
     /// A sort key for its place in a lock or queue. Only set if the children are sorted by `line`.
     pub rank: Option<String>,
-    /// Its role in a lock or queue. `None` if it has none, or if the console is not sure.
+    /// The child's role in a lock or queue. `None` if it has none, or if the console is not sure.
     pub mark: Option<ChildMark>,
 }
 
@@ -72,7 +72,7 @@ pub struct ChildMark {
     pub role: ChildRole,
     /// The name of the contender's or consumer's client, or else its address.
     pub client: Option<String>,
-    /// The session of that client.
+    /// The session of the contender or consumer.
     pub session: Option<SessionId>,
 }
 
@@ -99,7 +99,7 @@ pub enum RecipeState {
         kind: LockKind,
         /// The number of its holders.
         held_by: u32,
-        /// `None` if it is unknown, for example because its waiters create no znodes.
+        /// The number of waiters. `None` if it is unknown, for example because waiters create no znodes.
         waiter_count: Option<u32>,
     },
     Queue {
@@ -127,15 +127,15 @@ pub fn line_key<'a>(rank: Option<&'a str>, name: &'a str) -> (bool, Option<&'a s
 pub enum ChildSort {
     #[default]
     Name,
-    /// By the number at the end of the name. Names without a number are last.
+    /// Children are sorted by the number at the end of their name. Names without a number come last.
     Number,
-    /// The newest first.
+    /// The newest child comes first.
     Created,
     /// The most recently modified first.
     Changed,
-    /// The largest first, with everything below it.
+    /// The child with the largest subtree, in bytes, comes first.
     Size,
-    /// The most descendants first.
+    /// The child with the most descendants comes first.
     Descendants,
     /// The members of a lock or queue in their order, then the other children by name. Other directories are sorted by name.
     Line,
@@ -146,23 +146,23 @@ pub enum ChildSort {
 pub struct Node {
     pub path: ZnodePath,
     pub stat: Stat,
-    /// Its data, which may be truncated.
+    /// The data of the znode, which may be truncated.
     pub data: Bytes,
     /// Whether its data is `null`, which clients distinguish from empty data. `data` is empty then.
     pub is_null: bool,
     /// Whether `data` is truncated.
     pub truncated: bool,
-    /// Its ACL. `None` if it was not requested or may not be read.
+    /// The ACL of the znode. `None` if it was not requested or may not be read.
     pub acl: Option<Vec<AclEntry>>,
-    /// Whether the console may read it.
+    /// Whether the console may read the znode.
     pub readable: bool,
     /// The recipe, if this directory is a lock or queue.
     pub recipe: Option<RecipeNames>,
-    /// The application that owns it, such as `Kafka`.
+    /// The application that owns the znode, such as `Kafka`.
     pub application: Option<String>,
-    /// The lock or queue to which it belongs.
+    /// The lock or queue to which the znode belongs.
     pub part_of: Option<PartOf>,
-    /// Set if the znodes below it are left out.
+    /// Set if the descendants of the znode are left out of the mirror.
     pub left_out: Option<LeftOut>,
 }
 
@@ -177,11 +177,11 @@ pub struct Watchers {
     pub at: Timestamp,
     /// The number of sessions that were reported.
     pub total: u32,
-    /// The first 100, by id.
+    /// The first 100 watching sessions, sorted by id.
     pub sessions: Vec<Watcher>,
     /// Whether every server of the ensemble has listed its watches. If not, more sessions may watch.
     pub is_complete: bool,
-    /// The known servers that have not, each with the reason.
+    /// The known servers that have not listed their watches, each with the reason.
     pub missing: Vec<SessionSource>,
 }
 
@@ -189,7 +189,7 @@ pub struct Watchers {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Watcher {
     pub session: SessionId,
-    /// Only a client with an ephemeral znode can have one.
+    /// The name of the client. Only a client with an ephemeral znode can have a name.
     pub name: Option<String>,
     /// The address of the client, if a server reported it.
     pub client: Option<String>,
@@ -217,30 +217,30 @@ pub struct AclEntry {
     pub permissions: u32,
 }
 
-/// A znode as the operator saw it.
+/// The znode that an action targets, in the state in which the operator saw it.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Target {
     pub path: ZnodePath,
-    /// The transaction that created it, which distinguishes it from a later znode of the same name.
+    /// The transaction that created the znode. It distinguishes the znode from a later one of the same name.
     pub czxid: Zxid,
-    /// Its data version.
+    /// The data version of the znode.
     pub version: i32,
-    /// The session that owns it. Absent for a persistent znode.
+    /// The session that owns the znode. Absent for a persistent znode.
     #[serde(default)]
     pub session: Option<SessionId>,
 }
 
 impl LeftOut {
-    /// False if the top had no children when it was last read.
+    /// Returns false if the root of the subtree had no children when it was last read.
     pub fn may_have_children(&self) -> bool {
         self.children != Some(0)
     }
 }
 
 impl AclEntry {
-    /// Its permissions as `zkCli` writes them, such as `cdrwa`.
+    /// Returns the permissions as `zkCli` writes them, such as `cdrwa`.
     pub fn permission_letters(&self) -> String {
         const LETTERS: [(u32, char); 5] = [(4, 'c'), (8, 'd'), (1, 'r'), (2, 'w'), (16, 'a')];
 
@@ -250,8 +250,7 @@ impl AclEntry {
         granted.map(|(_, letter)| letter).collect()
     }
 
-    /// Whether it is a `digest` entry whose hash was removed: by [`Self::remove_password_hash`], or by ZooKeeper, which answers `x` to
-    /// clients without the ADMIN permission.
+    /// Returns whether this is a `digest` entry whose hash was removed, either by [`Self::remove_password_hash`] or by ZooKeeper, which sends `x` to clients without the ADMIN permission.
     pub fn lacks_password_hash(&self) -> bool {
         self.scheme == "digest" && (self.id.ends_with(":x") || self.id.ends_with(":…"))
     }
@@ -270,7 +269,7 @@ impl Child {
     /// The maximum length of `value`.
     pub const VALUE_BYTES: usize = 200;
 
-    /// The order of two children. Never equal, because the name decides last.
+    /// The order of two children. Ties are broken by name.
     pub fn order(&self, other: &Self, sort: ChildSort) -> Ordering {
         if sort == ChildSort::Line {
             let own = line_key(self.rank.as_deref(), &self.name);
@@ -296,10 +295,10 @@ impl Child {
 }
 
 impl ChildSort {
-    /// Larger directories are sorted by name, unless the order is [`Self::Line`].
+    /// The maximum number of children that are sorted in the requested order. Larger directories are sorted by name, unless the order is [`Self::Line`].
     pub const MAX_CHILDREN: u32 = 10_000;
 
-    /// The ascending sort key. Children with equal keys are sorted by name. [`Self::Line`] has its own: [`line_key`].
+    /// Returns the ascending sort key. Children with equal keys are sorted by name. For [`Self::Line`], use [`line_key`] instead.
     pub fn key(
         self,
         name: &str,
@@ -320,7 +319,7 @@ impl ChildSort {
     }
 }
 
-/// At most ten digits, because the number of a sequential znode may follow another digit.
+/// Parses the number at the end of a name. It reads at most ten digits, because the suffix of a sequential znode may directly follow another digit.
 fn trailing_number(name: &str) -> Option<i64> {
     let digits = name
         .bytes()
