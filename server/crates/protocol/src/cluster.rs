@@ -19,7 +19,7 @@ use crate::{RevisionId, SessionId, Timestamp, Zxid};
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ClusterInfo {
-    /// Its name in the configuration.
+    /// The name of the cluster in the configuration.
     pub name: String,
     /// The connect string, without credentials.
     pub connect: String,
@@ -33,7 +33,7 @@ pub struct ClusterInfo {
     pub znodes: u64,
     /// The number of znodes that the scan expects. 0 if unknown.
     pub expected: u64,
-    /// The revision from which this was read.
+    /// The revision from which this information was read.
     pub revision: RevisionId,
     /// When its status last changed.
     pub since: Timestamp,
@@ -44,11 +44,11 @@ pub struct ClusterInfo {
     pub fallback: Option<Fallback>,
     /// Set for an hour after the ensemble has gone back to an earlier state.
     pub rollback: Option<Rollback>,
-    /// Set if the shown moment of the past was thinned out. Locks, holders and sessions may then be missing.
+    /// Set if the shown moment is in a part of the recording whose short holds were removed. Locks, holders and sessions may then be missing.
     pub thinned: Option<KeptHolds>,
     /// Whether there are znodes that the console may not read. It cannot see locks and queues below them.
     pub has_private_znodes: bool,
-    /// Whether subtrees are left out. Their locks, queues and ephemeral znodes are in no list and no count.
+    /// Whether subtrees are excluded from the mirror. Their locks, queues and ephemeral znodes do not appear in any list or count.
     pub has_left_out_subtrees: bool,
     /// Whether the console sends a password to another machine without TLS.
     pub has_unencrypted_password: bool,
@@ -58,13 +58,12 @@ pub struct ClusterInfo {
     pub alert_sender: Option<String>,
     /// Set if the console shows a data directory instead of a running cluster.
     pub files: Option<FilesInfo>,
-    /// Set until all of a data directory is read.
+    /// The progress of reading a data directory. Set until the whole directory is read.
     pub opening: Option<Box<Opening>>,
     pub capabilities: Capabilities,
 }
 
-/// What the source of a cluster can do. Pages ask for this, and not for the kind of the source. It does not change with the
-/// connection, the role of the user, or the shown moment.
+/// The features that the source of a cluster supports. Pages check these flags instead of the kind of source. They do not depend on the connection, the user's role or the shown moment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Capabilities {
@@ -74,7 +73,7 @@ pub struct Capabilities {
     pub audit_log: bool,
     /// Servers can be asked for their health, their sessions and their watches.
     pub servers: bool,
-    /// The tree goes on changing, and the console lists these events.
+    /// The tree keeps changing, and the console lists the changes as events.
     pub events: bool,
     /// The whole tree of the past is known, and not only its locks and queues.
     pub past_tree: bool,
@@ -113,7 +112,7 @@ impl Default for Capabilities {
     }
 }
 
-/// The mirror works without a recursive watch: it watches the directories of locks and queues, and scans the rest periodically.
+/// The mode for servers without a usable recursive watch: the mirror watches the directories of locks and queues, and scans the rest periodically.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Fallback {
@@ -140,11 +139,11 @@ pub enum FallbackCause {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Rollback {
-    /// When the console noticed it.
+    /// When the console noticed the rollback.
     pub at: Timestamp,
     /// The last transaction that the console had seen.
     pub from: Zxid,
-    /// The ensemble's last transaction afterwards. It is the greater one if a new epoch has begun, or if the servers kept running.
+    /// The ensemble's last transaction after the rollback. It is greater than `from` if a new epoch has begun, or if the servers kept running.
     pub to: Zxid,
 }
 
@@ -171,7 +170,7 @@ pub struct Environment {
     /// A label such as `production`.
     pub label: Option<String>,
     pub colour: Colour,
-    /// In production, even administrators must give a reason.
+    /// Whether the cluster is in production, where even administrators must give a reason for an action.
     pub production: bool,
 }
 
@@ -219,7 +218,7 @@ pub enum ClusterStatus {
 }
 
 impl ClusterStatus {
-    /// Whether the mirror is empty. After `Failed` it may still have its last tree.
+    /// Returns whether the mirror is certainly empty in this state. A `Failed` mirror may still have its last tree.
     pub fn is_without_tree(self) -> bool {
         matches!(self, Self::Connecting | Self::Scanning | Self::TooLarge)
     }

@@ -19,7 +19,7 @@ pub struct ConnectionTest {
     schemars(rename = "ConnectionCheckResult")
 )]
 pub struct CheckResult {
-    /// `None` if the check has passed. With `critical`, the console cannot show the cluster.
+    /// The severity of a failed check, or `None` if the check has passed. `critical` means that the console cannot show the cluster.
     pub severity: Option<Severity>,
     pub title: String,
     pub detail: Statement<ConnectionCheck>,
@@ -37,7 +37,7 @@ fact!(
             round_trip_ms: u64,
             leader: Option<Verbatim>,
         },
-        /// `is_fatal` if no other server has opened a session.
+        /// Some servers did not open a session. `is_fatal` is true if no other server opened one either.
         ServersFail {
             servers: Vec<Verbatim>,
             cause: ConnectCause,
@@ -59,7 +59,7 @@ fact!(
         ChrootUnreadable {
             chroot: Verbatim,
         },
-        /// `applications` has the console's own names for known applications.
+        /// The tree was read. `applications` lists the known applications in it, by the console's own names for them.
         TreeRead {
             znodes: u64,
             locks: u32,
@@ -75,7 +75,7 @@ fact!(
         PrivateZnodes,
         /// The four-letter word `cons` is not in the whitelist.
         ClientsUnknown,
-        /// The same ensemble as that of `cluster`, and one chroot contains the other.
+        /// The address leads to the same ensemble as the existing cluster `cluster`, and one chroot contains the other.
         KnownCluster {
             cluster: Verbatim,
         },
@@ -83,7 +83,7 @@ fact!(
 );
 
 fact!(
-    /// Why a server gives the console no session.
+    /// Why the console cannot open a session on a server.
     #[derive(Copy, PartialOrd, Ord, strum::EnumIter)]
     pub enum ConnectCause {
         UnknownHost,
@@ -116,14 +116,14 @@ fact!(
 );
 
 impl ConnectionTest {
-    /// `None` if all checks have passed.
+    /// Returns the highest severity of the checks, or `None` if all have passed.
     pub fn worst(&self) -> Option<Severity> {
         self.checks.iter().filter_map(|check| check.severity).max()
     }
 }
 
 impl ConnectionCheck {
-    /// `None` if the check has passed.
+    /// Returns the severity of a failed check, or `None` if the check has passed.
     pub fn severity(&self) -> Option<Severity> {
         match self {
             Self::ServersAnswer { .. }

@@ -1,4 +1,4 @@
-//! What the snapshots and transaction logs of a data directory say, and how sure that is.
+//! The contents of a data directory's snapshots and transaction logs, and how reliable they are.
 
 use serde::{Deserialize, Serialize};
 
@@ -14,14 +14,14 @@ use crate::{Bytes, SessionId, Timestamp, ZnodePath, Zxid};
 pub struct FilesInfo {
     /// The first moment that the console shows.
     pub from: Timestamp,
-    /// The last one, which is "now" for this cluster.
+    /// The last moment that the console shows, which counts as "now" for this cluster.
     pub until: Timestamp,
     /// The last transaction in the shown tree.
     pub zxid: Zxid,
     pub certainty: Certainty,
-    /// Whether `until` is the last good moment of files that end in a gap. Later changes are listed, but have no tree.
+    /// Whether the files end in a gap, and `until` is the last good moment before it. Later changes are listed, but the tree cannot be shown for them.
     pub ends_before_gap: bool,
-    /// Timelines and problems are computed from here on.
+    /// The earliest time for which timelines and problems are computed.
     pub computed_from: Timestamp,
     /// Whether ZooKeeper would refuse to start from one of the folders or lose transactions, or the members disagree.
     pub has_start_problem: bool,
@@ -32,15 +32,15 @@ pub struct FilesInfo {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Opening {
     pub stage: OpeningStage,
-    /// Of this stage.
+    /// The progress of the current stage, in percent.
     pub percent: u8,
-    /// An estimate for this stage.
+    /// The estimated time until the current stage ends.
     pub seconds_left: Option<u32>,
     /// Why the stage has stopped for good.
     pub error: Option<String>,
 }
 
-/// The work that is being done, in its order.
+/// The stages of reading a data directory, in the order in which they run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
@@ -86,7 +86,7 @@ pub enum Certainty {
 }
 
 impl Certainty {
-    /// For a badge, or after a moment.
+    /// Returns a short label for a badge, or to show next to a time.
     pub fn label(self) -> &'static str {
         match self {
             Self::Exact => "exact",
@@ -120,7 +120,7 @@ impl Certainty {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct LogMoment {
     pub zxid: Zxid,
-    /// The highest time of the leader's clock up to this transaction.
+    /// The latest time that the leader's clock showed up to this transaction.
     pub time: Timestamp,
 }
 
@@ -134,18 +134,18 @@ pub struct FilesSummary {
     pub last: LogMoment,
     pub snapshots: u64,
     pub logs: u64,
-    /// The space that they use on the disk.
+    /// The disk space that the snapshots use.
     pub snapshot_bytes: u64,
-    /// The same for the logs. They are sparse files, so their length can be much greater.
+    /// The disk space that the logs use. They are sparse files, so their length can be much greater.
     pub log_bytes: u64,
-    /// Whether only some files were read. The period and the following fields describe these.
+    /// Whether only some files were read. The period and the following fields then describe only the files that were read.
     pub is_partial: bool,
     pub transactions: u64,
     /// The number of logged digests that were compared with the tree. 0 before ZooKeeper 3.6.
     pub digests_checked: u64,
-    /// The number of those that differed.
+    /// The number of logged digests that differed from the tree.
     pub digests_wrong: u64,
-    /// Everything that is not exact, including the gaps, in the order of zxids.
+    /// The ranges in which the tree is not exact, including gaps, sorted by zxid.
     pub uncertain: Vec<UncertainRange>,
     pub uncommitted: Vec<UncommittedRange>,
     pub damage: Vec<Damage>,
@@ -189,7 +189,7 @@ fact!(
         ClockWentBack {
             step: ClockStep,
         },
-        /// Stands for further notes like the one before it.
+        /// A placeholder for further notes of the same kind as the previous note.
         Repeated {
             count: u64,
         },
@@ -206,7 +206,7 @@ nothing_to_redact!(
 
 #[cfg(feature = "facts")]
 impl FilesSummary {
-    /// The period, the result of the digest check, and each doubt.
+    /// Returns notes on the period of the files, the result of the digest check, and each reason to doubt the data.
     pub fn notes(&self) -> Vec<Statement<FilesNote>> {
         let period = FilesNote::Period {
             first: self.first,
@@ -250,7 +250,7 @@ impl FilesSummary {
         Statement::all(notes)
     }
 
-    /// The damage and the gaps.
+    /// Returns the notes about damaged files and gaps.
     pub fn warnings(&self) -> Vec<Statement<FilesNote>> {
         Statement::all([self.damage_notes(), self.uncertain_notes(Certainty::Gap)].concat())
     }
@@ -273,7 +273,7 @@ impl FilesSummary {
     }
 }
 
-/// Further warnings of one kind are only counted.
+/// The maximum number of listed warnings of one kind. Further warnings are only counted.
 pub const MAX_SIMILAR_WARNINGS: usize = 5;
 
 #[cfg(feature = "facts")]
@@ -285,7 +285,7 @@ fn sum_up(mut similar: impl Iterator<Item = FilesNote>) -> Vec<FilesNote> {
     notes
 }
 
-/// Moments with the same reason for doubt. Both ends are included; for a gap they are the transactions around it.
+/// A range of transactions that are uncertain for the same reason. Both ends are inclusive. For a gap, the ends are the transactions before and after it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct UncertainRange {
@@ -294,7 +294,7 @@ pub struct UncertainRange {
     pub until: LogMoment,
 }
 
-/// Transactions that a former leader logged, and that the next epoch began without. They are in no tree, list or total.
+/// Transactions that a former leader logged, but that the next epoch discarded. They do not appear in any tree, list or total.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct UncommittedRange {
@@ -302,12 +302,12 @@ pub struct UncommittedRange {
     pub last: Zxid,
 }
 
-/// A place from which a file cannot be read.
+/// The position in a file beyond which it cannot be read.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Damage {
     pub file: String,
-    /// In bytes. For a compressed snapshot, in its unpacked bytes.
+    /// The position in bytes. For a compressed snapshot, it refers to the uncompressed data.
     pub offset: u64,
     pub kind: DamageKind,
 }
@@ -317,12 +317,12 @@ pub struct Damage {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum DamageKind {
-    /// It ends inside a record or before its seal, as a copy from a running server can.
+    /// The file ends inside a record or before its final checksum, which can happen in a copy from a running server.
     Cut,
     WrongChecksum,
     /// The bytes are not in ZooKeeper's format.
     Malformed,
-    /// The operating system refused to read it.
+    /// The operating system refused to read the file.
     Unreadable,
 }
 
@@ -344,23 +344,23 @@ pub enum ChangeKind {
     Created,
     DataSet,
     AclSet,
-    /// The session of the change deleted it.
+    /// The znode was deleted by the session that made this change.
     Deleted,
-    /// It was ephemeral, and its client closed the session.
+    /// The znode was ephemeral, and its client closed the session.
     SessionClosed,
-    /// It was ephemeral, and its session expired.
+    /// The znode was ephemeral, and its session expired.
     SessionExpired,
     /// ZooKeeper removed an empty container or a znode whose TTL had passed.
     Removed,
 }
 
-/// A change of one znode. A multi or the end of a session makes several with the same zxid.
+/// A change of one znode. A multi or the end of a session causes several changes with the same zxid.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct LoggedChange {
     pub zxid: Zxid,
     pub time: Timestamp,
-    /// The session that made it. 0 for ZooKeeper itself.
+    /// The session that made the change. 0 stands for ZooKeeper itself.
     pub session: SessionId,
     /// The name that this session has written into a lock, if it is known.
     pub client: Option<String>,
@@ -370,7 +370,7 @@ pub struct LoggedChange {
     pub size: u64,
     /// The first [`LoggedChange::DATA_BYTES`] bytes of the earlier data. `null` if there was none, or it is unknown or masked.
     pub before: Option<Bytes>,
-    /// The same for the written data.
+    /// The first [`LoggedChange::DATA_BYTES`] bytes of the written data. `null` if there is none, or it is unknown or masked.
     pub after: Option<Bytes>,
 }
 
@@ -422,13 +422,13 @@ pub struct Deletion {
     pub session: SessionId,
     /// The name that this session has written into a lock, if it is known.
     pub client: Option<String>,
-    /// The last transaction before the first of the deletes. An export at it has all the znodes that they removed.
+    /// The last transaction before the deletion began. An export at this transaction contains all deleted znodes.
     pub before: LogMoment,
-    /// Of the tree at `before`.
+    /// How reliable the tree at `before` is.
     pub certainty: Certainty,
     /// The time of the first of the deletes.
     pub first_time: Timestamp,
-    /// The delete of the znode itself.
+    /// The transaction that deleted the root of the subtree.
     pub last: LogMoment,
     /// The number of deleted znodes.
     pub znodes: u64,
@@ -444,7 +444,7 @@ pub struct SubtreePeak {
     pub zxid: Zxid,
     /// The time of the delete that followed.
     pub until: Timestamp,
-    /// How many more it had than when its deletion began.
+    /// How many more znodes the subtree had at its peak than when its deletion began.
     pub more_znodes: u64,
 }
 
@@ -459,21 +459,20 @@ pub struct FilesActivity {
     pub bars: Vec<u64>,
     /// The subtrees of at least two znodes that clients have deleted.
     pub deletions: Vec<Deletion>,
-    /// Their number without the limit.
+    /// The number of deleted subtrees, regardless of the limit of 50 rows.
     pub deletion_count: u64,
     pub growth: Vec<Growth>,
-    /// By session.
+    /// The totals of the changes, grouped by session.
     pub writers: Vec<Total>,
 }
 
-/// How much a subtree has grown, including its top. That is a child of the root, or a grandchild if a few of those have nearly all of
-/// the growth. Rows don't overlap.
+/// How much a subtree has grown, including its root. The subtree is a child of `/`, or a grandchild if a few grandchildren account for nearly all the growth. The subtrees of different rows don't overlap.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Growth {
     pub path: ZnodePath,
     pub znodes: i64,
-    /// Of data. It leaves out the changes whose earlier data is unknown.
+    /// The growth of the data in bytes, without the changes whose earlier data is unknown.
     pub bytes: i64,
     /// The value of `znodes` at the start and after each bar.
     pub trend: Vec<i64>,

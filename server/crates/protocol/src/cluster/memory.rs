@@ -11,7 +11,7 @@ use crate::{Timestamp, ZnodePath};
 pub struct MemoryUse {
     /// The resident set. `None` if the system does not report it.
     pub used_bytes: Option<u64>,
-    /// `None` if there is no setting, and the system reports no limit.
+    /// The memory limit. `None` if none is configured and the system reports none.
     pub limit: Option<MemoryLimit>,
 }
 
@@ -27,7 +27,7 @@ pub struct MemoryLimit {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum LimitSource {
-    /// `limits.memory_mib`.
+    /// The limit is the setting `limits.memory_mib`.
     Setting,
     /// The control group of a container or a service.
     Container,
@@ -42,13 +42,13 @@ pub enum LimitSource {
 pub enum Oversize {
     /// The console reads the tree once more, and keeps only its sizes.
     Measuring {
-        /// Those that it has read so far.
+        /// The number of znodes that the console has read so far.
         znodes: u64,
     },
     Measured {
         sizes: Box<TreeSizes>,
     },
-    /// Sizes and patterns would reveal znodes that are hidden from the caller.
+    /// The sizes and patterns are withheld, because they would reveal znodes that are hidden from the caller.
     Withheld,
 }
 
@@ -58,14 +58,14 @@ pub enum Oversize {
 pub struct TreeSizes {
     pub measured_at: Timestamp,
     pub limit: MemoryLimit,
-    /// The part of the limit that this tree may take.
+    /// The part of the memory limit that is available for this tree.
     pub room_bytes: u64,
-    /// A limit with which the whole tree would fit, and could grow.
+    /// A memory limit under which the whole tree would fit, with room to grow.
     pub sufficient_limit_bytes: u64,
     pub total: SubtreeSize,
-    /// The largest first. One may be below another.
+    /// The largest subtrees, in descending order. One subtree may be inside another.
     pub largest: Vec<LargeSubtree>,
-    /// With all of these left out, the rest fits. Empty if the console has found no such patterns.
+    /// The patterns of subtrees to leave out so that the rest of the tree fits. Empty if the console has found no such patterns.
     pub suggestion: Vec<SuggestedPattern>,
 }
 
@@ -74,9 +74,9 @@ pub struct TreeSizes {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct SubtreeSize {
     pub znodes: u64,
-    /// An estimate of their memory in the console.
+    /// An estimate of the memory that these znodes need in the console.
     pub memory_bytes: u64,
-    /// Locks, elections and queues. One without members cannot be recognised.
+    /// The number of locks, elections and queues. Those without members cannot be recognised and are not counted.
     pub locks: u64,
     pub ephemerals: u64,
     /// The znodes in directories that are too large to list. They count in `znodes` and `memory_bytes`, but nothing else is known
@@ -94,13 +94,13 @@ pub struct LargeSubtree {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct SuggestedPattern {
-    /// As in `leave_out`.
+    /// A pattern in the syntax of `leave_out`.
     pub pattern: String,
-    /// What it leaves out in addition to the patterns before it.
+    /// The size of what this pattern excludes beyond the earlier patterns.
     pub size: SubtreeSize,
-    /// Whether it may also match small directories that the measurement has not kept. `size` is then a lower bound.
+    /// Whether the pattern may also match small directories that the measurement did not keep track of. `size` is then a lower bound.
     pub may_match_more: bool,
-    /// Whether such directories have locks.
+    /// Whether the small directories of `may_match_more` contain locks.
     pub may_match_more_locks: bool,
 }
 
@@ -116,7 +116,7 @@ pub struct AcceptedPatterns {
 already_restricted!(Oversize);
 
 impl Oversize {
-    /// Empty unless there is a suggestion.
+    /// Returns the patterns of the suggestion, or an empty list if there is no suggestion.
     pub fn suggested_patterns(&self) -> Vec<String> {
         let Self::Measured { sizes } = self else {
             return Vec::new();
@@ -128,7 +128,7 @@ impl Oversize {
 }
 
 impl TreeSizes {
-    /// The memory of the znodes that the suggestion keeps.
+    /// Returns the memory that the tree would still need with the suggested subtrees left out.
     pub fn remaining_bytes(&self) -> u64 {
         let saved = self.suggestion.iter().map(|row| row.size.memory_bytes);
         self.total.memory_bytes.saturating_sub(saved.sum())

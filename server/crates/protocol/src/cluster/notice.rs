@@ -6,11 +6,11 @@ pub const PRIVATE_ZNODES: &str =
     "The console is not allowed to read some znodes, so it cannot see locks and queues below them.";
 pub const LEFT_OUT_SUBTREES: &str = "Some subtrees are left out, so the console cannot see locks, queues and ephemeral znodes in them.";
 pub const LEFT_OUT_SUBTREES_IN_PAST: &str = "Some subtrees are left out now. If they were at that time too, the recording lacks their locks and queues.";
-/// What the list of events lacks in the fallback.
+/// The notice that the list of events is incomplete when there is no recursive watch.
 pub const EVENTS_WITHOUT_WATCH: &str = "Without a recursive watch, the console finds changes by reading the tree again. It misses \
     short-lived znodes and repeated changes, and the times and the order may be wrong.";
 
-/// Follows [`fallback_cause`].
+/// The sentence that is shown after [`fallback_cause`], and explains what the fallback means for the user.
 pub const FALLBACK_EFFECT: &str = "Known locks and queues are watched. Everything else, also a new lock, appears with the next scan.";
 pub const KEEPER_ACTIONS: &str = "Actions are disabled on ClickHouse Keeper.";
 
@@ -32,15 +32,15 @@ pub fn rollback(rollback: &Rollback) -> String {
     )
 }
 
-/// The line for `zoo.cfg` that we advise. It lacks `wchp`, with which any client could stop the writes of a server.
+/// The recommended line for `zoo.cfg`. It omits `wchp`, because any client could use that command to block a server's writes.
 pub const WHITELIST: &str = "4lw.commands.whitelist=srvr,mntr,conf,cons,dirs,dump";
 
-/// Precedes [`WHITELIST`].
+/// The sentence that introduces [`WHITELIST`].
 pub const ADDRESSES_NEED_WHITELIST: &str = "Client addresses need this line in zoo.cfg:";
 
-/// For a cluster with `allow_unencrypted_password`.
+/// The warning for a cluster with `allow_unencrypted_password`.
 pub const UNENCRYPTED_PASSWORD: &str =
     "The password for ZooKeeper travels unencrypted. Anybody on the network path can capture it.";
 
-/// Precedes the offer to force a count of watches.
+/// The warning that is shown before a user can force a count of watches.
 pub const FORCED_COUNT: &str = "A server applies no write while it lists its watches. With this many, its clients may wait for seconds.";

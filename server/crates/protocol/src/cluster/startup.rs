@@ -6,13 +6,13 @@ use crate::access::redact::{Reader, Redact};
 use crate::fact::{Excerpt, FactPath, Statement, Verbatim, fact};
 use crate::{SessionId, Severity, Zxid};
 
-/// The version of ZooKeeper for which a [`StartCheck`] holds, with default settings.
+/// The version of ZooKeeper whose behaviour a [`StartCheck`] predicts, assuming default settings.
 pub const CHECKED_VERSION: &str = "3.9.6";
 
-/// The longest record or field that ZooKeeper loads by default: `jute.maxbuffer`, and the same again as its extra size.
+/// The longest record or field that ZooKeeper loads by default: `jute.maxbuffer`, plus an extra allowance of the same size.
 pub const MAX_LOADED_BYTES: u64 = 2 * 0xf_ffff;
 
-/// The result for the files of one server.
+/// Whether ZooKeeper would start from the files of one server.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct StartCheck {
@@ -20,7 +20,7 @@ pub struct StartCheck {
     pub folder: String,
     pub verdict: StartVerdict,
     pub headline: Statement<StartHeadline>,
-    /// In the order in which their fixes must be applied. Empty if the verdict is `starts`.
+    /// The obstacles, in the order in which their fixes must be applied. Empty if the verdict is `starts`.
     pub obstacles: Vec<StartObstacle>,
 }
 
@@ -30,27 +30,27 @@ pub struct StartCheck {
 #[serde(rename_all = "snake_case")]
 pub enum StartVerdict {
     Starts,
-    /// It starts, but its snapshot lists other servers than that of another member.
+    /// The server starts, but its snapshot lists different servers than another member's snapshot.
     StartsWithConflict,
-    /// It starts, but its tree lacks transactions, or may lack them.
+    /// The server starts, but its tree lacks transactions, or may lack them.
     StartsWithLoss,
     DoesNotStart,
-    /// The headline has the reason.
+    /// The check cannot tell whether the server starts. The headline has the reason.
     Unknown,
 }
 
-/// One defect that prevents a start with all transactions, or as a member of the same ensemble.
+/// A defect that keeps a server from starting with all its transactions, or from joining the same ensemble.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct StartObstacle {
     /// The path of the file or folder that cause and fix refer to.
     pub file: String,
     pub cause: Statement<StartCause>,
-    /// The fix if the other servers have a leader. `null` for a standalone server, or if `fix` is the best for members too.
+    /// The fix to use if the other servers have a leader. `null` for a standalone server, or if `fix` is also the best fix for an ensemble member.
     pub member_fix: Option<Statement<StartFix>>,
     /// The fix if this is the only server.
     pub fix: Statement<StartFix>,
-    /// The last transaction before a loss. `null` if this obstacle loses nothing, or everything.
+    /// The last transaction before the lost ones. `null` if this obstacle loses no transactions, or all of them.
     pub last_good: Option<Zxid>,
 }
 
@@ -116,7 +116,7 @@ fact!(
             path: Option<FactPath>,
             bytes: u64,
         },
-        /// The largest record. The path is that of its largest part, or one ephemeral znode of the session that it closes.
+        /// The largest record. The path belongs to the largest part of the record. If the record closes a session, the path is one of the session's ephemeral znodes.
         LargeRecord {
             zxid: Zxid,
             session: SessionId,
@@ -154,7 +154,7 @@ fact!(
             accepted: Option<i64>,
             current: i64,
         },
-        /// The ids in `/zookeeper/config` of this snapshot, and of another member's.
+        /// The server ids in `/zookeeper/config` differ between this snapshot and another member's snapshot.
         ServersDiffer {
             servers: Excerpt,
             other_snapshot: Verbatim,
@@ -178,18 +178,18 @@ fact!(
         },
         RemoveSnapshot,
         RewriteHeader,
-        /// `until` is excluded.
+        /// Remove a range of bytes from the file. The end offset `until` is exclusive.
         RemoveBytes {
             from: u64,
             until: u64,
             is_lossless: bool,
         },
-        /// A length of 0 removes the log.
+        /// Truncate the log. A length of 0 removes the log.
         CutLog {
             length: u64,
             is_lossless: bool,
         },
-        /// Like `cut_log`, and removes all later logs. `intact` counts the readable transactions that are lost.
+        /// Truncate the log as in `cut_log`, and remove all later logs. `intact` is the number of readable transactions that are lost.
         RollBack {
             length: u64,
             last_good: Zxid,
@@ -235,7 +235,7 @@ impl Redact for StartCheck {
 }
 
 impl StartCheck {
-    /// `None` unless it is known to be a problem.
+    /// Returns the severity of the verdict, or `None` unless the check has found a problem.
     pub fn severity(&self) -> Option<Severity> {
         match self.verdict {
             StartVerdict::Starts | StartVerdict::Unknown => None,

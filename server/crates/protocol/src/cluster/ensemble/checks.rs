@@ -10,7 +10,7 @@ use crate::finding::CheckTopic;
 pub struct HealthCheck {
     pub topic: CheckTopic,
     pub result: CheckResult,
-    /// Set if the result is `partial` or `unchecked`.
+    /// Why evidence is missing. Set if the result is `partial` or `unchecked`.
     pub gap: Option<CheckGap>,
 }
 
@@ -19,7 +19,7 @@ pub struct HealthCheck {
 #[serde(rename_all = "snake_case")]
 pub enum CheckResult {
     Passed,
-    /// A finding has the details.
+    /// The check has failed, and a finding has the details.
     Failed,
     /// Nothing is wrong in the part that the console can see.
     Partial,
@@ -36,14 +36,14 @@ pub enum CheckGap {
     NeedsDump,
     /// The query was too costly for a server.
     Paused,
-    /// The query is allowed, but has given no such value, as before ZooKeeper 3.6.
+    /// The query is allowed, but its answer lacks the value, as it may before ZooKeeper 3.6.
     NotReported,
     /// The console has not watched for long enough.
     Pending,
     /// Some servers do not answer, or are unknown.
     ServersMissing,
-    /// It needs a session, and the console has one only on one server.
+    /// The check needs a session, and the console has a session on only one server.
     OwnServerOnly,
-    /// It needs a live mirror.
+    /// The check needs a live mirror.
     NoSession,
 }

@@ -29,8 +29,7 @@ pub enum Metric {
     Outstanding,
 }
 
-/// The servers in about 360 columns of time. Columns are two seconds wide in short ranges of the last hour, otherwise multiples of ten
-/// seconds, and after two days of five minutes.
+/// The load of the servers over time, in about 360 columns. In short ranges within the last hour, a column is two seconds wide. Otherwise its width is a multiple of ten seconds, or of five minutes for data older than two days.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct LoadHistory {
@@ -39,9 +38,9 @@ pub struct LoadHistory {
     pub column_ms: u64,
     /// For each column, whether the console was running.
     pub is_recorded: Vec<bool>,
-    /// Sorted by server. A series without any value is left out.
+    /// The series, sorted by server. A series without any value is left out.
     pub series: Vec<LoadSeries>,
-    /// The oldest first.
+    /// The elections, outages and slow periods in the range, the oldest first.
     pub marks: Vec<EnsembleMark>,
 }
 
@@ -54,21 +53,21 @@ pub struct LoadSeries {
     pub values: Vec<Option<f64>>,
 }
 
-/// The clients of all servers, also those outside the chroot and without ephemeral znodes.
+/// The client hosts of all servers, including clients outside the chroot and clients without ephemeral znodes.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ClientHosts {
-    /// When the oldest of the lists of connections was made. `None` if no server has given one.
+    /// When the oldest of the servers' connection lists was fetched. `None` if no server has returned a list.
     pub at: Option<Timestamp>,
     /// The number of hosts, regardless of the limit.
     pub total: u32,
     /// The connections of all these hosts.
     pub connections: u64,
-    /// Those at their limit first, then in the requested order.
+    /// The hosts in the requested order, except that hosts at their connection limit come first.
     pub hosts: Vec<ClientHost>,
     /// The servers whose clients are not included.
     pub missing: Vec<MissingServer>,
-    /// The last count. Watches are counted only on request, and the result is kept for ten minutes.
+    /// The last count of watches. Watches are counted only on request, and the result is kept for ten minutes.
     pub watches: Option<WatchCount>,
     /// Whether a count is still running.
     pub is_counting_watches: bool,
@@ -80,22 +79,22 @@ pub struct ClientHost {
     /// The IP address that the servers see. Behind NAT or a proxy, it stands for several machines.
     pub host: String,
     pub has_console: bool,
-    /// The names of up to three of its clients, mere addresses last. Only a client with an ephemeral znode can have one.
+    /// The names of up to three clients on the host. Names that are only addresses come last. Only a client with an ephemeral znode can have a name.
     pub names: Vec<String>,
     /// The titles of up to three applications in which its clients have ephemeral znodes, the known ones first.
     pub applications: Vec<String>,
-    /// To all servers together, including those that have no session.
+    /// The host's connections to all servers, including connections without a session.
     pub connections: u64,
     pub sessions: u64,
-    /// Includes pings, but not the connections that closed between two lists. `None` before the second list.
+    /// The host's request rate, including pings. Connections that closed between two polls are not counted. `None` until the second poll.
     pub requests_per_second: Option<u64>,
-    /// Its part of the last count of watches.
+    /// The number of the host's watches in the last count.
     pub watches: Option<u64>,
-    /// The server at whose limit it is, or else the one to which it has the most connections.
+    /// The server on which the host has reached the connection limit, or else the server to which it has the most connections.
     pub busiest_server: String,
-    /// Its connections to that server.
+    /// The number of the host's connections to `busiest_server`.
     pub server_connections: u64,
-    /// That server's `maxClientCnxns`. `None` if there is no limit, or `conf` is not allowed.
+    /// The `maxClientCnxns` of `busiest_server`. `None` if there is no limit, or `conf` is not allowed.
     pub limit: Option<u64>,
 }
 
@@ -148,7 +147,7 @@ impl ClientHosts {
         MissingServer::whitelist(&self.missing)
     }
 
-    /// Keeps the first `limit` hosts in this order.
+    /// Sorts the hosts and keeps the first `limit`.
     pub fn top(mut self, sort: HostSort, limit: usize) -> Self {
         self.hosts.sort_by_key(|host| {
             let figure = match sort {
@@ -165,7 +164,7 @@ impl ClientHosts {
 }
 
 impl ClientHost {
-    /// Whether [`Self::busiest_server`] refuses its next connection.
+    /// Returns whether [`Self::busiest_server`] would refuse another connection from this host.
     pub fn is_at_limit(&self) -> bool {
         self.limit
             .is_some_and(|limit| self.server_connections >= limit)

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-/// A four-letter word, or the same command of the AdminServer. `srvr` is not among them, because it is never paused.
+/// A status query that can be paused: a four-letter word, or the same command of the AdminServer. `srvr` is never paused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
@@ -16,7 +16,7 @@ pub enum StatusQuery {
     Watches,
 }
 
-/// Its values are unknown meanwhile. It is tried again within five minutes.
+/// A query that the console has paused. Its values are unknown until it is retried, which happens within five minutes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct PausedQuery {
@@ -28,16 +28,16 @@ pub struct PausedQuery {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum PauseCause {
-    /// The answers have taken more than a tenth of the time.
+    /// The server has spent more than a tenth of the time answering the query.
     Slow,
     Timeout,
     AnswerTooLong,
-    /// `mntr` counts the watches under a lock that writes need.
+    /// The server has many watches, and `mntr` counts them under a lock that blocks writes.
     ManyWatches,
 }
 
 impl StatusQuery {
-    /// Such as `mntr`.
+    /// Returns the four-letter word, such as `mntr`.
     pub fn word(self) -> &'static str {
         match self {
             Self::Metrics => "mntr",

@@ -57,7 +57,7 @@ impl QuorumRule {
         Some(rule)
     }
 
-    /// The participants, including those with the weight 0.
+    /// Returns the ids of the voting members, including those with the weight 0.
     pub fn voters(&self) -> &BTreeSet<u64> {
         &self.voters
     }
@@ -76,7 +76,7 @@ impl QuorumRule {
         self.tolerated_losses(is_up).is_some()
     }
 
-    /// How many of the servers that are up may fail, whichever they are. `None` if they are no quorum.
+    /// Returns how many running servers can fail in the worst case without losing the quorum, or `None` if there is no quorum now.
     pub fn tolerated_losses(&self, is_up: impl Fn(u64) -> bool) -> Option<u32> {
         let mut losses: Vec<u32> = self
             .groups
@@ -85,13 +85,13 @@ impl QuorumRule {
             .collect();
         losses.sort_unstable();
 
-        // The quorum ends when at most half of the groups are left. The weakest go first.
+        // The quorum is lost when at most half of the groups keep their majority. In the worst case, the groups that need the fewest failures lose it first.
         let weakest = losses.iter().take(self.groups.len().div_ceil(2));
         weakest.sum::<u32>().checked_sub(1)
     }
 }
 
-/// The heaviest servers go first.
+/// Returns the fewest server failures that cost a group its majority, by assuming that the servers with the highest weights fail first.
 fn losses_to_end_majority(group: &BTreeMap<u64, u32>, is_up: impl Fn(u64) -> bool) -> u32 {
     let half = group.values().copied().map(u64::from).sum::<u64>() / 2;
 

@@ -6,17 +6,16 @@ use crate::cluster::notice::WHITELIST;
 use crate::tree::session::{FailedQuery, QueryError};
 use crate::{SessionId, Timestamp};
 
-/// How many watches a server may have to be asked for their list. It applies no write while it makes that list: with 20,000 watches
-/// other clients waited 87 ms, and with 100,000 up to 664 ms (observed with 3.9.6).
+/// The maximum number of watches on a server for which the console still requests the list. A server blocks writes while it builds that list: other clients waited 87 ms with 20,000 watches, and up to 664 ms with 100,000 (observed with 3.9.6).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum WatchLimit {
     FourLetterWord,
     AdminServer,
-    /// Through the AdminServer, after an operator was warned.
+    /// The limit for the AdminServer when an operator forces the count despite a warning.
     Forced,
 }
 
-/// A server that has not listed its watches. Each server knows only those of its own clients.
+/// A server that has not listed its watches. Each server knows only the watches of its own clients.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct UnknownWatches {
@@ -32,24 +31,23 @@ pub struct WatchCount {
     pub at: Timestamp,
     /// The number of servers that have listed their watches. With 0, the other numbers mean nothing.
     pub servers: u32,
-    /// The servers that have not.
+    /// The servers that have not listed their watches.
     pub missing: Vec<UnknownWatches>,
     /// The number of listed watches.
     pub total: u64,
-    /// The number of sessions that have them.
+    /// The number of sessions that own the listed watches.
     pub session_count: u32,
-    /// The part of `total` that is outside the chroot. It belongs to no directory.
+    /// The number of listed watches outside the chroot. They are in `total`, but not in any of the `directories`.
     pub outside_chroot: u64,
-    /// The watches that these servers count but do not list: those on children, and one more for each persistent watch that is not
-    /// recursive (observed with 3.9.6). Needs `mntr`.
+    /// The number of watches that the servers count but do not list: child watches, and one extra for each non-recursive persistent watch (observed with 3.9.6). Needs `mntr`.
     pub unlisted: Option<u64>,
-    /// False before the first scan. The console then names no path, because it cannot tell which are private.
+    /// Whether paths are included. They are omitted before the first scan, because the console cannot yet tell which are private.
     pub has_paths: bool,
     /// The session with which this console follows the tree.
     pub console_session: Option<SessionId>,
-    /// At most ten, the one with the most watches first.
+    /// The ten sessions with the most watches, in descending order.
     pub sessions: Vec<WatchingSession>,
-    /// At most ten, the one with the most watches first.
+    /// The ten directories with the most watches, in descending order.
     pub directories: Vec<WatchedDirectory>,
 }
 
@@ -57,22 +55,22 @@ pub struct WatchCount {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct WatchingSession {
     pub session: SessionId,
-    /// Only a client with an ephemeral znode can have one.
+    /// The name of the client. Only a client with an ephemeral znode can have a name.
     pub name: Option<String>,
     /// The client's address, such as `10.2.0.7:51234`. Needs `cons`.
     pub client: Option<String>,
     pub watches: u64,
-    /// The pattern of the directory in which it has the most watches. `None` if all are outside the chroot.
+    /// The pattern of the directory in which the session has the most watches. `None` if all its watches are outside the chroot.
     pub top_directory: Option<String>,
-    /// Its watches in that directory.
+    /// The number of the session's watches in `top_directory`.
     pub top_directory_watches: u64,
 }
 
-/// The parent of watched paths. These need not exist.
+/// A directory whose children are watched. The watched paths need not exist.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct WatchedDirectory {
-    /// Its path, in which `*` stands for twenty or more sibling directories, such as `/barriers/*`.
+    /// The path of the directory. A `*` stands for twenty or more sibling directories, as in `/barriers/*`.
     pub pattern: String,
     /// Whether `pattern` was the path of a znode at the time of the count.
     pub exists: bool,
@@ -80,9 +78,9 @@ pub struct WatchedDirectory {
     pub example: String,
     pub watches: u64,
     pub session_count: u32,
-    /// The session with the most watches in it.
+    /// The session with the most watches in this directory.
     pub top_session: SessionId,
-    /// The watches of that session in it.
+    /// The number of watches that `top_session` has in this directory.
     pub top_session_watches: u64,
 }
 
@@ -94,7 +92,7 @@ pub struct MissingServer {
 }
 
 impl WatchLimit {
-    /// Inclusive.
+    /// Returns the highest number of watches that is still within the limit.
     pub const fn watches(self) -> u64 {
         match self {
             Self::FourLetterWord => 500,
