@@ -17,7 +17,7 @@ use crate::text::duration::Bound;
 use crate::tree::location::Location;
 use crate::{Event, Finding, LockMode, SessionId, Timestamp, ZnodePath};
 
-/// In which direction the nearest change is searched.
+/// The direction in which to search for the nearest change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
@@ -32,35 +32,35 @@ pub enum Direction {
 pub struct RecordedPeriod {
     /// The start of the recording, including times that were lost in an upgrade. `None` before anything was recorded.
     pub since: Option<Timestamp>,
-    /// From this time on, the recording has every hold. It is `since` unless older periods were thinned out or lost in an upgrade.
+    /// The time from which the recording has every hold. It equals `since` unless older periods were thinned out or lost in an upgrade.
     pub full_since: Option<Timestamp>,
-    /// The oldest first.
+    /// The periods whose short holds were removed, the oldest first.
     pub thinned: Vec<ThinnedPeriod>,
-    /// `None` in the console's first minutes, if history is turned off, and for a data directory.
+    /// How far back the recording is expected to reach. `None` in the console's first minutes, if history is turned off, and for a data directory.
     pub forecast: Option<RecordingForecast>,
     /// The size of the recording on disk.
     pub bytes: u64,
     /// The number of revisions that were not recorded, because the disk was too slow.
     pub dropped: u64,
-    /// The oldest first.
+    /// The periods without a recording, the oldest first.
     pub gaps: Vec<RecordingGap>,
 }
 
-/// The time that the recording will cover, at its growth rate of the last 24 hours, or since the console started if that is later.
+/// A forecast of how much time the recording will cover. It uses the growth rate of the last 24 hours, or since the console started if that is shorter.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct RecordingForecast {
-    /// Before anything is thinned out.
+    /// The daily growth of the recording, before any holds are removed to save space.
     pub bytes_per_day: u64,
     /// The configured limit.
     pub max_bytes: u64,
-    /// For how long every hold is kept. Contended holds of older periods may later shorten it to a day.
+    /// How long the recording keeps every hold. This can later shrink to a day, to make room for the contended holds of older periods.
     pub full_detail_ms: u64,
-    /// For how long at least the long holds are kept. `None` until enough was thinned out to tell.
+    /// How long the recording keeps at least the long holds. `None` until enough has been thinned out for an estimate.
     pub reach_ms: Option<u64>,
 }
 
-/// A time from which short holds were removed to save space. A lock without a recorded holder may have been held.
+/// A period whose short holds were removed to save space. A lock without a recorded holder may still have been held.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ThinnedPeriod {
@@ -70,7 +70,7 @@ pub struct ThinnedPeriod {
 }
 
 impl ThinnedPeriod {
-    /// Includes `since`, excludes `until`.
+    /// Returns whether `at` is in the period, which includes `since` and excludes `until`.
     pub fn contains(&self, at: Timestamp) -> bool {
         (self.since..self.until).contains(&at)
     }
@@ -80,9 +80,9 @@ impl ThinnedPeriod {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct RecordingGap {
-    /// Its start: when ZooKeeper last answered.
+    /// The start of the gap, which is when ZooKeeper last answered.
     pub since: Timestamp,
-    /// Its end. `None` if it continues.
+    /// The end of the gap. `None` if the gap continues.
     pub until: Option<Timestamp>,
     pub cause: Statement<GapCause>,
 }
@@ -94,24 +94,23 @@ impl Redact for RecordingGap {
 }
 
 impl RecordingGap {
-    /// Includes `since`, excludes `until`.
+    /// Returns whether `at` is in the gap, which includes `since` and excludes `until`.
     pub fn contains(&self, at: Timestamp) -> bool {
         self.since <= at && self.until.is_none_or(|until| at < until)
     }
 }
 
-/// The bounds of the time of a change that happened in a gap.
+/// The earliest and latest possible time of a change that happened during a gap in the recording.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct TimeBounds {
     pub after: Timestamp,
-    /// `None` if the gap continues.
+    /// The latest possible time. `None` if the gap continues.
     pub before: Option<Timestamp>,
 }
 
 impl TimeBounds {
-    /// For a change that the console noticed in a gap or at its end. `None` if `at` is exact. `gaps` must be sorted and must not
-    /// overlap. Those that touch count as one.
+    /// Returns the bounds of a change that the console noticed during a gap or at its end, or `None` if `at` is exact. `gaps` must be sorted and must not overlap. Adjacent gaps count as one.
     pub fn of_change(at: Timestamp, gaps: &[RecordingGap]) -> Option<Self> {
         let mut runs = gaps.chunk_by(|earlier, later| earlier.until == Some(later.since));
         runs.find_map(|run| {
@@ -122,7 +121,7 @@ impl TimeBounds {
         })
     }
 
-    /// `between 14:21:05 and 14:31:20`. `time` formats each bound.
+    /// Returns a text such as `between 14:21:05 and 14:31:20`. `time` formats each bound.
     pub fn text(self, time: impl Fn(Timestamp) -> String) -> String {
         match self.before {
             Some(before) => format!("between {} and {}", time(self.after), time(before)),
@@ -131,7 +130,7 @@ impl TimeBounds {
     }
 }
 
-/// Where a step through the recording ends.
+/// The result of stepping to the next or previous change in the recording.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct HistoryStep {
@@ -143,28 +142,28 @@ pub struct HistoryStep {
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct NearbyChanges {
-    /// Up to and including the moment, the oldest first.
+    /// The changes up to and including the moment, the oldest first.
     pub before: Vec<LockChange>,
-    /// The oldest first.
+    /// The changes after the moment, the oldest first.
     pub after: Vec<LockChange>,
 }
 
-/// A client began or ceased to wait for a lock, or to hold it.
+/// A client started or stopped waiting for a lock, or holding it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct LockChange {
     pub at: Timestamp,
-    /// Set if it happened in a gap. `at` is then when the console noticed it.
+    /// Set if the change happened during a gap in the recording. `at` is then when the console noticed it.
     pub between: Option<TimeBounds>,
     pub lock: ZnodePath,
     pub note: Statement<EventNote>,
 }
 
-/// A queue in at most 120 columns of time.
+/// The history of a queue, divided into at most 120 columns of time.
 ///
-/// Each list has one value for each column. A value is `null` if nothing was recorded, the queue did not exist, or its recipe does not
-/// show it. Changed queues are sampled every second in the console's first five minutes and then every ten, at most 50 at a time, so a
-/// shorter peak may be missing.
+/// Each list has one value for each column. A value is `null` if nothing was recorded, the queue did not exist, or its recipe does not reveal the value.
+///
+/// Queues that have changed are sampled every second in the console's first five minutes, and then every ten seconds, at most 50 queues at a time. A shorter peak may be missing.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct QueueHistory {
@@ -191,19 +190,18 @@ pub struct QueueHistory {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct LockTimeline {
     pub path: ZnodePath,
-    /// Whether the contenders are the claims of a queue. Their names contain those of their items.
+    /// Whether the contenders are the claims of a queue. The name of a claim contains the name of its item.
     #[serde(default)]
     pub is_queue: bool,
     /// The start of the range.
     pub from: Timestamp,
-    /// Its end.
+    /// The end of the range.
     pub to: Timestamp,
     /// The contenders that were present in the range, in the order in which they joined.
     pub contenders: Vec<RecordedContender>,
     /// The number of contenders beyond the limit. The shortest are left out.
     pub left_out: u32,
-    /// Set if the range has too many turns to read them one by one. The figures then come from the sums of contention, and
-    /// `contenders` has only those that were present after this time.
+    /// Set if the range has too many holds and waits to read individually. The figures then come from the stored contention totals, and `contenders` covers only the time after this moment.
     #[serde(default)]
     pub contenders_since: Option<Timestamp>,
     /// The gaps in the range.
@@ -226,45 +224,44 @@ pub struct LockTimeline {
 pub struct RecordedContender {
     /// The name of its znode.
     pub name: String,
-    /// How it held the lock.
+    /// The mode in which the contender held the lock.
     pub mode: LockMode,
-    /// The session that owned it.
+    /// The session that owned the contender's znode.
     pub session: Option<SessionId>,
-    /// The client's name, from the data that its library writes, or else that of its location.
+    /// The client's name, from the data that its library writes, or else the name of its pod or host.
     pub identity: Option<String>,
     /// The address of the client, if a server reported it.
     pub client: Option<String>,
     /// The client's pod or host at that time, if a look-up has found one.
     pub location: Option<Box<Location>>,
     pub joined: Timestamp,
-    /// When it acquired the lock. `None` if it never did.
+    /// When the contender acquired the lock. `None` if it never did.
     pub acquired: Option<Timestamp>,
-    /// When it ended. `None` if it is still there.
+    /// When the contender left. `None` if it is still there.
     pub ended: Option<Timestamp>,
-    /// Why it ended, if it is known.
+    /// Why the contender left, if that is known.
     pub end: Option<ContenderEnd>,
-    /// Whether the console saw its arrival and, if it acquired the lock, the acquisition. Otherwise the times are those at which
-    /// the console found it, except that a waiter has joined when its znode was created.
+    /// Whether the console saw the contender arrive and, if it got the lock, acquire it. If not, the times are when the console first noticed each step, except that a waiter's `joined` is the creation time of its znode.
     pub observed: bool,
-    /// Set if it acquired the lock in a gap, so that `acquired` is not exact.
+    /// Set if the lock was acquired during a gap in the recording, so that `acquired` is not exact.
     pub acquired_between: Option<TimeBounds>,
-    /// Set if it ended in a gap, so that `ended` is not exact. A waiter may have held the lock in that gap.
+    /// Set if the contender left during a gap in the recording, so that `ended` is not exact. A waiter may have held the lock during that gap.
     pub ended_between: Option<TimeBounds>,
 }
 
 impl RecordedContender {
-    /// Its end, or the start of the gap in which it ended. `None` if it is still there.
+    /// Returns when the contender left, or the start of the gap during which it left. Returns `None` if it is still there.
     pub fn present_until(&self) -> Option<Timestamp> {
         self.ended_between.map(|bounds| bounds.after).or(self.ended)
     }
 
-    /// The end of its wait, or the start of the gap in which that ended. `None` if it still waits.
+    /// Returns when the wait ended, or the start of the gap during which it ended. Returns `None` if the contender still waits.
     pub fn waited_until(&self) -> Option<Timestamp> {
         let acquired = self.acquired_between.map(|bounds| bounds.after);
         acquired.or(self.acquired).or(self.present_until())
     }
 
-    /// For the time from `joined` to [`Self::waited_until`].
+    /// Returns whether the wait from `joined` to [`Self::waited_until`] is exact or only a bound.
     pub fn wait_bound(&self) -> Bound {
         match self.acquired {
             Some(_) if self.observed && self.acquired_between.is_none() => Bound::Exact,
@@ -273,7 +270,7 @@ impl RecordedContender {
         }
     }
 
-    /// For the time from `acquired` to [`Self::present_until`].
+    /// Returns whether the hold from `acquired` to [`Self::present_until`] is exact or only a bound.
     pub fn hold_bound(&self) -> Bound {
         match self.observed && self.acquired_between.or(self.ended_between).is_none() {
             true => Bound::Exact,
@@ -292,15 +289,14 @@ pub struct LockThroughput {
     pub column_ms: u64,
     /// The acquisitions in each column, counted like the `rate` of a lock. In a gap or a thinned period, 0 means unknown.
     pub acquisitions: Vec<u64>,
-    /// The contenders that gave up.
+    /// The number of contenders that gave up in each column.
     pub failed_attempts: Vec<u64>,
-    /// Those of them that are not among the timeline's `contenders`.
+    /// The part of `failed_attempts` that does not appear among the timeline's `contenders`.
     #[serde(default)]
     pub unrecorded_failures: Vec<u64>,
 }
 
-/// How long a lock was held and awaited. Every hold and wait that overlaps the range counts. One that still lasts at the end of the
-/// range, or whose start or end the console did not see, counts with the time for which it is known to have lasted.
+/// How long a lock was held and waited for. Every hold and wait that overlaps the range counts. If it continues past the range, or the console missed its start or end, only its known duration counts.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct LockDurations {
@@ -310,11 +306,11 @@ pub struct LockDurations {
     /// either held the lock briefly or gave up; for a semaphore, these are leases. Gaps are not included. `None` if the number is
     /// unknown: the lock is a single znode.
     pub missed: Option<u64>,
-    /// From acquisition to end.
+    /// The hold times, from acquisition to the end of the hold.
     pub held: Option<Percentiles>,
     /// From arrival to acquisition, or until the client gave up. `None` for a lock of one znode, whose waiters cannot be seen.
     pub waited: Option<Percentiles>,
-    /// From the end of a holder to the next acquisition, while others waited.
+    /// The handover times: from the end of one hold to the next acquisition, while others waited.
     pub hand_over: Option<Percentiles>,
     /// The number of holds by duration, in eight buckets for each power of ten. Bucket `i` begins at 10^(i/8) ms. Durations of
     /// 0 ms are in the first. The list ends with the last bucket that is not empty.
@@ -332,19 +328,19 @@ pub struct LockDurations {
 pub struct FamilyStatistics {
     /// The pattern of the family, or the path of a lock whose name has no number or id.
     pub pattern: ZnodePath,
-    /// The range is widened to whole columns of the contention map.
+    /// The start of the range, which is widened to whole columns of the contention map.
     pub from: Timestamp,
-    /// At most the present.
+    /// The end of the range, which is never in the future.
     pub to: Timestamp,
-    /// For how long the console was counting. If it is 0, all values are unknown, for example because the policy may hide members.
+    /// How much of the range the console has recorded. If this is 0, all values are unknown, for example because the policy may hide members.
     pub recorded_ms: u64,
-    /// Counted like the `rate` of a lock, so it includes holds that were too short to record.
+    /// The number of acquisitions. It is counted like the `rate` of a lock, so it includes holds that were too short to record.
     pub acquisitions: u64,
-    /// From acquisition to end.
+    /// The hold times, from acquisition to the end of the hold.
     pub held: Option<Percentiles>,
     /// From arrival to acquisition, or until the client gave up.
     pub waited: Option<Percentiles>,
-    /// In the buckets of [`LockDurations`].
+    /// The number of holds by duration, in the buckets of [`LockDurations`].
     pub held_histogram: Vec<u32>,
     pub waited_histogram: Vec<u32>,
     /// Whether holds may be missing, because too many locks were in use at once to store each of them.
@@ -364,13 +360,13 @@ pub fn histogram_position(millis: u64) -> f64 {
 pub struct Percentiles {
     /// The median.
     pub p50_ms: u64,
-    /// 95 % are at most this long.
+    /// The 95th percentile.
     pub p95_ms: u64,
-    /// 99 % are at most this long.
+    /// The 99th percentile.
     pub p99_ms: u64,
-    /// The longest.
+    /// The longest duration.
     pub max_ms: u64,
-    /// Those of these values that are at least this long are lower bounds: the hold or wait still lasts, or was not seen whole.
+    /// Percentiles at or above this duration are only lower bounds, because the hold or wait still lasts or was only partly observed.
     pub lower_bounds_from_ms: Option<u64>,
 }
 
@@ -391,10 +387,9 @@ pub enum ContentionBy {
     Holder,
 }
 
-/// How long clients were blocked and how often they acquired locks, by time.
+/// How long clients were blocked and how often they acquired locks, over time.
 ///
-/// Columns are between a second and an hour wide. Each names the locks and clients with the longest waits, as far as it has room. The
-/// others count only for their family and the totals.
+/// Columns are between a second and an hour wide. Each column has room for a limited number of locks and clients, and keeps those with the longest waits. The rest count only towards their family and the totals.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ContentionMap {
@@ -404,7 +399,7 @@ pub struct ContentionMap {
     pub to: Timestamp,
     /// The width of a column.
     pub column_ms: u64,
-    /// For how long the console was counting in each column. Divide by it for a mean or a rate. If it is 0, the column is unknown.
+    /// How much of each column the console has recorded. Divide by this value for a mean or a rate. If it is 0, the column is unknown.
     pub recorded_ms: Vec<u64>,
     /// The sum of all waits in each column, in milliseconds, also of rows that are left out.
     pub total: Vec<u64>,
@@ -420,12 +415,12 @@ pub struct ContentionMap {
     pub rows: Vec<ContentionRow>,
     /// The sums of locks whose names differ only in numbers or ids, in the same order. The name is a pattern, such as `/locks/order-*`.
     pub families: Vec<ContentionRow>,
-    /// The locks that may be elections, in the same order. Their waiters may be standbys, so they count for no other row or total.
+    /// The locks that may be elections, sorted like `rows`. Their waiters may be standbys, so they are not counted in any other row or total.
     #[serde(default)]
     pub possible_elections: Vec<ContentionRow>,
     /// The number of rows and families with waits that are beyond the limit.
     pub left_out: u32,
-    /// The same for the locks that have a `family`. They are not in `left_out`. At least 1 if a column has waits of unnamed members.
+    /// The number of locks with a `family` that have waits but are beyond the limit. They are not counted in `left_out`. The value is at least 1 if a column has waits of family members that it does not name.
     pub members_left_out: u32,
     /// The gaps in the range.
     pub gaps: Vec<RecordingGap>,
@@ -441,7 +436,7 @@ impl ContentionMap {
         (at >= self.from && column < self.total.len()).then_some(column)
     }
 
-    /// Whether a row with this name may have waits although the map lacks it.
+    /// Returns whether a row with this name may have waits even though it is missing from the map.
     pub fn may_have_left_out(&self, name: &str) -> bool {
         let may_be_member = name.contains(|character: char| character.is_ascii_digit());
         self.left_out > 0 || (self.members_left_out > 0 && may_be_member)
@@ -466,8 +461,7 @@ pub struct ContentionRow {
     pub blocked_ms: u64,
     /// The sum of all waits in each column.
     pub columns: Vec<u64>,
-    /// The acquisitions in each column. They are not counted for sessions, and those of a very large family only for the family.
-    /// Empty if they are unknown.
+    /// The acquisitions in each column, or an empty list if they are unknown. They are not counted for sessions, nor for the individual locks of a very large family.
     pub acquisitions: Vec<u64>,
 }
 
@@ -475,16 +469,16 @@ pub struct ContentionRow {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Incident {
-    /// Its number in the cluster.
+    /// The number of the incident within its cluster.
     pub id: u64,
-    /// The newest finding of its cause at its highest severity.
+    /// The finding that caused the incident, in its newest version with the highest severity.
     #[serde(flatten)]
     pub finding: Finding,
     /// When the finding began.
     pub since: Timestamp,
-    /// When it ended. `None` if it is open.
+    /// When the incident ended. `None` if it is open.
     pub until: Option<Timestamp>,
-    /// Set if it ended while the console had no live data: between this time and `until`.
+    /// Set if the end came while the console had no live data. The end then lies between this time and `until`.
     pub ended_after: Option<Timestamp>,
     /// The affected sessions, at most 100.
     pub sessions: Vec<SessionId>,
@@ -492,9 +486,9 @@ pub struct Incident {
     pub actions: Vec<Event>,
     /// Whether actions may be missing, because the audit log has too many of them or cannot be read.
     pub actions_incomplete: bool,
-    /// Its alerts are muted until this time.
+    /// The time until which the incident's alerts are muted.
     pub muted_until: Option<Timestamp>,
-    /// The limit that it has raised.
+    /// The limit that the console has raised after learning from this incident.
     pub lesson: Option<Lesson>,
 }
 

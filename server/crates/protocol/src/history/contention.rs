@@ -8,54 +8,54 @@ use crate::fact::wait_cause::{WaitCause, WaitCauseCode};
 use crate::history::{Percentiles, RecordingGap};
 use crate::{Timestamp, ZnodePath};
 
-/// The turns at all locks, at one lock or at one family, in a time range.
+/// The contention at all locks, one lock or one family in a time range. A turn is one client's attempt at a lock, with its wait and its hold.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ContentionProfile {
     /// The lock or the pattern of the family. `None` for all locks.
     pub path: Option<ZnodePath>,
-    /// The range is widened to whole columns, and begins with the first one in which the console was counting.
+    /// The start of the range. The range is widened to whole columns, and begins with the first column that the console has recorded.
     pub from: Timestamp,
-    /// At most the present.
+    /// The end of the range, which is never in the future.
     pub to: Timestamp,
-    /// With a selection, all figures are those of the selected time.
+    /// The totals of the range, or of the selected time if the request has a selection.
     pub figures: TurnFigures,
     /// Whether the lock at `path` may be an election. Its waiters may then be standbys, and it gets no explanation.
     pub may_be_election: bool,
     /// Whether turns of `path` may be missing, because they were summed up with those of other locks to save space.
     pub is_partial: bool,
-    /// `None` for all locks, with too few turns, and if nobody has waited.
+    /// Why clients wait. `None` if the profile covers all locks, if there are too few turns, or if no client has waited.
     pub explanation: Option<WaitExplanation>,
-    /// The locks and families at which clients have waited or given up, or the keys of a family. The most waiting comes first.
+    /// The locks and families at which clients have waited or given up, the most waiting first. In the profile of a family, these are the family's locks.
     pub locks: Vec<RankedLock>,
-    /// The hottest keys of each family in `locks`.
+    /// The most contended locks of each family in `locks`.
     pub keys: Vec<RankedLock>,
-    /// The waiting that is in none of the `locks`.
+    /// The waiting time at all locks that are not listed in `locks`.
     pub other_locks_ms: u64,
-    /// The locks with waiters that may be elections. They count for no total.
+    /// The locks that have waiters but may be elections. They are not counted in any total.
     pub possible_elections: Vec<RankedLock>,
-    /// Those that cause the most waiting come first.
+    /// The clients, sorted by how much waiting they cause, the most first.
     pub clients: Vec<ClientFigures>,
     /// The sum of the clients that are beyond a limit, or have no known name or host. Its `name` is empty.
     pub other_clients: ClientFigures,
     /// The gaps in the range. Averages leave them out.
     pub gaps: Vec<RecordingGap>,
-    /// Only if it was requested.
+    /// The waiting over time. Set only if the request asks for it.
     pub chart: Option<WaitingChart>,
 }
 
-/// The waiting in at most 75 bars of a round width. Divide a bar by its `recorded_ms` for the average number of waiting clients.
+/// The waiting time, in at most 75 bars whose width is a round duration. Divide a bar by its `recorded_ms` to get the average number of waiting clients.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct WaitingChart {
     /// The start of the first bar. It is a multiple of `bar_ms`.
     pub from: Timestamp,
     pub bar_ms: u64,
-    /// For how long the console was counting in each bar. If it is 0, the bar is unknown.
+    /// How much of each bar the console has recorded. If this is 0, the bar is unknown.
     pub recorded_ms: Vec<u64>,
     /// The sum of all waits that the console can see, in milliseconds.
     pub total: Vec<u64>,
-    /// The first selected bar, and the one after the last. Both are 0 if the selection is outside the range.
+    /// The selected bars as a half-open range of indices. Both are 0 if the selection is outside the range.
     pub selected: Option<(usize, usize)>,
     /// The waiting at each of the profile's `locks`.
     pub locks: Vec<Bars>,
@@ -63,7 +63,7 @@ pub struct WaitingChart {
     pub holders: Vec<Bars>,
     /// The waiting of each client, for the twelve that waited most.
     pub waiters: Vec<Bars>,
-    /// The typical hold of each of the `holders`, or 0 if it has had none. Empty for all locks.
+    /// The typical hold time of each client in `holders`, or 0 where it had no hold. Empty if the profile covers all locks.
     pub holds: Vec<Bars>,
     /// The elections and outages of ZooKeeper in the range, the oldest first.
     pub marks: Vec<EnsembleMark>,
@@ -79,7 +79,7 @@ pub struct Bars {
 }
 
 impl WaitExplanation {
-    /// `None` without causes. The first is the main one, and `change` belongs to it.
+    /// Builds an explanation, or returns `None` if there are no causes. The first cause is the main one, and `change` belongs to it.
     #[cfg(feature = "facts")]
     pub fn new(causes: Vec<WaitCause>, change: Option<WaitChange>) -> Option<Self> {
         let main = causes.first()?;
@@ -112,49 +112,48 @@ impl WaitExplanation {
 }
 
 impl ContentionProfile {
-    /// The sum of all waits that the console can see. Unlike `figures.waiting_ms`, it is known beside a lock of one znode.
+    /// Returns the sum of all waits that the console can see. Unlike `figures.waiting_ms`, it is known even if the profile includes a single-znode lock, whose waiters are invisible.
     pub fn seen_waiting_ms(&self) -> u64 {
         let clients = self.clients.iter().chain([&self.other_clients]);
         clients.map(|client| client.waited_ms).sum()
     }
 }
 
-/// The sums of turns. A value is `None` if it is unknown: nothing was recorded, an earlier version did not count it, or it cannot be seen.
+/// The totals of the waits and holds at one or more locks. A value is `None` if it is unknown: nothing was recorded, an earlier version did not count it, or the console cannot observe it.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct TurnFigures {
-    /// For how long the console was counting.
+    /// How much of the time the console has recorded.
     pub recorded_ms: u64,
     /// The average number of waiting clients, including those that gave up. The waiters of a lock of one znode cannot be seen.
     pub waiting: Option<f64>,
     /// The sum of all waits.
     pub waiting_ms: Option<u64>,
-    /// The share of the time, 0 to 1, in which a lock was held, including the handover; of a semaphore, the share of its leases.
-    /// `None` for several locks.
+    /// The share of the time, 0 to 1, in which the lock was held, including handovers. For a semaphore, it is the share of the leases in use. `None` for several locks.
     pub busy: Option<f64>,
-    /// The turns that were decided. They are the sum of `acquisitions`, `gave_up` and those whose outcome is unknown.
+    /// The number of attempts to acquire that were decided: the sum of `acquisitions`, `gave_up` and the attempts whose outcome is unknown.
     pub requests: Option<u64>,
     pub acquisitions: Option<u64>,
     pub gave_up: Option<u64>,
-    /// From when a znode is first in line until it is deleted. A hold counts when it ends, if the console saw its start.
+    /// The hold times, from when a znode is first in line until it is deleted. A hold counts when it ends, if the console saw its start.
     pub held: Option<Percentiles>,
     pub mean_hold_ms: Option<u64>,
     /// From arrival to acquisition, or until the client gave up.
     pub waited: Option<Percentiles>,
-    /// In the buckets of `LockDurations`.
+    /// The number of holds by duration, in the buckets of `LockDurations`.
     pub held_histogram: Vec<u32>,
     pub waited_histogram: Vec<u32>,
     /// The other locks that the holders' sessions took during their holds, the most frequent first. Empty for all locks.
     pub nested: Vec<NestedTurns>,
 }
 
-/// Whole turns at another lock that lay inside a hold of the same session. They may be those of other threads.
+/// Uses of another lock that began and ended while the same session held this lock. They may come from other threads of that session.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct NestedTurns {
     /// The path of the other lock, or the pattern of its family.
     pub lock: ZnodePath,
-    /// The number of holds that had such a turn.
+    /// The number of holds during which the session used the other lock.
     pub holds: u64,
     pub turns: u64,
     pub waited_ms: u64,
@@ -165,63 +164,63 @@ pub struct NestedTurns {
 pub struct RankedLock {
     /// The path of a lock, or the pattern of a family.
     pub path: ZnodePath,
-    /// For a family: how many of its locks have sums of their own in the range.
+    /// For a family, the number of its locks that have their own totals in the range.
     pub key_count: Option<u32>,
     /// For one of the profile's `keys`: the pattern of its family.
     pub family: Option<ZnodePath>,
     pub figures: TurnFigures,
-    /// The part of the requested `client`.
+    /// The figures of the requested `client` at this lock.
     pub client: Option<ClientFigures>,
     pub explanation: Option<WaitExplanation>,
 }
 
-/// The turns of one client, across its sessions.
+/// The holds and waits of one client, across all its sessions.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ClientFigures {
-    /// Its host, if it has no name that lasts, or if the caller may not see that.
+    /// The client's name. Its host is used instead if the client has no stable name, or if the caller may not see the name.
     pub name: String,
     pub acquisitions: u64,
     pub gave_up: u64,
     /// The number of its holds that the console saw from start to end.
     pub holds: u64,
-    /// Their sum.
+    /// The total duration of the holds that are counted in `holds`.
     pub held_ms: u64,
-    /// Their geometric mean, which a few very long holds hardly move.
+    /// The geometric mean of the hold times, which is hardly affected by a few very long holds.
     pub typical_hold_ms: Option<u64>,
-    /// How long it has waited.
+    /// How long the client has waited.
     pub waited_ms: u64,
-    /// How long others have waited while it held a lock. Several holders share that time equally.
+    /// How long others have waited while this client held a lock. Simultaneous holders share that time equally.
     pub caused_ms: u64,
 }
 
-/// Why clients wait at a lock or family. It is no alert.
+/// Why clients wait at a lock or family. An explanation does not raise an alert.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct WaitExplanation {
     /// The main cause in a few words, without a full stop.
     pub headline: String,
-    /// The main cause comes first. A hot key and a nested lock may follow.
+    /// The causes, the main one first. It may be followed by a heavily contended lock of the family, and by a nested lock.
     pub causes: Vec<Statement<WaitCause>>,
     /// The client that the main cause blames.
     pub client: Option<String>,
-    /// The hot key or the nested lock that the causes name first.
+    /// The first other lock that the causes name: a heavily contended lock of the family, or a nested lock.
     pub other_lock: Option<ZnodePath>,
     /// Set if the main cause is a change.
     pub change: Option<WaitChange>,
 }
 
-/// The latest time in which holds were longer, or requests more frequent, than before.
+/// The most recent period in which holds were longer, or requests more frequent, than before.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct WaitChange {
     pub since: Timestamp,
-    /// `None` if it lasts until the end of the range.
+    /// The end of the period. `None` if it lasts until the end of the range.
     pub until: Option<Timestamp>,
-    /// From the first turn in the range until `since`.
+    /// The figures from the first turn in the range until `since`.
     pub before: TurnFigures,
-    /// From `since` to `until`.
+    /// The figures from `since` to `until`.
     pub after: TurnFigures,
-    /// The clients in that time, like those of the profile. Empty in the explanation of a ranked lock.
+    /// The clients during this period, in the same form as in the profile. Empty in the explanation of a ranked lock.
     pub clients: Vec<ClientFigures>,
 }

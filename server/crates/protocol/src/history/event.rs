@@ -18,9 +18,9 @@ use crate::{ClusterStatus, LockKind, SessionId, Timestamp, ZnodePath, Zxid};
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Event {
-    /// Its number, from 1 without gaps. It starts again with the server's process.
+    /// The sequence number of the event, from 1 without gaps. The numbering starts again when the server process restarts.
     pub seq: u64,
-    /// When the console noticed it.
+    /// When the console noticed the event.
     pub at: Timestamp,
     pub kind: EventKind,
     /// The affected znode, if any.
@@ -31,10 +31,10 @@ pub struct Event {
     /// `mzxid` is greater.
     pub previous_zxid: Option<Zxid>,
     /// Details, such as the duration of a gap or the outcome of an action.
-    // Boxed, because the journal has many events, and few of them have a note.
+    // The note is boxed, because the journal has many events and few of them have a note.
     pub note: Option<Box<Statement<EventNote>>>,
-    /// For a change of a znode. `null` if the mirror could not read it in time.
-    // Shared, because each browser has its own list of events.
+    /// What the change of a znode means for its lock, queue or value. `null` if the mirror could not read the change in time.
+    // The meaning is in an `Arc`, because each browser has its own list of events.
     pub meaning: Option<Arc<Meaning>>,
 }
 
@@ -54,7 +54,7 @@ pub enum EventKind {
     Status,
     /// A user acted with this console.
     Action,
-    /// The cause of an earlier deletion has become known. That event now has it too.
+    /// The cause of an earlier deletion has become known. The earlier event is updated with the cause too.
     Cause,
 }
 
@@ -76,13 +76,13 @@ fact!(
         /// An entry of the audit log.
         Action {
             kind: AuditKind,
-            /// `null` for a user of the console's machine, while authentication is off.
+            /// The user who acted. `null` for a local user while authentication is off.
             user: Option<Verbatim>,
-            /// `null` while it is running.
+            /// The outcome of the action. `null` while the action is running.
             outcome: Option<AuditOutcome>,
             /// The user's reason. `null` if the action failed or its outcome is unknown.
             reason: Option<Verbatim>,
-            /// Only without a reason. For a failed action, it says why.
+            /// Details of the action, set only if `reason` is `null`. For a failed action, they say why it failed.
             detail: Option<Statement<AuditDetail>>,
         },
         /// The journal has dropped events before this reader got them.
@@ -106,7 +106,7 @@ fact!(
         StoppedWaiting {
             end: Option<ContenderEnd>,
         },
-        /// `waited_ms` is `null` if it did not wait, or the start of its wait is unknown.
+        /// The client acquired the lock. `waited_ms` is `null` if it did not wait, or the start of its wait is unknown.
         Acquired {
             waited_ms: Option<u64>,
         },
@@ -129,19 +129,19 @@ nothing_to_redact!(AuditKind, AuditOutcome, ClusterStatus, ContenderEnd);
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum ContenderEnd {
-    /// It released the lock or stopped waiting.
+    /// The client released the lock or stopped waiting.
     Released,
-    /// It released the lock and closed its session within seconds, or only closed the session. A live cluster does not show which.
+    /// The client either released the lock and closed its session within seconds, or only closed the session. A live cluster does not show which.
     ReleasedOrClosed,
-    /// Its client closed the session.
+    /// The client closed its session.
     SessionClosed,
-    /// Its session ended. The servers did not show whether it was closed or expired.
+    /// The client's session ended. The servers did not show whether it was closed or expired.
     SessionEnded,
-    /// A user of this console, or of another one, removed it.
+    /// A user of this or another console removed the contender's znode.
     ConsoleAction,
-    /// Its session expired. A holder may have gone on working without the lock.
+    /// The client's session expired. A holder may have gone on working without the lock.
     Expired,
-    /// This other session deleted its znode. Only a data directory shows this.
+    /// Another session deleted the contender's znode. Only a data directory shows this.
     DeletedBy(SessionId),
 }
 
@@ -160,7 +160,7 @@ impl Event {
         }
     }
 
-    /// The kind follows from the note.
+    /// Creates an event with a note, and derives the kind of the event from the note.
     #[cfg(feature = "facts")]
     pub fn of_note(seq: u64, at: Timestamp, path: Option<ZnodePath>, note: EventNote) -> Self {
         let kind = match note {
@@ -181,7 +181,7 @@ impl Event {
         Self::of_note(seq, at, None, EventNote::Skipped)
     }
 
-    /// Whether a state of its znode or parent includes this change. `zxid` is the `mzxid` or `pzxid` of that state.
+    /// Returns whether a version of the event's znode or its parent already includes this change. `zxid` is the `mzxid` or `pzxid` of that version.
     pub fn is_included_in(&self, zxid: Zxid) -> bool {
         match self.zxid {
             Some(own) => own <= zxid,
@@ -189,7 +189,7 @@ impl Event {
         }
     }
 
-    /// Whether its znode, if any, is not hidden.
+    /// Returns whether the reader may see the event's znode. An event without a znode is always visible.
     pub fn is_visible_to(&self, reader: &dyn Reader) -> bool {
         self.path.as_ref().is_none_or(|path| reader.can_see(path))
     }
@@ -211,7 +211,7 @@ impl Redact for Vec<Event> {
 }
 
 impl Event {
-    /// Keeps the path, so the event must be [visible](Self::is_visible_to).
+    /// Redacts the details of the event. The path is kept, so the caller must first check that the event is [visible](Self::is_visible_to).
     pub fn redact(&mut self, reader: &dyn Reader) {
         if reader.is_unrestricted() {
             return;
@@ -231,7 +231,7 @@ impl Event {
     }
 }
 
-/// The note without the parts that may tell of hidden znodes, although they name none. `None` if it has no such part.
+/// Returns a copy of the note without the parts that could indirectly reveal hidden znodes, or `None` if the note has no such parts.
 #[cfg(feature = "facts")]
 fn without_hints(note: &EventNote) -> Option<EventNote> {
     let mut note = note.clone();

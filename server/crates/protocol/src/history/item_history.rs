@@ -6,20 +6,19 @@ use crate::access::redact::already_restricted;
 use crate::history::{Percentiles, TimeBounds};
 use crate::{ActionKind, SessionId, Timestamp};
 
-/// The items that left a queue last.
+/// The items that most recently left a queue.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct LeftItems {
-    /// The newest first.
+    /// The items, the newest first.
     pub items: Vec<LeftItem>,
     /// Whether older items match too.
     pub has_more: bool,
-    /// Items that left before this time were not searched: they are not recorded, thinned out, or too many. `None` if nothing is
-    /// recorded, as for the queue of a known application.
+    /// The start of the searched period. Earlier items were not recorded, were thinned out, or are too many to search. `None` if nothing is recorded, as for the queue of a known application.
     pub since: Option<Timestamp>,
 }
 
-/// An item whose znode was deleted. That does not show whether it was processed.
+/// An item whose znode was deleted. The deletion does not show whether the item was processed.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct LeftItem {
@@ -27,30 +26,30 @@ pub struct LeftItem {
     pub name: String,
     pub added: Timestamp,
     pub left: Timestamp,
-    /// False if it left during a gap of the recording. `left` is then the end of the gap.
+    /// Whether the console saw the item leave. If the item left during a gap in the recording, `left` is the end of the gap.
     pub observed: bool,
-    /// Set if it left in a gap.
+    /// Set if the item left during a gap in the recording.
     pub left_between: Option<TimeBounds>,
-    /// From when it was added, or became due, until its first claim or else until it left.
+    /// How long the item waited: from when it was added or became due, until its first claim, or until it left if it had no claim.
     pub wait_ms: u64,
-    /// The claims that the console saw, the oldest first. Of more than ten, the first and the last nine.
+    /// The claims that the console saw, the oldest first. If there were more than ten, only the first and the last nine are kept.
     pub claims: Vec<ItemClaim>,
-    /// How often it had come back: a claim ended while it stayed, or its data was added again right after it had left.
+    /// How often the item had come back. An item comes back when a claim ends but the item stays, or when the same data is added again right after the item has left.
     pub returns: u32,
-    /// The same number for all znodes of an item that came back under new names.
+    /// A number that is shared by all znodes of an item that came back under new names.
     pub chain: Option<u64>,
-    /// The action that moved or deleted it.
+    /// The action that moved or deleted the item.
     pub removed_by: Option<ItemAction>,
 }
 
 impl LeftItem {
-    /// Whether `left` is the time at which it left.
+    /// Returns whether `left` is the exact time at which the item left.
     pub fn has_exact_end(&self) -> bool {
         self.observed && self.left_between.is_none()
     }
 }
 
-/// A time in which a consumer had an item.
+/// A period in which a consumer had claimed an item.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[cfg_attr(test, schemars(rename = "LeftItemClaim"))]
@@ -61,7 +60,7 @@ pub struct ItemClaim {
     pub taken: Timestamp,
     /// When the item went back to the queue. `None` if the consumer had it until it left.
     pub returned: Option<Timestamp>,
-    /// Set if it went back in a gap, so that `returned` is not exact.
+    /// Set if the item went back to the queue during a gap in the recording, so that `returned` is not exact.
     pub returned_between: Option<TimeBounds>,
     /// The action that took the item from this consumer.
     pub returned_by: Option<ItemAction>,
@@ -72,25 +71,24 @@ pub struct ItemClaim {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ItemAction {
     pub kind: ActionKind,
-    /// `None` while authentication is off, and for the action of another console.
+    /// The user who acted. `None` while authentication is off, and for the action of another console.
     pub user: Option<String>,
 }
 
-/// The waits of the items that left a queue in a range. Items that a user removed, or that left in a gap, are only in `count`.
+/// The waiting times of the items that left a queue in a time range. Items that a user removed, or that left during a gap, are included only in `count`.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ItemWaits {
-    /// All values begin at this time. It is after the start of the range if older items are not recorded, thinned out, or too many.
-    /// `None` if nothing is recorded, as for the queue of a known application.
+    /// The start of the period that the values cover. It is later than the start of the range if older items were not recorded, were thinned out, or are too many. `None` if nothing is recorded, as for the queue of a known application.
     pub since: Option<Timestamp>,
     /// The number of recorded items.
     pub count: u64,
     /// The number of further items, which came and went before the console could read them. They have no dot and no wait.
     pub missed: u64,
-    /// At most 2,000, the oldest first. Of more items, returning ones and the longest waits are preferred, and the rest is a sample.
+    /// The items to plot, at most 2,000, the oldest first. If there are more, items that came back and the longest waits are preferred, and the rest are sampled.
     pub dots: Vec<ItemDot>,
     pub waited: Option<Percentiles>,
-    /// In the buckets of [`LockDurations`](crate::history::LockDurations).
+    /// The number of waits by duration, in the buckets of [`LockDurations`](crate::history::LockDurations).
     pub waited_histogram: Vec<u32>,
     /// The last 20 actions that moved or deleted items, the newest first. A job counts once.
     pub removals: Vec<ItemRemoval>,
@@ -110,7 +108,7 @@ pub struct ItemDot {
     pub name: String,
     pub left: Timestamp,
     pub wait_ms: u64,
-    /// Dots with the same number are the returns of one item.
+    /// A number that is shared by all dots of an item that came back.
     pub chain: Option<u64>,
 }
 

@@ -21,7 +21,7 @@ use crate::{
     Target, Timestamp, ZnodePath, Zxid,
 };
 
-/// Identifies a problem each time it comes back. Treat it as opaque text; it may contain paths.
+/// A key that stays the same each time a problem comes back. Treat it as opaque text; it may contain paths.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ProblemKey(pub String);
@@ -33,21 +33,21 @@ pub struct CausesQuery;
 /// A problem at one moment: a finding, and the findings that follow from it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Cause {
-    /// It has the highest severity of the cause and its symptoms.
+    /// The finding that causes the problem. Its severity is the highest among the cause and its symptoms.
     pub finding: Finding,
-    /// The worst first, at most [`Cause::MAX_SYMPTOMS`].
+    /// The findings that follow from the cause, the worst first, at most [`Cause::MAX_SYMPTOMS`].
     pub symptoms: Vec<Finding>,
     pub harm: Harm,
-    /// Those that cause it first, at most [`Cause::MAX_CLIENTS`].
+    /// The clients involved, at most [`Cause::MAX_CLIENTS`]. Clients that cause the problem come first.
     pub clients: Vec<ProblemClient>,
     pub fix: Option<Fix>,
-    /// Its locks that may be elections. Marking one as an election ends the problem.
+    /// The affected locks that may be elections. Marking one as an election ends the problem.
     pub possible_elections: Vec<ZnodePath>,
     /// The state of its queue, while the problem is open.
     pub queue_state: Option<QueueState>,
-    /// The holders that keep its waiters blocked, one for each lock, or the consumers of its stuck items.
+    /// The holders that block waiters, one for each lock. For a queue, these are the consumers of the stuck items.
     pub blockers: Vec<Blocker>,
-    /// Its poison item.
+    /// The poison item, if one causes the problem.
     pub item: Option<ProblemItem>,
 }
 
@@ -61,13 +61,13 @@ pub struct Blocker {
     /// The lock, or the item of a consumer.
     pub lock: ZnodePath,
     pub since: Timestamp,
-    /// The event at `since`.
+    /// What happened at the time `since`.
     pub start: HoldStart,
-    /// When the console last saw it hold the lock.
+    /// When the console last saw the blocker hold the lock.
     pub until: Timestamp,
-    /// `None` while it holds the lock.
+    /// How the hold ended. `None` while the blocker still holds the lock.
     pub end: Option<HoldEnd>,
-    /// The highest number of clients that it blocked at once. 0 if that would count hidden ones.
+    /// The highest number of clients that were blocked at once. 0 if the number would include hidden clients.
     pub blocked: u32,
 }
 
@@ -76,15 +76,15 @@ pub struct Blocker {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum HoldEnd {
-    /// It outlasted the problem, or ended while the console had no live data.
+    /// The console did not see the end: the hold outlasted the problem, or ended while the console had no live data.
     NotSeen,
-    /// Its znode was deleted, but not by an action that this console has seen.
+    /// The holder's znode was deleted, but not by an action that this console has seen.
     Left,
-    /// Its session expired, so it may have gone on working without the lock.
+    /// The holder's session expired, so the holder may have gone on working without the lock.
     Expired,
     /// A user of this console deleted its znode.
     Released {
-        /// `null` for a user of the console's machine, while authentication is off.
+        /// The user who released the lock. `null` for a local user while authentication is off.
         user: Option<String>,
     },
     /// A user of another console deleted its znode.
@@ -95,7 +95,7 @@ pub enum HoldEnd {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ProblemItem {
-    /// Its last znode.
+    /// The most recent znode of the item.
     pub znode: ZnodePath,
     /// At most the first 1,024 bytes, without the recipe's framing. `None` if it is masked.
     pub data: Option<Bytes>,
@@ -107,19 +107,19 @@ pub struct ProblemItem {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ProblemClient {
-    /// The znode by which it is known.
+    /// The znode that identifies the client.
     pub znode: ZnodePath,
-    /// `None` if the znode is persistent, or its owner is unknown.
+    /// The client's session. `None` if the znode is persistent, or its owner is unknown.
     pub session: Option<SessionId>,
-    /// From the znode or from others of its session. `None` if they have none, or are masked.
+    /// The client's name, from this znode or from other znodes of its session. `None` if they contain no name, or are masked.
     pub name: Option<String>,
     #[serde(default)]
     pub name_sources: NameSources,
-    /// `HOST:PORT`, if a server reported it.
+    /// The client's address as `HOST:PORT`, if a server reported it.
     pub address: Option<String>,
-    /// Its pod or host, if a look-up has found one. It has neither if later evidence has contradicted them.
+    /// The client's pod or host, if a look-up has found one. Both are removed from the location if later evidence contradicts them.
     pub location: Option<Box<Location>>,
-    /// Whether it only waits. False for holders, consumers and the sessions of a deadlock.
+    /// Whether the client is merely waiting. False for holders, consumers and the sessions of a deadlock.
     pub is_waiter: bool,
 }
 
@@ -134,7 +134,7 @@ pub struct CycleWait {
     pub waits_for: ZnodePath,
 }
 
-/// The action that ends a problem. It can be planned, but the caller may lack the permission.
+/// The action that would end a problem. The action is possible, but the caller may lack the permission for it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Fix {
@@ -184,12 +184,11 @@ pub struct DismissRequest {
 #[strum(serialize_all = "snake_case")]
 pub enum ProblemState {
     Open,
-    /// It is not detected now, but its end is not certain: it has just ended, the next hold may be overdue too, or the
-    /// console has just started.
+    /// The problem is not detected now, but may not be over: it has only just ended, the next hold may be overdue too, or the console has just started.
     Unconfirmed,
-    /// The console can no longer see it, so it may still exist.
+    /// The console can no longer observe the problem, so it may still exist.
     Unwatched,
-    /// A setting now calls it normal, or says that its path is something else. The console has not seen it recover.
+    /// A setting ended the problem, by declaring the behaviour normal or the path to be of another kind. The console has not seen a recovery.
     EndedBySetting,
     Resolved,
 }
@@ -204,61 +203,61 @@ pub const ENDED_BY_SETTING: &str =
 pub struct ProblemRow {
     pub key: ProblemKey,
     pub state: ProblemState,
-    /// For people, such as `Poison item: /jobs/mail`.
+    /// The title for display, such as `Poison item: /jobs/mail`.
     pub title: String,
-    /// For people: the current facts while it is open, otherwise the past tense.
+    /// A description for display. It states the current facts while the problem is open, and is in the past tense afterwards.
     pub sentence: String,
-    /// For people: a headline and a short sentence.
+    /// A headline and a short sentence for display.
     pub summary: Summary,
-    /// For people: the whole story of a long hold that has ended, as the headline of its page. Empty for other problems.
+    /// A full account of a long hold that has ended, shown as the headline of the problem's page. Empty for other problems.
     pub recap: Vec<Phrase>,
-    /// For people: the name of the client, item or server that causes it. `None` if the evidence names none.
+    /// The display name of the client, item or server that causes the problem. `None` if the evidence names none.
     pub blocker: Option<String>,
     /// The client that `blocker` names, if it is one holder, contender or consumer.
     pub blocking_client: Option<ProblemClient>,
-    /// The first eight sessions of its deadlock, also after its end. Empty for other problems.
+    /// The first eight sessions of a deadlock, even after the deadlock has ended. Empty for other problems.
     pub cycle: Vec<CycleWait>,
-    /// The cause, with the severity of the whole problem. Unless the problem is open, its own sentence is outdated.
+    /// The finding that causes the problem, with the severity of the whole problem. The finding's own sentence is outdated unless the problem is open.
     pub finding: Finding,
     /// The findings that follow from the cause. Empty unless it is open.
     pub symptoms: Vec<Finding>,
-    /// Unless it is open, the worst of the newest incident.
+    /// The harm that the problem does. If the problem is not open, this is the worst harm of its newest incident.
     pub harm: Harm,
-    /// Those that cause it first. At most 20 in a list, and 100 for one problem.
+    /// The clients involved: at most 20 in a list, and 100 for a single problem. Clients that cause the problem come first.
     pub clients: Vec<ProblemClient>,
     /// The holders that blocked clients in the newest occurrence and no longer do, the longest hold first.
     pub blockers: Vec<Blocker>,
-    /// Its poison item. `None` in a list.
+    /// The poison item, if one causes the problem. Always `None` in a list.
     pub item: Option<ProblemItem>,
-    /// `None` unless it is open.
+    /// The action that would end the problem. `None` unless the problem is open.
     pub fix: Option<Fix>,
-    /// Whether its lock is known only by the behaviour of its clients.
+    /// Whether the lock was recognised only by the behaviour of its clients.
     pub is_guess: bool,
-    /// Its locks that may be elections. Declaring one with `kind = "election"` ends the problem. Empty unless it is open.
+    /// The affected locks that may be elections. Declaring one with `kind = "election"` ends the problem. Empty unless the problem is open.
     pub possible_elections: Vec<ZnodePath>,
     /// The state of its queue, while the problem is open.
     pub queue_state: Option<QueueState>,
-    /// How often it has occurred, including now.
+    /// How often the problem has occurred, including the current occurrence.
     pub count: u32,
     /// The start of its oldest incident. `None` if it has none yet.
     pub first_since: Option<Timestamp>,
     /// The earliest evidence of the newest occurrence, such as the start of a hold. It is not after `since`.
     pub began: Option<Timestamp>,
-    /// The start of the newest occurrence. `None` until that is an incident.
+    /// The start of the newest occurrence. `None` until the occurrence has become an incident.
     pub since: Option<Timestamp>,
     /// The end of the newest occurrence. `None` unless it is resolved.
     pub until: Option<Timestamp>,
-    /// Set if it ended while the console had no live data: between this time and `until`.
+    /// Set if the end came while the console had no live data. The end then lies between this time and `until`.
     pub ended_after: Option<Timestamp>,
-    /// The number of its newest incident. Muting that one mutes the problem.
+    /// The number of the problem's newest incident. Muting that incident mutes the problem.
     pub incident: Option<u64>,
     /// Whether this row is about an earlier incident, after which the problem came back.
     pub has_returned: bool,
-    /// Its alerts are muted until this time.
+    /// The time until which the problem's alerts are muted.
     pub muted_until: Option<Timestamp>,
     /// When a user last acted on the znodes of its newest incident.
     pub acted_at: Option<Timestamp>,
-    /// The limit that its newest incident has raised. `None` while the problem is open.
+    /// The limit that the console has raised after learning from the newest incident. `None` while the problem is open.
     pub lesson: Option<Lesson>,
 }
 
@@ -273,15 +272,15 @@ pub struct ProblemList {
     /// Whether problems may be missing or outdated: the mirror is not live, or the moment was not recorded.
     pub incomplete: bool,
     pub caveats: Caveats,
-    /// The open ones by harm, then the others, the most recent first.
+    /// The open problems, the most harmful first, followed by the other problems, the most recent first.
     pub items: Vec<ProblemRow>,
 }
 
-/// Why a problem may be missing although the data is live. Both are false for the past and for a data directory.
+/// Reasons why a problem may go undetected although the data is live. Both flags are false for the past and for a data directory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Caveats {
-    /// Whether the last query for watches has failed. Before the first one, whether a server refuses other queries.
+    /// Whether the last query for watches has failed. Until the first such query, this is true if a server refuses other queries.
     pub watches_unknown: bool,
     /// Whether the console has watched for less than the second value of `thresholds.held_s`.
     pub just_started: bool,
@@ -310,7 +309,7 @@ impl Caveats {
 /// The caveats of the newest revision.
 #[derive(Debug, Clone, Copy)]
 pub struct CaveatsQuery {
-    /// The revision of a quiet cluster may be much older.
+    /// The current time. The time of the revision is no substitute, because in a quiet cluster it may be much older.
     pub now: Timestamp,
     /// Whether a server refuses four-letter words and has no AdminServer.
     pub needs_whitelist: bool,
@@ -321,9 +320,9 @@ pub struct CaveatsQuery {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ProblemDetail {
     pub problem: ProblemRow,
-    /// Of its cause.
+    /// The explanation of the problem's cause.
     pub explanation: Explanation,
-    /// The newest first, at most 100.
+    /// The incidents of the problem, the newest first, at most 100.
     pub incidents: Vec<Incident>,
     /// What happened in the newest occurrence, the oldest first.
     pub steps: Vec<ProblemStep>,
@@ -334,10 +333,10 @@ pub struct ProblemDetail {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ProblemStep {
     pub at: Timestamp,
-    /// Set if it happened while the console had no live data: between this time and `at`.
+    /// Set if the step happened while the console had no live data. It then happened between this time and `at`.
     pub after: Option<Timestamp>,
     pub kind: StepKind,
-    /// For people, such as `Force-released by ann`.
+    /// The text for display, such as `Force-released by ann`.
     pub label: String,
     /// The user's reason for an action, or else its details. For an attempt that failed, the cause.
     pub note: Option<String>,
@@ -368,7 +367,7 @@ pub enum StepKind {
 impl ProblemKey {
     /// The key of the problem that a finding causes. A deadlock is identified by its locks, because its sessions change.
     pub fn of(finding: &Finding) -> Self {
-        /// Keeps the key short enough for a URL.
+        /// The maximum number of locks in the key of a deadlock, so that the key stays short enough for a URL.
         const MAX_LOCKS: usize = 8;
 
         Self(match &finding.about {
@@ -379,7 +378,7 @@ impl ProblemKey {
                 let locks: Vec<&str> = locks.map(ZnodePath::as_str).collect();
                 format!("deadlock:{}", locks.join(","))
             }
-            // It outlasts a restart of its server, so the two are separate problems.
+            // A digest mismatch survives a restart of the server, so it is a separate problem from the server's outage.
             FindingScope::Server(address) if finding.code() == FindingCode::DigestMismatch => {
                 format!("{}:{address}", finding.code())
             }
@@ -398,12 +397,12 @@ impl ProblemKey {
         Self(format!("lock:{path}"))
     }
 
-    /// Selects one incident, instead of the newest of a problem. `id` is its number.
+    /// Returns the key that selects the incident with the number `id`, instead of a problem's newest incident.
     pub fn of_incident(id: impl fmt::Display) -> Self {
         Self(format!("incident:{id}"))
     }
 
-    /// `None` unless it comes from [`Self::of_incident`].
+    /// Returns the incident number of a key from [`Self::of_incident`], or `None` for any other key.
     pub fn incident(&self) -> Option<u64> {
         self.0.strip_prefix("incident:")?.parse().ok()
     }
@@ -420,12 +419,12 @@ impl fmt::Display for ProblemKey {
 }
 
 impl Finding {
-    /// Whether it comes from asking the servers, and not from the znodes in the mirror.
+    /// Returns whether the finding comes from querying the servers, and not from the znodes in the mirror.
     pub fn is_about_ensemble(&self) -> bool {
         matches!(self.profile().evidence, Evidence::Ensemble(_))
     }
 
-    /// Whether it is about the console's own data folder or receivers, so that ZooKeeper is not to blame.
+    /// Returns whether the finding is about the console's own data folder or receivers, and not about ZooKeeper.
     pub fn is_about_console(&self) -> bool {
         matches!(
             self.code(),
@@ -436,7 +435,7 @@ impl Finding {
         )
     }
 
-    /// `None` unless it is about the length of a hold, and has its fact.
+    /// Returns the facts of a long hold, or `None` if the finding is about something else or does not carry its facts.
     pub fn long_hold(&self) -> Option<&LongHold> {
         match self.statement.fact()? {
             FindingFact::HeldLong(fact) => Some(&fact.hold),
@@ -451,7 +450,7 @@ impl Finding {
             return Vec::new();
         };
 
-        // The members end with one lock for each session.
+        // The last entries of `members` are the locks of the cycle, one for each session.
         let mut locks: Vec<&ZnodePath> = self.members.iter().rev().take(sessions.len()).collect();
         locks.sort_unstable();
         locks.dedup();
@@ -475,18 +474,18 @@ impl Finding {
         deadlock.cycle.iter().filter_map(wait).collect()
     }
 
-    /// Whether its sentence says what to do, in place of the fix of its type. That depends on what a released holder has done since.
+    /// Returns whether the finding's sentence has its own advice, which replaces the standard fix of its type. This is the case for a released holder, where the advice depends on what the holder has done since.
     pub fn has_own_advice(&self) -> bool {
         self.code() == FindingCode::ReleasedHolderAlive
     }
 
-    /// Whether it is about a lock whose holders are known.
+    /// Returns whether the finding is about a lock whose holders are known.
     pub fn has_holders(&self) -> bool {
         let is_doubted = self.profile().role == FindingRole::DoubtsHolders;
         matches!(self.about, FindingScope::Lock(_)) && !is_doubted
     }
 
-    /// The symptom that makes the problem of this finding critical, or that says what a lost server means for the quorum.
+    /// Returns the symptom that explains the severity of the problem: a critical symptom, or one that says what a lost server means for the quorum.
     pub fn severity_reason<'a>(&self, symptoms: &'a [Self]) -> Option<&'a Self> {
         let tells_of_waits = |finding: &Self| {
             matches!(
@@ -502,7 +501,7 @@ impl Finding {
         })
     }
 
-    /// Its lock, or the locks of its deadlock.
+    /// Returns the lock that the finding is about, or all locks of a deadlock.
     pub fn locks(&self) -> Vec<&ZnodePath> {
         match &self.about {
             FindingScope::Lock(path) => vec![path],
@@ -542,7 +541,7 @@ impl Cause {
         std::iter::once(&self.finding).chain(&self.symptoms)
     }
 
-    /// The keys that its locks would have as problems of their own.
+    /// Returns the keys that the affected locks would have if each were a separate problem.
     pub fn absorbed_keys(&self) -> Vec<ProblemKey> {
         let own = self.key();
         let locks = self.findings().flat_map(Finding::locks);
@@ -552,7 +551,7 @@ impl Cause {
 }
 
 impl ProblemRow {
-    /// The order of the list: the open ones by harm, then the others, the most recent first.
+    /// Compares two rows for the list: open problems come first, by harm, followed by the others, the most recent first.
     pub fn order(&self, other: &Self) -> Ordering {
         let rank = |row: &Self| {
             (
@@ -564,13 +563,14 @@ impl ProblemRow {
         (rank(self), &self.key).cmp(&(rank(other), &other.key))
     }
 
-    /// The incident that it describes. `None` in the first seconds of a problem, and for an info.
+    /// Returns the incident that this row describes. Returns `None` in the first seconds of a problem, and for the severity `info`.
     pub fn current_incident(&self) -> Option<u64> {
         self.since.and(self.incident)
     }
 
-    /// Its age, or how long it lasted. If it began with a hold, it has the bound of that hold. `None` while its end is not confirmed.
-    /// A resolved problem that lasted about as long as the hold in its summary has the length of that hold.
+    /// Returns how long the problem has lasted, or `None` while its end is unconfirmed.
+    ///
+    /// If the problem began with a hold, the duration is only as exact as that hold's. If a resolved problem lasted about as long as the hold in its summary, the duration of the hold is returned.
     pub fn duration(&self) -> Option<Elapsed> {
         let since = self.began?;
         let until = match self.state {
@@ -608,12 +608,12 @@ impl ProblemRow {
         Some(same_hold.unwrap_or(own))
     }
 
-    /// Whether those of its clients that do not wait are the holders of its lock.
+    /// Returns whether the problem's non-waiting clients are the holders of its lock.
     pub fn has_holders(&self) -> bool {
         self.finding.has_holders()
     }
 
-    /// What to call its waiters, or its other clients.
+    /// Returns the heading for the problem's waiters, or for its other clients.
     pub fn client_heading(&self, is_waiter: bool) -> &'static str {
         let is_open = self.state == ProblemState::Open;
 
@@ -628,7 +628,7 @@ impl ProblemRow {
 }
 
 impl ProblemClient {
-    /// Its name, or else its address, its session or the name of its znode.
+    /// Returns the client's name, or else its address, its session or the name of its znode.
     pub fn label(&self) -> String {
         let known = self.name.clone().or_else(|| self.address.clone());
         known.unwrap_or_else(|| match self.session {
@@ -646,7 +646,7 @@ impl ProblemClient {
             .take_if(|location| is_masked || !location.is_visible_to(reader));
     }
 
-    /// Whether both are the same session, or else the same znode.
+    /// Returns whether both are the same client, judged by the session, or else by the znode.
     pub fn is_same(&self, other: &Self) -> bool {
         self.session == other.session && (self.session.is_some() || self.znode == other.znode)
     }
@@ -657,7 +657,7 @@ impl Blocker {
         self.since.millis_until(self.until)
     }
 
-    /// It is a bound unless the console saw both the start and the end.
+    /// Returns the duration of the hold. It is exact only if the console saw both the start and the end.
     pub fn time_held(&self) -> Elapsed {
         let is_end_seen = !matches!(self.end, None | Some(HoldEnd::NotSeen));
         let bound = match self.start {
@@ -674,7 +674,7 @@ impl Blocker {
         }
     }
 
-    /// Without its name and its location if they are masked. `None` if its znode or its item is hidden.
+    /// Removes the blocker's name and location if they are masked. Returns `None` if its znode or its item is hidden.
     pub fn redacted(mut self, reader: &dyn Reader) -> Option<Self> {
         self.client.redact_name(reader);
         (reader.can_see(&self.client.znode) && reader.can_see(&self.lock)).then_some(self)
@@ -689,7 +689,7 @@ impl Blocker {
 impl ProblemItem {
     pub const MAX_BYTES: usize = 1_024;
 
-    /// Without its data if that is masked. `None` if it is hidden.
+    /// Removes the item's data if it is masked. Returns `None` if the item is hidden.
     pub fn redacted(mut self, reader: &dyn Reader) -> Option<Self> {
         if !reader.can_see_data(&self.znode) {
             self.data = None;
@@ -737,7 +737,7 @@ impl Redact for Vec<Cause> {
     }
 }
 
-/// A problem ends a few seconds after its hold, because the console must first see that it is gone.
+/// Returns whether a hold and a problem cover about the same period. A problem ends a few seconds after its hold, because the console must first see that the hold is gone.
 fn is_same_period(hold: Elapsed, problem: Elapsed) -> bool {
     const TOLERANCE_MS: u64 = 5_000;
 

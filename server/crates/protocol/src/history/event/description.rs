@@ -1,4 +1,4 @@
-//! The words of an event. The page, the command line and the filter share them, so the filter finds what the reader sees.
+//! Describes events in words. The page, the command line and the filter share these texts, so the filter finds what the reader sees.
 
 use std::fmt;
 
@@ -8,15 +8,15 @@ use crate::fact::{Client, counted};
 use crate::text::duration::{format_duration, format_short_duration};
 use crate::{LockKind, MemberState};
 
-/// Displayed as `SUMMARY (DETAIL)`. Its texts come from clients, and are not escaped.
+/// The description of an event, displayed as `SUMMARY (DETAIL)`. It contains unescaped text from clients.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Description {
-    /// Empty if the console knows only the kind and the path.
+    /// The parts of the summary. Empty if the console knows only the kind and the path of the event.
     pub summary: Vec<(Emphasis, String)>,
     details: Vec<String>,
 }
 
-/// What a part of a summary is.
+/// The kind of a part of a summary.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Emphasis {
     Plain,
@@ -30,7 +30,7 @@ pub enum Emphasis {
 }
 
 impl EventKind {
-    /// One word in lower case.
+    /// Returns the kind of event as one word in lower case.
     pub fn label(self) -> &'static str {
         match self {
             Self::Created => "created",
@@ -45,7 +45,7 @@ impl EventKind {
 }
 
 impl Description {
-    /// Redact the event first.
+    /// Describes an event, which the caller must have redacted.
     pub fn of(event: &Event) -> Self {
         let mut description = Self::default();
 
@@ -58,7 +58,7 @@ impl Description {
         description
     }
 
-    /// The second line. It may be empty.
+    /// Returns the details that are shown below the summary. The text may be empty.
     pub fn detail(&self) -> String {
         self.details.join("; ")
     }
@@ -313,7 +313,7 @@ impl fmt::Display for Description {
     }
 }
 
-/// Tenths of a second would make a short duration `0.0 s`.
+/// Formats a duration. Below 100 ms it uses a finer format, because tenths of a second would show `0.0 s`.
 fn duration_text(millis: u64) -> String {
     match millis {
         ..100 => format_short_duration(millis),
@@ -366,7 +366,7 @@ impl LockWords {
     }
 }
 
-/// `None` for an ordinary end. The subject is the znode.
+/// Returns the end of a sentence that says why a znode was deleted, such as "was removed by an operator". Returns `None` for an ordinary release.
 fn cause(end: ContenderEnd) -> Option<String> {
     let text = match end {
         ContenderEnd::Released | ContenderEnd::ReleasedOrClosed => return None,

@@ -11,7 +11,7 @@ use crate::{LockKind, MemberState, SessionId, Timestamp, ZnodePath, Zxid};
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Meaning {
-    /// When the mirror had the change. The recording shows it from then on.
+    /// When the change reached the mirror. The recording shows the change from this time on.
     pub read_at: Timestamp,
     /// The transaction that created the znode.
     pub czxid: Option<Zxid>,
@@ -20,7 +20,7 @@ pub struct Meaning {
     /// Why the znode was deleted. In a running cluster, that becomes known a few seconds after the event.
     pub end: Option<ContenderEnd>,
     pub step: Option<Step>,
-    /// Also `null` for binary data, and for a masked znode.
+    /// An excerpt of the data or of its change. `null` if the data is unknown, binary or masked.
     pub value: Option<Value>,
 }
 
@@ -39,9 +39,9 @@ fact!(
             lock: FactPath,
             kind: LockKind,
             client: Client,
-            /// `null` if the lock changed again before the console could tell.
+            /// Whether the client holds or waits. `null` if the lock changed again before the console could tell.
             state: Option<MemberState>,
-            /// The holder and the waiters before it.
+            /// The number of holders and waiters ahead of the client.
             ahead: Count,
         },
         /// A client left a lock, an election or a group.
@@ -49,15 +49,15 @@ fact!(
             lock: FactPath,
             kind: LockKind,
             client: Client,
-            /// `null` if it may have got the lock just before.
+            /// Whether the client held or waited. `null` if it may have acquired the lock just before it left.
             state: Option<MemberState>,
-            /// Of its hold or its wait.
+            /// The duration of the client's hold or wait.
             duration_ms: Option<u64>,
-            /// The first waiters that hold now.
+            /// The first of the waiters that now hold the lock.
             successors: Successors,
-            /// Whether they follow this client directly.
+            /// Whether the successors took over directly from this client.
             is_handover: bool,
-            /// Whether it only leaves the inner lock of a semaphore, because it has got its lease.
+            /// Whether the client only left the inner lock of a semaphore, because it has obtained its lease.
             #[serde(default)]
             has_lease: bool,
             remaining: Count,
@@ -96,7 +96,7 @@ fact!(
     }
 );
 
-/// Redaction removes those with hidden znodes.
+/// The waiters that have acquired the lock. Redaction removes those whose znodes are hidden.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Successors(pub Vec<Successor>);
@@ -110,13 +110,13 @@ pub struct Consumer(pub Option<Client>);
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Count {
-    /// Their parent.
+    /// The directory that contains the counted members or items.
     directory: FactPath,
-    /// `null` if it is unknown, or some of them may be hidden.
+    /// The count. `null` if it is unknown, or if some of the counted znodes may be hidden.
     number: Option<u32>,
 }
 
-/// The start of a znode's data, or the first place where it differs from the data before. Each text is short, and has `…` where it was cut.
+/// An excerpt of a znode's data: its start, or the first place where it differs from the previous data. Each text is short, and has `…` where it was cut.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
@@ -136,7 +136,7 @@ pub enum Value {
 nothing_to_redact!(MemberState);
 
 impl Meaning {
-    /// `znode` is the one that has changed.
+    /// Removes what the reader may not see. `znode` is the path of the changed znode.
     pub(super) fn redact(&mut self, znode: &ZnodePath, reader: &dyn Reader) {
         self.step.redact(reader);
         self.value.take_if(|_| !reader.can_see_data(znode));
