@@ -32,8 +32,7 @@ pub enum ClientFrame {
         /// The time of the heartbeat.
         at: Timestamp,
     },
-    /// Optional flow control. After the first of these frames, the server holds back changes until the client has drawn
-    /// all that it was sent, and limits the rate of updates.
+    /// Tells the server how many frames the client has drawn, for optional flow control. Once a client has sent this frame, the server limits the rate of updates, and holds back changes until the client has drawn all earlier frames.
     Drawn {
         /// The number of snapshots and deltas since the connection was opened, including those of ended subscriptions.
         frames: u64,
@@ -85,13 +84,13 @@ pub enum ServerFrame {
         #[serde(default, with = "crate::action::refusal::json_only")]
         fact: Option<Box<crate::action::refusal::Reason>>,
     },
-    /// Sent once a second.
+    /// A heartbeat, which the server sends once a second.
     Heartbeat {
         /// The time of the server.
         at: Timestamp,
         /// The state of each cluster, in the order of Hello.
         clusters: Vec<ClusterHeartbeat>,
-        /// Changes whenever the answer to `GET /session` or the permissions of the user may have changed.
+        /// A number that changes whenever the answer to `GET /session` or the user's permissions may have changed.
         notice: u64,
     },
     /// The server closes the connection.
@@ -114,7 +113,7 @@ fact!(
     }
 );
 
-/// The age of what a client was sent about a cluster.
+/// How current the client's data about a cluster is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClusterHeartbeat {
     /// The newest revision.

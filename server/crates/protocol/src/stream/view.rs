@@ -1,7 +1,6 @@
-//! Queries and their answers, one file for each topic. The model answers them.
+//! The queries of a revision and their answers, with one file for each topic. The model crate answers them.
 //!
-//! [`View`] and [`Content`] are their envelopes in the frames of the stream: a page of the frontend subscribes to a view and shows its
-//! content.
+//! On the stream, a query is wrapped in a [`View`] and its answer in a [`Content`]: a page of the frontend subscribes to a view and shows its content.
 
 mod applications;
 mod findings;
@@ -59,15 +58,14 @@ views! {
     Overview(Box<Overview>) from revision {
         /// The most urgent problems, locks and queues.
         Overview,
-        /// The same for the locks and queues that a filter of [`View::Locks`] or [`View::Queues`] leaves. It has all findings and deadlocks.
+        /// The overview, limited to the locks and queues that match a filter of [`View::Locks`] or [`View::Queues`]. Findings and deadlocks are not filtered.
         FilteredOverview { query: String },
     }
 
     Locks(LockList) from revision {
-        /// The locks, their families and the elections. Without a query, a member of a family has a row only if it has a problem. Groups
-        /// of members belong to [`View::Application`].
+        /// The locks, their families and the elections. Without a query, a lock in a family has its own row only if it has a problem. Membership groups are shown in [`View::Application`] instead.
         Locks {
-            /// Only those whose path, identity or session contains this text, ignoring case. Empty for all.
+            /// Selects only the rows whose path, identity or session contains this text, ignoring case. An empty text matches all rows.
             query: String,
             sort: LockSort,
             /// The maximum number of rows, up to [`View::MAX_ROWS`].
@@ -76,7 +74,7 @@ views! {
         /// One family with its locks. The content is that of [`View::Locks`]; it has no family if the pattern is unknown.
         Family {
             pattern: ZnodePath,
-            /// Only the locks whose path, identity or session contains this text, ignoring case. Empty for all.
+            /// Only the locks whose path, identity or session contains this text, ignoring case. An empty text matches all rows.
             query: String,
             sort: LockSort,
             /// The maximum number of rows, up to [`View::MAX_ROWS`].
@@ -84,7 +82,7 @@ views! {
         },
         /// The locks and families at these paths and patterns, such as those of a ranking. The content is that of [`View::Locks`].
         ChosenLocks {
-            /// At most [`View::MAX_CHOSEN_LOCKS`].
+            /// The paths of locks and the patterns of families, at most [`View::MAX_CHOSEN_LOCKS`].
             paths: Vec<ZnodePath>,
         },
     }
@@ -96,7 +94,7 @@ views! {
 
     Queues(QueueList) from revision {
         Queues {
-            /// Only those whose path contains this text, ignoring case. Empty for all.
+            /// Selects only the rows whose path contains this text, ignoring case. An empty text matches all rows.
             query: String,
             sort: QueueSort,
             /// The maximum number of rows, up to [`View::MAX_ROWS`].
@@ -123,7 +121,7 @@ views! {
     Sessions(SessionList) from revision {
         /// The sessions with ephemeral znodes, the holders of stuck locks first.
         Sessions {
-            /// Only those whose id, client, identity or lock contains this text, ignoring case. Empty for all.
+            /// Selects only the rows whose id, client, identity or lock contains this text, ignoring case. An empty text matches all rows.
             query: String,
             /// The maximum number of rows, up to [`View::MAX_ROWS`].
             limit: u32,
@@ -139,43 +137,43 @@ views! {
     }
 
     Applications(ApplicationList) from revision {
-        /// The known applications, then the other subtrees at the top.
+        /// The known applications, followed by the other top-level subtrees.
         Applications {
-            /// Only those whose name, root or leader contains this text, ignoring case. Empty for all.
+            /// Selects only the rows whose name, root or leader contains this text, ignoring case. An empty text matches all rows.
             query: String,
             /// The maximum number of rows, up to [`View::MAX_ROWS`].
             limit: u32,
         },
     }
 
-    /// `None` if no application has the key.
+    /// The details of an application. `None` if no application has the key.
     Application(Option<Box<ApplicationDetail>>) from revision {
         Application { key: String },
     }
 
     Problems(ProblemList) from server {
-        /// The open problems by harm, then the others, the most recent first. It also changes while ZooKeeper is down.
+        /// The open problems by harm, followed by the others, the most recent first. This view is updated even while ZooKeeper is down.
         Problems(filter: ProblemFilter),
     }
 
-    /// `None` if no problem has the key.
+    /// The row of a problem. `None` if no problem has the key.
     Problem(Option<Box<ProblemRow>>) from server {
-        /// One problem. The key of a symptom leads to its cause.
+        /// One problem. The key of a symptom selects the problem that causes it.
         Problem { key: ProblemKey },
     }
 
     Ensemble(Box<Ensemble>) from server {
-        /// The health of the servers. It also changes while ZooKeeper is down.
+        /// The health of the servers. This view is updated even while ZooKeeper is down.
         Ensemble,
     }
 
-    /// `None` if the znode does not exist.
+    /// The requested znode. `None` if it does not exist.
     Node(Option<Box<Node>>) from revision {
         /// One znode, from the mirror: its data may be truncated, and its ACL is not known.
         Node { path: ZnodePath },
     }
 
-    /// `None` until the servers have been asked.
+    /// The sessions that watch the znode. `None` until the servers have been asked.
     Watchers(Option<Watchers>) from revision {
         /// The sessions that watch a znode.
         Watchers { path: ZnodePath },
@@ -186,11 +184,11 @@ views! {
         Journal(filter: EventFilter),
     }
 
-    /// Ordered by ID.
+    /// The operations, sorted by ID.
     Operations(Vec<Operation>) from server {
         /// The requests for approval and the started jobs of all clusters. A request may stay for a while after it has expired.
         Operations {
-            /// Only this one, with the first results of a job. `None` for all, without results.
+            /// The ID of a single operation to show, with its first results if it is a job. `None` selects all operations, without results.
             id: Option<String>,
         },
     }
@@ -265,9 +263,9 @@ impl View {
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct EventFilter {
-    /// Only those at or below this znode. `None` for all.
+    /// Selects only the events at or below this znode. `None` selects all events.
     pub path: Option<ZnodePath>,
-    /// Only those whose kind, path, session or description contains each of these words, ignoring case. Gaps always match.
+    /// Selects only the events whose kind, path, session or description contains each of these words, ignoring case. Gaps always match.
     #[serde(default)]
     pub query: String,
     /// The maximum number of events, up to [`View::MAX_ROWS`].
@@ -279,9 +277,9 @@ pub struct EventFilter {
 pub struct Journal {
     /// The maximum number of events that are kept here.
     pub limit: u32,
-    /// Whether the console no longer has all events since its start.
+    /// Whether the console has dropped old events since it started.
     pub has_dropped: bool,
-    /// The number of matches: those that the console kept when the subscription began, and all since.
+    /// The number of matching events: those that the console still had when the subscription began, plus all later ones.
     pub total: u64,
     /// The events, the oldest first.
     pub events: Vec<Event>,

@@ -10,7 +10,7 @@ use crate::{Finding, Lock, Queue, SessionId, Severity, Timestamp, ZnodePath};
 /// The known applications by name, then the other subtrees by path.
 #[derive(Debug, Clone, Copy)]
 pub struct ApplicationsQuery<'a> {
-    /// Only those whose name, root or leader contains this text, ignoring case. Empty for all.
+    /// Selects only the rows whose name, root or leader contains this text, ignoring case. An empty text matches all rows.
     pub text: &'a str,
     /// The maximum number of rows.
     pub limit: usize,
@@ -30,30 +30,30 @@ pub struct ApplicationList {
     pub items: Vec<Application>,
 }
 
-/// A known application, or a child of `/` with the znodes that belong to none.
+/// A known application, or a child of `/` with the znodes that belong to no known application.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Application {
-    /// Such as `Kafka/prod/events` or `/app`. An application whose znodes are spread over the tree has only its name.
+    /// The key of the application, such as `Kafka/prod/events` or `/app`. If its znodes are spread over the tree, the key is only its name.
     pub key: String,
-    /// `None` for another subtree.
+    /// The name of the application. `None` for a subtree that belongs to no known application.
     pub name: Option<String>,
-    /// The lowest znode that has all its znodes below it.
+    /// The deepest znode whose subtree contains all znodes of the application.
     pub root: ZnodePath,
-    /// The leader of the whole application, or of its only election. `None` also if it has no such role.
+    /// The leader of the whole application, or of its only election. `None` if there is no leader, or the application has no such role.
     pub leader: Option<Process>,
-    /// Whether it needs a leader, but the console does not report a missing one.
+    /// Whether the application needs a leader, but the console would not report a missing leader.
     pub is_leader_unchecked: bool,
-    /// The number of processes that have an ephemeral znode in it. Sessions with the same host and port count once.
+    /// The number of processes that have an ephemeral znode in the application. Sessions with the same host and port count once.
     pub members: u32,
     pub elections: u32,
-    /// Without elections and groups.
+    /// The number of locks, without elections and groups.
     pub locks: u32,
     pub queues: u32,
     pub usage: Usage,
     /// The number of its open problems.
     pub problems: u32,
-    /// That of the worst one.
+    /// The severity of the worst open problem.
     pub severity: Option<Severity>,
 }
 
@@ -61,7 +61,7 @@ pub struct Application {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Usage {
     pub znodes: u64,
-    /// The size of their data.
+    /// The total size of the znodes' data.
     pub bytes: u64,
     /// Creations, deletions and writes in the last 10 to 20 seconds. `None` while the mirror is not live, and if a rule hides any
     /// znodes from the caller.
@@ -74,30 +74,30 @@ pub struct Usage {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Process {
-    /// `None` for a leader whose znode is persistent.
+    /// The session of the process. `None` for a leader whose znode is persistent.
     pub session: Option<SessionId>,
-    /// From its znodes, with host and port if they have them.
+    /// The name of the process from its znodes, with host and port if the znodes contain them.
     pub name: Option<String>,
-    /// The address from which it connects, if a server reported it.
+    /// The address from which the process connects, if a server reported it.
     pub client: Option<String>,
-    /// When it created that znode.
+    /// When the process created the znode that identifies it.
     pub since: Timestamp,
 }
 
-/// Each list has at most [`Self::MAX_ROWS`] rows: those with a problem first, then by path.
+/// The details of one application. Each list has at most [`Self::MAX_ROWS`] rows. Rows with a problem come first, and the rest are sorted by path.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ApplicationDetail {
     pub application: Application,
-    /// If it runs in an unusual mode: which one, and what the console cannot see in it.
+    /// Set if the application runs in an unusual mode. The text names the mode and says what the console cannot see in it.
     pub mode: Option<RecipeText>,
     /// Why its znodes must not be changed, and what to do instead.
     pub protection: Option<Statement<Protection>>,
     /// The cause of each open problem, the worst first.
     pub problems: Vec<Finding>,
-    /// By name.
+    /// The processes of the application, sorted by name.
     pub members: Vec<Process>,
-    /// Each with its first three standbys.
+    /// The elections, each with its first three standbys.
     pub elections: Vec<Lock>,
     /// The directories in which members register, each with its first three members.
     pub groups: Vec<Lock>,
@@ -114,14 +114,14 @@ impl ApplicationDetail {
 }
 
 impl Application {
-    /// Its name, or the path of another subtree.
+    /// Returns the name of a known application, or else the path of the subtree.
     pub fn title(&self) -> &str {
         self.name.as_deref().unwrap_or(self.root.as_str())
     }
 }
 
 impl Process {
-    /// Its name, its address or its session.
+    /// Returns the name of the process, or else its address or its session.
     pub fn label(&self) -> String {
         let known = self.name.as_ref().or(self.client.as_ref());
         let session = || self.session.map(|session| session.to_string());

@@ -11,7 +11,7 @@ use crate::finding::{FindingCode, FindingCount};
 /// The findings, the worst first.
 #[derive(Debug, Clone, Copy)]
 pub struct FindingsQuery {
-    /// `None` for all.
+    /// Selects only the findings with this code. `None` selects all findings.
     pub code: Option<FindingCode>,
     /// The maximum number of rows.
     pub limit: usize,
@@ -29,7 +29,7 @@ pub struct FindingList {
     pub total: u32,
     /// The number of findings of each code.
     pub counts: Vec<FindingCount>,
-    /// The worst first.
+    /// The findings, the worst first.
     pub rows: Vec<Finding>,
 }
 

@@ -11,12 +11,12 @@ use crate::{PathError, PathPattern, ZnodePath};
 /// Selects one page of the locks or queues. `S` is their order.
 #[derive(Debug, Clone, Copy)]
 pub struct ListQuery<'a, S> {
-    /// Only rows that contain this text, ignoring case. Empty for all.
+    /// Only rows that contain this text, ignoring case. An empty text matches all rows.
     pub text: &'a str,
-    /// Only rows whose path matches one of these. `None` for all.
+    /// Selects only the rows whose path matches one of these patterns. `None` selects all rows.
     pub paths: Option<&'a [PathPattern]>,
     pub sort: S,
-    /// `None` for the first page.
+    /// The last row of the previous page. `None` for the first page.
     pub after: Option<&'a ListCursor>,
     /// The maximum number of rows.
     pub limit: usize,
@@ -38,7 +38,7 @@ impl<'a, S> ListQuery<'a, S> {
 /// The last row of a page, written as its sort key and path, such as `-3,-1,0/locks/a`. It stays valid if that row is deleted.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ListCursor {
-    /// `None` stands for the row's present key. Lists sorted by path have no key.
+    /// The sort key of the row. If it is `None`, the row's current key is used. Lists sorted by path have no key.
     pub key: Option<[i64; 3]>,
     pub path: ZnodePath,
 }
@@ -75,7 +75,7 @@ pub struct ListPage<T> {
     /// The number of all matches, on this page and on others.
     pub total: u32,
     pub rows: Vec<T>,
-    /// `None` on the last page.
+    /// The cursor for the next page. `None` on the last page.
     pub next: Option<ListCursor>,
 }
 
@@ -85,12 +85,12 @@ pub struct SortedList<T, S> {
     pub sort: S,
     /// The number of all matches, regardless of the limit.
     pub total: u32,
-    /// The first ones.
+    /// The first matching rows, up to the limit.
     pub rows: Vec<T>,
 }
 
 impl<T, S> SortedList<T, S> {
-    /// The first page as the content of a frame. The frontend needs the order to apply deltas.
+    /// Turns the first page into the content of a frame. The sort order is included because the frontend needs it to apply deltas.
     pub fn new(page: ListPage<T>, sort: S) -> Self {
         Self {
             sort,

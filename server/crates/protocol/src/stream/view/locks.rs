@@ -17,9 +17,9 @@ pub struct LocksQuery<'a> {
     pub list: ListQuery<'a, LockSort>,
     pub without_groups: bool,
     pub scope: LockScope<'a>,
-    /// For each lock.
+    /// The maximum number of holders to include for each lock.
     pub max_holders: usize,
-    /// For each lock.
+    /// The maximum number of waiters to include for each lock.
     pub max_waiters: usize,
 }
 
@@ -27,11 +27,11 @@ pub struct LocksQuery<'a> {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum LockScope<'a> {
     All,
-    /// Members of families only if they have a problem.
+    /// The list includes a member of a family only if it has a problem.
     Folded,
-    /// Nothing but the members of the family with this pattern.
+    /// The list has only the members of the family with this pattern.
     Family(&'a ZnodePath),
-    /// Nothing but the locks and families at these paths and patterns.
+    /// The list has only the locks and families at these paths and patterns.
     Chosen(&'a [ZnodePath]),
 }
 
@@ -61,7 +61,7 @@ pub struct LockQuery<'a> {
 #[derive(Debug, Clone, Copy)]
 pub struct IsLockQuery<'a>(pub &'a ZnodePath);
 
-/// One holder or waiter. If `lock` is a queue, the consumer of one claim.
+/// Finds one holder or waiter of a lock. If `lock` is the path of a queue, it finds the consumer of one claim.
 #[derive(Debug, Clone, Copy)]
 pub struct MemberQuery<'a> {
     pub lock: &'a ZnodePath,
@@ -74,7 +74,7 @@ pub struct LockList {
     pub sort: LockSort,
     /// The number of all matching locks that have a row of their own, regardless of the limit.
     pub total: u32,
-    /// The first of them by [`Lock::order_by_section`], each with at most 4 holders and 1 waiter.
+    /// The first locks in the order of [`Lock::order_by_section`], each with at most 4 holders and 1 waiter.
     pub rows: Vec<Lock>,
     /// The first families by [`LockFamily::order`].
     pub families: Vec<LockFamily>,
@@ -88,7 +88,7 @@ pub struct SectionCounts {
     pub families: u32,
     pub other: u32,
     pub elections: u32,
-    /// Those of `elections` that have no leader.
+    /// The number of elections that have no leader. They are also counted in `elections`.
     pub without_leader: u32,
 }
 
@@ -101,13 +101,13 @@ pub struct LockDetail {
     pub holders: Vec<Member>,
     /// The first waiters; in a frame at most 1,000.
     pub waiters: Vec<Member>,
-    /// How it was recognised. `None` if the path is not a lock.
+    /// Why the directory was recognised as a lock. `None` if the path is not a lock.
     pub detection_reason: Option<Statement<DetectionReason>>,
     /// Remedies for the first 20 holders, sorted by path.
     pub remedies: Vec<HolderRemedies>,
     /// Remedies for known causes of a stuck lock.
     pub fixes: Vec<Remedy>,
-    /// Empty also until the servers were asked.
+    /// The servers that have not listed their watches. The list is also empty before the servers have been asked.
     pub unknown_watches: Vec<UnknownWatches>,
 }
 

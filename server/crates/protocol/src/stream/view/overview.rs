@@ -21,7 +21,7 @@ pub struct OverviewQuery<'a> {
 /// The most urgent problems, locks and queues.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
 pub struct Overview {
-    /// Including elections and the members of families, without groups of members.
+    /// The number of locks, including elections and the members of families, but not membership groups.
     pub locks: u32,
     /// The number of known elections.
     pub elections: u32,
@@ -30,7 +30,7 @@ pub struct Overview {
     /// The acquisitions per second of all locks; see [`Lock::rate`]. Also `None` with a filter, and if the policy may hide locks from
     /// the reader.
     pub rate: Option<f64>,
-    /// Whether a lock, an election or a queue belongs to no application.
+    /// Whether any lock, election or queue is outside the known applications.
     pub has_own_locks: bool,
     /// The number of locks with waiting clients.
     pub contended: u32,
@@ -38,9 +38,9 @@ pub struct Overview {
     pub waiter_count: u32,
     /// The number of locks and elections that have a problem.
     pub with_problem: u32,
-    /// The number of those that have waiting clients.
+    /// The number of locks that have both a problem and waiting clients.
     pub blocking: u32,
-    /// The number of clients that wait for those.
+    /// The number of clients that wait for locks with a problem.
     pub blocked: u32,
     pub queues: u32,
     /// The number of items in all queues.
@@ -51,8 +51,7 @@ pub struct Overview {
     pub findings: Vec<Finding>,
     /// The number of findings of each code, the worst code first.
     pub finding_counts: Vec<FindingCount>,
-    /// The locks that block the most, then others that are held, at most 10. Those with problems are first. Known elections and
-    /// members of families are included only with a problem.
+    /// Up to 10 locks: those with problems first, then those that block the most clients, then other held locks. Known elections and members of families are included only if they have a problem.
     pub top_locks: Vec<Lock>,
     /// The busiest families, at most 5, by pattern.
     pub top_families: Vec<LockFamily>,
@@ -65,18 +64,18 @@ pub struct Overview {
 pub struct QueueTotals {
     /// The number of queues that have a problem.
     pub with_problem: u32,
-    /// The state of the worst of them.
+    /// The worst state among the queues with a problem.
     pub worst_state: Option<QueueState>,
-    /// How many of them are in that state.
+    /// The number of queues that are in `worst_state`.
     pub in_worst_state: u32,
-    /// When the oldest item was created, and its queue. Without dead letters, and queues whose items are not due.
+    /// The creation time of the oldest item, and the path of its queue. Dead letters and queues whose items are not due are ignored.
     pub oldest: Option<(Timestamp, ZnodePath)>,
     /// New items per second, without dead letters. `None` if no queue has a rate.
     pub in_rate: Option<f64>,
-    /// The same for removed items.
+    /// Removed items per second, without dead letters. `None` if no queue has a rate.
     pub out_rate: Option<f64>,
     pub dead_letters: u64,
-    /// The number of directories that contain them.
+    /// The number of directories that contain dead letters.
     pub dead_letter_queues: u32,
 }
 

@@ -10,11 +10,11 @@ use crate::{FindingCode, Severity, ZnodePath};
 #[serde(deny_unknown_fields)]
 pub struct ProblemFilter {
     pub open: Option<bool>,
-    /// The code of the cause or of a symptom.
+    /// Selects only the problems whose cause or one of whose symptoms has this code.
     pub code: Option<FindingCode>,
-    /// The lowest severity.
+    /// The minimum severity of the listed problems.
     pub severity: Option<Severity>,
-    /// Only those with a finding at or below this znode.
+    /// Selects only the problems with a finding at or below this znode.
     pub path: Option<ZnodePath>,
     /// A part of the title, or of a client's name, address or session. Ignores case.
     pub query: String,
@@ -23,7 +23,7 @@ pub struct ProblemFilter {
 }
 
 impl ProblemFilter {
-    /// The first problems of all states.
+    /// Returns a filter for the first `limit` problems in any state.
     pub fn first(limit: u32) -> Self {
         Self {
             open: None,
@@ -35,7 +35,7 @@ impl ProblemFilter {
         }
     }
 
-    /// Ignores the limit.
+    /// Returns whether a problem passes the filter. The limit is not considered.
     pub fn matches(&self, row: &ProblemRow) -> bool {
         let findings = || std::iter::once(&row.finding).chain(&row.symptoms);
         let has_code = |code| findings().any(|finding| finding.code() == code);

@@ -25,9 +25,9 @@ pub struct QueueQuery<'a> {
 /// The first item of an answer.
 #[derive(Debug, Clone, Copy)]
 pub enum ItemStart<'a> {
-    /// Counted from 0.
+    /// The item at this index, counted from 0.
     Index(u32),
-    /// The item after the one with this name, which may be gone.
+    /// The item that follows the named item. The named item need not exist any more.
     After(&'a str),
 }
 
@@ -45,10 +45,9 @@ pub struct QueueDetail {
     pub items: Vec<Item>,
     /// The 500 oldest claims, the oldest first, whatever the range of `items`.
     pub claims: Vec<Claim>,
-    /// Remedies for the five oldest claims, sorted by the path of the claim: `Stop`, and then `Release`, whose target is the item
-    /// and whose action is `give_back`. A recording has none.
+    /// Remedies for the five oldest claims, sorted by the path of the claim. Each claim has `Stop` and then `Release`, which runs the action `give_back` on the item. Empty in a recording.
     pub remedies: Vec<HolderRemedies>,
-    /// How it was recognised. `None` if the path is not a queue.
+    /// Why the directory was recognised as a queue. `None` if the path is not a queue.
     pub detection_reason: Option<Statement<DetectionReason>>,
 }
 

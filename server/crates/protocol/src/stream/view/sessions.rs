@@ -10,7 +10,7 @@ use crate::{LockKind, Member, SessionId, ZnodePath};
 /// The sessions with ephemeral znodes and the released holders that may still be running, the holders of stuck locks first.
 #[derive(Debug, Clone, Copy)]
 pub struct SessionsQuery<'a> {
-    /// Only those whose id, client, identity or lock contains this text, ignoring case. Empty for all.
+    /// Selects only the rows whose id, client, identity or lock contains this text, ignoring case. An empty text matches all rows.
     pub text: &'a str,
     /// The maximum number of rows.
     pub limit: usize,
@@ -29,7 +29,7 @@ pub struct SourcesQuery;
 pub struct SessionList {
     /// The number of matching sessions, regardless of the limit.
     pub total: u32,
-    /// The first ones.
+    /// The first matching sessions, up to the limit.
     pub rows: Vec<Session>,
     /// The source of the session details of each server. Empty before the first poll.
     pub sources: Vec<SessionSource>,
@@ -39,13 +39,13 @@ pub struct SessionList {
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct SessionDetail<S = Option<Box<Session>>> {
-    /// The session. `None` if it owns no ephemeral znode, is no released holder, and no server knows it.
+    /// The session. `None` if it is unknown: it owns no ephemeral znode, is not a released holder, and no server reports it.
     pub session: S,
-    /// Its first 200 contenders that hold a lock.
+    /// The session's first 200 contenders that hold a lock.
     pub holds: Vec<LockMembership>,
-    /// Its first 200 contenders that wait for a lock.
+    /// The session's first 200 contenders that wait for a lock.
     pub waits: Vec<LockMembership>,
-    /// The first 200 ephemeral znodes that it owns.
+    /// The first 200 ephemeral znodes that the session owns.
     pub ephemerals: Vec<ZnodePath>,
     /// The source of the session details of each server.
     pub sources: Vec<SessionSource>,

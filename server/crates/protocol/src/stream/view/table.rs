@@ -6,7 +6,7 @@ use super::{Content, View};
 pub trait TypedView {
     type Content: ViewContent;
 
-    /// `None` subscribes to nothing.
+    /// Returns the view to subscribe to, or `None` for no subscription.
     fn into_view(self) -> Option<View>;
 }
 
@@ -20,7 +20,7 @@ impl<V: TypedView> TypedView for Option<V> {
 
 /// The payload of one variant of [`Content`].
 pub trait ViewContent: 'static {
-    /// `None` if the content is another variant.
+    /// Returns the payload, or `None` if the content is another variant.
     fn of(content: &Content) -> Option<&Self>;
 }
 

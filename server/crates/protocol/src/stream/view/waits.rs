@@ -22,7 +22,7 @@ pub struct DeadlocksQuery;
 pub struct WaitGraph {
     /// The sessions that hold contended locks or wait for them: those at stuck locks first, then those that block the most.
     pub sessions: Vec<WaitNode>,
-    /// A contender behind others has one edge, to its predecessor.
+    /// The edges of the graph. A contender that waits behind others has a single edge, to its predecessor.
     pub edges: Vec<WaitEdge>,
     /// Sessions that wait for each other.
     pub deadlocks: Vec<Deadlock>,
@@ -43,15 +43,15 @@ pub struct WaitNode {
     pub identity: Option<String>,
     /// The address of the client, if a server reported it.
     pub client: Option<String>,
-    /// The contended locks that it holds.
+    /// The contended locks that the session holds.
     pub holds: Vec<ZnodePath>,
-    /// The locks for which it waits.
+    /// The locks for which the session waits.
     pub waits: Vec<ZnodePath>,
-    /// The number of contenders that wait for it, directly or through other sessions.
+    /// The number of contenders that wait for this session, directly or through other sessions.
     pub blocked_total: u32,
-    /// Whether it is a root blocker: others wait for it, but it does not wait.
+    /// Whether the session is a root blocker: others wait for it, but it does not wait itself.
     pub root: bool,
-    /// Whether it is part of a deadlock.
+    /// Whether the session is part of a deadlock.
     pub deadlocked: bool,
     /// The worst problem of the stuck locks that it holds or waits for.
     pub harm_level: HarmLevel,
@@ -75,11 +75,11 @@ pub struct WaitEdge {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Deadlock {
-    /// When the last one of them began to wait.
+    /// When the last session of the cycle began to wait.
     pub since: crate::Timestamp,
     /// The cycle: each session holds the lock for which the previous one waits.
     pub members: Vec<DeadlockMember>,
-    /// Whether its znodes have stood still beyond the warning time of each lock. Until then it may be threads that share sessions.
+    /// Whether the znodes of the cycle have been unchanged for longer than the warning time of each lock. Until then, the cycle may only be caused by threads that share sessions.
     pub confirmed: bool,
     /// The holder to release. `None` if the console may release none of them.
     pub victim: Option<Victim>,
@@ -102,16 +102,16 @@ impl Redact for Vec<Deadlock> {
     }
 }
 
-/// The holder of a deadlock whose release affects the fewest waiters. A certain lock is preferred to a possible election.
+/// The holder in a deadlock whose release affects the fewest waiters. The holder of a known lock is preferred to the holder of a possible election.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Victim {
     pub session: SessionId,
-    /// The lock that it holds in the cycle.
+    /// The lock of the cycle that this session holds.
     pub lock: ZnodePath,
-    /// The znode with which it holds the lock.
+    /// The znode with which the session holds the lock.
     pub member: ZnodePath,
-    /// The number of contenders that wait for all locks of its session.
+    /// The total number of contenders that wait for any lock of this session.
     pub blocked_total: u32,
     pub advice: Statement<DeadlockAdvice>,
 }
@@ -125,11 +125,11 @@ pub struct DeadlockMember {
     pub identity: Option<String>,
     /// The address of the client, if a server reported it.
     pub client: Option<String>,
-    /// The lock that it holds.
+    /// The lock that the session holds.
     pub holds: ZnodePath,
-    /// Whether nothing tells that lock from an election. If it is one, the session behind it is a standby, and this is no deadlock.
+    /// Whether the held lock could also be an election. If it is an election, the waiting session is only a standby, and there is no deadlock.
     pub may_be_election: bool,
-    /// The lock for which it waits.
+    /// The lock for which the session waits.
     pub waits_for: ZnodePath,
 }
 

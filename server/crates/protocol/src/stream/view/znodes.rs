@@ -11,7 +11,7 @@ use crate::{Bytes, Child, LeftOut, Node, Stat, ZnodePath};
 #[derive(Debug, Clone, Copy)]
 pub struct NodeQuery<'a>(pub &'a ZnodePath);
 
-/// The left-out subtree whose top is at or above a path.
+/// Finds the left-out subtree that contains a path, if there is one.
 #[derive(Debug, Clone, Copy)]
 pub struct LeftOutQuery<'a>(pub &'a ZnodePath);
 
@@ -19,11 +19,11 @@ pub struct LeftOutQuery<'a>(pub &'a ZnodePath);
 #[derive(Debug, Clone, Copy)]
 pub struct WatchersQuery<'a>(pub &'a ZnodePath);
 
-/// The children that follow a cursor, instead of `range.start`.
+/// A page of children that starts after a cursor, instead of at `range.start`.
 #[derive(Debug, Clone, Copy)]
 pub struct ChildPageQuery<'a> {
     pub range: &'a ChildRange,
-    /// [`ChildPage::next`] of the page before. `None` for the first page.
+    /// [`ChildPage::next`] of the previous page. `None` for the first page.
     pub after: Option<&'a str>,
 }
 
@@ -33,9 +33,9 @@ pub struct ChildPageQuery<'a> {
 pub struct ChildRange {
     /// The parent.
     pub path: ZnodePath,
-    /// Only those whose name contains this text, ignoring case. Empty for all.
+    /// Selects only the rows whose name contains this text, ignoring case. An empty text matches all rows.
     pub query: String,
-    /// Their order. Except for `line`, it is by name if more than [`ChildSort::MAX_CHILDREN`] match.
+    /// The order of the children. If more than [`ChildSort::MAX_CHILDREN`] match, any order except `line` falls back to sorting by name.
     #[serde(default)]
     pub sort: ChildSort,
     /// The index of the first child.
@@ -43,8 +43,7 @@ pub struct ChildRange {
     /// The name of the child in the middle of the range, instead of `start`.
     #[serde(default)]
     pub around: Option<String>,
-    /// Instead of `start` and `around`: the range starts at the first child whose name begins with this text, ignoring case. It is empty
-    /// if no name matches. Each change rescans all names, as with `query`, so unsubscribe after the first response.
+    /// An alternative to `start` and `around`: the range starts at the first child whose name begins with this text, ignoring case. The range is empty if no name matches. Each change rescans all names, as with `query`, so unsubscribe after the first response.
     #[serde(default)]
     pub prefix: Option<String>,
     /// The maximum number of children, up to [`View::MAX_ROWS`](super::View::MAX_ROWS).
@@ -85,7 +84,7 @@ pub struct ChildList {
     pub subtree_bytes: u64,
     /// Whether a part of the subtree is left out. `descendants` and `subtree_bytes` are then lower bounds.
     pub is_partial: bool,
-    /// The left-out subtree whose top is the parent or above it. The children are then unknown.
+    /// The left-out subtree that contains the parent, if there is one. The children are then unknown.
     pub left_out: Option<LeftOut>,
     /// The number of children that match the query.
     pub total: u32,
@@ -98,9 +97,9 @@ pub struct ChildList {
 /// Some of the children that match a query.
 #[derive(Debug)]
 pub struct ChildPage {
-    /// The number of all that match.
+    /// The number of all matching children.
     pub total: u64,
-    /// Their order, which may differ from the requested one.
+    /// The actual order of the children, which may differ from the requested order.
     pub sort: ChildSort,
     pub rows: Vec<Child>,
     /// The cursor of the next page.
@@ -115,7 +114,7 @@ impl Redact for Watchers {
     }
 }
 
-/// Removes masked data. A znode may also have been read from ZooKeeper instead of a restricted revision.
+/// Removes masked data. This is necessary because the znode may have been read directly from ZooKeeper, and not from a restricted revision.
 impl Redact for Node {
     fn redact(&mut self, reader: &dyn Reader) {
         if !reader.can_see_data(&self.path) {
