@@ -26,7 +26,9 @@ const API: &str = "/api/v1";
 const JSON_ANSWERS: &str = "application/json, application/problem+json";
 
 thread_local! {
-    // A step-up or a sign-out ends the current session, so an overlapping request may be refused for its outdated cookie. These counters detect such an overlap, so that the refusal does not redirect to the sign-in page.
+    // A step-up or a sign-out ends the current session, so an overlapping request may be refused
+    // for its outdated cookie. These counters detect such an overlap, so that the refusal does not
+    // redirect to the sign-in page.
     static STARTED_SESSION_CHANGES: Cell<u32> = const { Cell::new(0) };
     static FINISHED_SESSION_CHANGES: Cell<u32> = const { Cell::new(0) };
 }
@@ -113,7 +115,8 @@ where
     write("", command, body).await
 }
 
-/// Sends a command without decoding its answer. This keeps the code that decodes the answer out of the WebAssembly file.
+/// Sends a command without decoding its answer. This keeps the code that decodes the answer out of
+/// the WebAssembly file.
 pub(crate) async fn send<C>(cluster: &str, command: C, body: &C::Body) -> Result<Response>
 where
     C: Command<Body: Serialize>,
@@ -146,12 +149,14 @@ pub(crate) fn api_url(url: &str) -> String {
     console_url(&format!("{API}{url}"))
 }
 
-/// Returns the link that downloads all audit entries that match `request`. The request must name a file format.
+/// Returns the link that downloads all audit entries that match `request`. The request must name a
+/// file format.
 pub(crate) fn audit_export_link(request: &AuditRequest) -> String {
     api_url(&request.export_url())
 }
 
-/// A file that was fetched into memory, because its request is too long for an ordinary download link.
+/// A file that was fetched into memory, because its request is too long for an ordinary download
+/// link.
 pub(crate) struct DownloadedFile {
     pub(crate) name: String,
     pub(crate) content: web_sys::Blob,
@@ -295,7 +300,9 @@ pub(crate) async fn step_up(body: &StepUpRequest) -> Result<UserBody> {
     change_session(write_console(command::StepUp {}, body)).await
 }
 
-/// Runs a request that ends or replaces the session, and suspends redirects to the sign-in page until it is answered. A redirect would abort the request before the browser has updated its cookie.
+/// Runs a request that ends or replaces the session, and suspends redirects to the sign-in page
+/// until it is answered. A redirect would abort the request before the browser has updated its
+/// cookie.
 async fn change_session<T>(request: impl Future<Output = Result<T>>) -> Result<T> {
     STARTED_SESSION_CHANGES.set(STARTED_SESSION_CHANGES.get() + 1);
     let answer = request.await;
@@ -314,7 +321,8 @@ pub(crate) async fn save_recipe(
     }
 }
 
-/// Returns a random idempotency key. It does not use `crypto.randomUUID`, which browsers do not offer over plain HTTP.
+/// Returns a random idempotency key. It does not use `crypto.randomUUID`, which browsers do not
+/// offer over plain HTTP.
 pub(crate) fn new_idempotency_key() -> String {
     let mut bytes = [0_u8; 16];
     if let Ok(crypto) = leptos::prelude::window().crypto() {
@@ -331,7 +339,8 @@ fn from_json<T: DeserializeOwned>(text: &str) -> Result<T> {
     serde_json::from_str(text).map_err(|error| ApiError::Unreachable(error.to_string()))
 }
 
-/// Sends a request with an optional JSON body. `url` is relative to `/api/v1`, here and in the functions below.
+/// Sends a request with an optional JSON body. `url` is relative to `/api/v1`, here and in the
+/// functions below.
 async fn send_json(method: Method, url: &str, json: Option<String>) -> Result<Response> {
     request(method, url, json.map(Body::json), JSON_ANSWERS).await
 }
@@ -360,7 +369,8 @@ async fn request(method: Method, url: &str, body: Option<Body>, accept: &str) ->
     read_text(successful_response(method, url, body, accept).await?).await
 }
 
-/// Sends a request, and fails unless the status is 2xx. Redirects to the sign-in page if the session has ended.
+/// Sends a request, and fails unless the status is 2xx. Redirects to the sign-in page if the
+/// session has ended.
 async fn successful_response(
     method: Method,
     url: &str,

@@ -45,7 +45,8 @@ use crate::state::{
 };
 use crate::{api, pages, text};
 
-/// Whether the help dialog and the invitation dialog are open. Buttons, shortcuts and commands can all open them.
+/// Whether the help dialog and the invitation dialog are open. Buttons, shortcuts and commands can
+/// all open them.
 #[derive(Clone, Copy, Default)]
 struct FrameDialogs {
     help: RwSignal<bool>,
@@ -119,7 +120,8 @@ fn App() -> impl IntoView {
     notify_version_change(stream);
 
     let unknown_cluster = unknown_cluster_message(router, stream, known_clusters);
-    // The Settings page shows the state of each cluster itself, so the outage banner may be redundant there.
+    // The Settings page shows the state of each cluster itself, so the outage banner may be
+    // redundant there.
     let shows_outage = move || {
         let is_redundant = (is_on_settings(router) || is_first_start())
             && user.is_administrator()
@@ -215,7 +217,8 @@ fn open_review() -> impl IntoView {
     })
 }
 
-/// Returns a memo with the message for a URL that names an unknown cluster. It is `None` unless the server is known not to have that cluster.
+/// Returns a memo with the message for a URL that names an unknown cluster. It is `None` unless the
+/// server is known not to have that cluster.
 fn unknown_cluster_message(
     router: Router,
     stream: Stream,
@@ -258,7 +261,8 @@ fn main_content(
         Some((route.cluster, page))
     });
 
-    // A page may read the capabilities and `shows_files` only once, so it is redrawn when they change. The two change together.
+    // A page may read the capabilities and `shows_files` only once, so it is redrawn when they
+    // change. The two change together.
     let source = memo(|_| (capabilities(), shows_files()));
     let is_available = move |page: &Page| {
         let (capabilities, _) = source.get();
@@ -292,7 +296,8 @@ fn main_content(
     })
 }
 
-/// Whether to show the subtree sizes instead of the page. That happens if the tree does not fit into memory and the page has nothing to show without the tree.
+/// Whether to show the subtree sizes instead of the page. That happens if the tree does not fit
+/// into memory and the page has nothing to show without the tree.
 fn shows_oversize(router: Router, cluster: ClusterState) -> bool {
     let works_without_tree = |page: Page| {
         matches!(
@@ -320,7 +325,8 @@ fn cluster_not_found(message: String) -> AnyView {
     .into_any()
 }
 
-/// Renders a page. A detail page that opens beside a list is rendered by the component of that list.
+/// Renders a page. A detail page that opens beside a list is rendered by the component of that
+/// list.
 fn page_view(page: &Page) -> AnyView {
     match page {
         Page::Overview => pages::overview::Overview().into_any(),
@@ -396,7 +402,8 @@ fn is_on_settings(router: Router) -> bool {
         .is_some_and(|route| route.page == Page::Settings)
 }
 
-/// Leaves a cluster that was removed, but only on the Settings page, where clusters are removed. Any other page must not switch to another cluster by itself.
+/// Leaves a cluster that was removed, but only on the Settings page, where clusters are removed.
+/// Any other page must not switch to another cluster by itself.
 fn leave_removed_cluster(router: Router, stream: Stream) {
     Effect::new(move || {
         let names = stream.cluster_names().unwrap_or_default();
@@ -409,7 +416,8 @@ fn leave_removed_cluster(router: Router, stream: Stream) {
     });
 }
 
-/// Loads the list of clusters over HTTP when the stream cannot provide it. The stream cannot be opened if the URL has no cluster or an unknown one.
+/// Loads the list of clusters over HTTP when the stream cannot provide it. The stream cannot be
+/// opened if the URL has no cluster or an unknown one.
 fn fetch_clusters(router: Router, stream: Stream) -> Fetch<Vec<ClusterInfo>> {
     let is_needed = move || {
         let has_never_opened =

@@ -114,12 +114,14 @@ fn focus_in_place(element: &HtmlElement) {
     let _ = element.focus_with_options(&options);
 }
 
-/// Calls `then` after a closing dialog has restored the focus. A dialog that `then` opens can then remember the right element to return the focus to.
+/// Calls `then` after a closing dialog has restored the focus. A dialog that `then` opens can then
+/// remember the right element to return the focus to.
 pub(crate) fn after_dialog_closes(then: impl FnOnce() + 'static) {
     request_animation_frame(move || request_animation_frame(then));
 }
 
-/// Calls `run` after `delay`. The timer is cancelled when the calling effect runs again or its component is removed.
+/// Calls `run` after `delay`. The timer is cancelled when the calling effect runs again or its
+/// component is removed.
 pub(crate) fn scoped_timeout(run: impl FnOnce() + 'static, delay: Duration) {
     if let Ok(timer) = set_timeout_with_handle(run, delay) {
         on_cleanup(move || timer.clear());
@@ -141,7 +143,8 @@ pub(crate) async fn sleep(delay: Duration) {
     let _ = JsFuture::from(timer).await;
 }
 
-/// Returns a function that calls `run` a quarter of a second later. Further calls during that time are merged into the first.
+/// Returns a function that calls `run` a quarter of a second later. Further calls during that time
+/// are merged into the first.
 pub(crate) fn throttled(run: impl Fn() + Copy + 'static) -> impl Fn() + Copy {
     let is_scheduled = StoredValue::new(false);
     let run_if_mounted = move || {

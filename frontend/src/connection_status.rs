@@ -1,4 +1,5 @@
-//! State of the connection from the browser to ZooKeeper, and the delay between connection attempts.
+//! State of the connection from the browser to ZooKeeper, and the delay between connection
+//! attempts.
 
 use zooscope_protocol::cluster::files::Certainty;
 use zooscope_protocol::fact::gap::KeptHolds;
@@ -6,14 +7,16 @@ use zooscope_protocol::fact::gap::KeptHolds;
 use crate::format::{format_duration, format_number};
 use crate::text;
 
-/// The highest age at which data still counts as live. The console probes ZooKeeper once a second and sends a heartbeat once a second, so healthy data is at most about half this old.
+/// The highest age at which data still counts as live. The console probes ZooKeeper once a second
+/// and sends a heartbeat once a second, so healthy data is at most about half this old.
 const MAX_LIVE_AGE_MS: u64 = 5_000;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ConnectionStatus {
     Offline,
     Connecting,
-    /// The connection to the console is lost. The value is the number of milliseconds since its last message.
+    /// The connection to the console is lost. The value is the number of milliseconds since its
+    /// last message.
     Disconnected(u64),
     ConnectingToZooKeeper,
     Scanning {
@@ -22,20 +25,23 @@ pub enum ConnectionStatus {
         /// The total number of znodes, or 0 if it is unknown.
         total: u64,
     },
-    /// The page shows a moment in the past. If that moment is in a gap of the recording, the page shows the last known state before the gap.
+    /// The page shows a moment in the past. If that moment is in a gap of the recording, the page
+    /// shows the last known state before the gap.
     Past {
         in_gap: bool,
     },
     /// The page shows a moment in the past from which short holds were removed.
     Thinned(KeptHolds),
-    /// The page shows the files of a data directory. The certainty is `None` if the files do not cover the shown moment.
+    /// The page shows the files of a data directory. The certainty is `None` if the files do not
+    /// cover the shown moment.
     Files(Option<Certainty>),
     /// The page is live. The value is the age of the state on the screen, in milliseconds.
     Live(u64),
     Stale {
         /// The time since ZooKeeper last answered, if it is known.
         age_ms: Option<u64>,
-        /// The server's explanation: either ZooKeeper is unreachable, or the console is catching up.
+        /// The server's explanation: either ZooKeeper is unreachable, or the console is catching
+        /// up.
         cause: String,
     },
     /// ZooKeeper has lost its quorum.
@@ -46,7 +52,8 @@ pub enum ConnectionStatus {
 }
 
 impl ConnectionStatus {
-    /// Whether the console follows ZooKeeper, but the page lags behind. Actions stay enabled: their plans use the console's data.
+    /// Whether the console follows ZooKeeper, but the page lags behind. Actions stay enabled: their
+    /// plans use the console's data.
     pub fn is_delayed(&self) -> bool {
         matches!(self, Self::Live(age_ms) if *age_ms > MAX_LIVE_AGE_MS)
     }
@@ -149,7 +156,8 @@ impl ConnectionStatus {
 
 const DELAYS_MS: [u32; 6] = [0, 2_000, 5_000, 10_000, 20_000, 30_000];
 
-/// Returns the delay before the next connection attempt. The jitter `random`, from 0 to 1, keeps browsers from reconnecting all at once after a restart.
+/// Returns the delay before the next connection attempt. The jitter `random`, from 0 to 1, keeps
+/// browsers from reconnecting all at once after a restart.
 pub fn reconnect_delay_ms(attempt: usize, random: f64) -> u32 {
     let step = DELAYS_MS[attempt.min(DELAYS_MS.len() - 1)];
     let random = random.clamp(0.0, 1.0);

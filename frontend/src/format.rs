@@ -59,7 +59,8 @@ pub enum Level {
     Critical,
 }
 
-/// Formats an average as `0`, `< 0.01`, `0.02`, `3`, `3.1` or `88`. Only an exact zero is shown as `0`, because that text says that nothing happened.
+/// Formats an average as `0`, `< 0.01`, `0.02`, `3`, `3.1` or `88`. Only an exact zero is shown as
+/// `0`, because that text says that nothing happened.
 pub fn format_average(average: f64) -> String {
     match average {
         ..=0.0 => "0".to_owned(),
@@ -102,7 +103,8 @@ pub fn format_preview(data: &[u8]) -> String {
     }
 }
 
-/// Decodes truncated UTF-8 data, and drops an incomplete character at its end. Returns `None` if the data is not UTF-8.
+/// Decodes truncated UTF-8 data, and drops an incomplete character at its end. Returns `None` if
+/// the data is not UTF-8.
 pub fn truncated_text(data: &[u8]) -> Option<&str> {
     match std::str::from_utf8(data) {
         Err(error) if error.error_len().is_none() => {

@@ -1,10 +1,13 @@
 //! Provides memos whose changes always reach the page.
 //!
-//! With the plain memos of reactive_graph 0.2.16, an effect can miss a change. Suppose that an effect reads the memos `has_children` and `is_open` in this order, and that `has_children` depends on `is_open`:
+//! With the plain memos of reactive_graph 0.2.16, an effect can miss a change. Suppose that an
+//! effect reads the memos `has_children` and `is_open` in this order, and that `has_children`
+//! depends on `is_open`:
 //!
 //! 1. The effect asks whether `has_children` has changed, which updates `is_open`.
 //! 2. `is_open` does not notify the effect, because the effect is the current observer.
-//! 3. If `has_children` keeps its value, the effect finds both memos unchanged and does not run (`MemoInner::update_if_necessary`).
+//! 3. If `has_children` keeps its value, the effect finds both memos unchanged and does not run
+//!    (`MemoInner::update_if_necessary`).
 //!
 //! The memos of this module avoid that by checking their inputs under an observer of their own.
 
@@ -17,9 +20,11 @@ use reactive_graph::graph::{
 };
 use reactive_graph::traits::Get as _;
 
-/// Creates a memo. Use it in place of `Memo::new`. `compute` gets the previous value, and runs when the memo is read after a change of its inputs.
+/// Creates a memo. Use it in place of `Memo::new`. `compute` gets the previous value, and runs when
+/// the memo is read after a change of its inputs.
 ///
-/// To depend on a memo without using its value, call `with(|_| ())`. `track` is not enough: it does not run the memo, and a memo that has never run has no inputs.
+/// To depend on a memo without using its value, call `with(|_| ())`. `track` is not enough: it does
+/// not run the memo, and a memo that has never run has no inputs.
 #[track_caller]
 #[expect(clippy::disallowed_methods)]
 pub(crate) fn memo<T: PartialEq + Send + Sync + 'static>(
@@ -55,7 +60,8 @@ impl Inputs {
         })
     }
 
-    /// Subscribes the running memo to `version`, and forgets the memo's old inputs. Returns the observer that collects its new inputs.
+    /// Subscribes the running memo to `version`, and forgets the memo's old inputs. Returns the
+    /// observer that collects its new inputs.
     fn renew(self: &Arc<Self>) -> AnySubscriber {
         self.version.get();
 
@@ -86,7 +92,8 @@ impl ReactiveNode for Inputs {
 
     fn mark_subscribers_check(&self) {}
 
-    /// Checks whether an input has changed. It stops at the first change, because the memo may no longer read the later inputs.
+    /// Checks whether an input has changed. It stops at the first change, because the memo may no
+    /// longer read the later inputs.
     fn update_if_necessary(&self) -> bool {
         let has_changed = || self.has_changed.load(Ordering::Relaxed);
         if has_changed() {

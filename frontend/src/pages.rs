@@ -1,4 +1,5 @@
-//! The pages, with one module for each entry of the sidebar. These modules never import each other: what they share is in `panels`.
+//! The pages, with one module for each entry of the sidebar. These modules never import each other:
+//! what they share is in `panels`.
 
 pub(crate) mod applications;
 pub(crate) mod approvals;

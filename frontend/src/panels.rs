@@ -1,4 +1,5 @@
-//! Parts of pages that several sections of the console share. Unlike most components, panels load their own data. They never import a page.
+//! Parts of pages that several sections of the console share. Unlike most components, panels load
+//! their own data. They never import a page.
 
 pub(crate) mod access_list;
 pub(crate) mod applications;

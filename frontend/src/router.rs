@@ -1,6 +1,7 @@
 //! URLs of the pages. Each page, filter and sort order has one that can be shared.
 //!
-//! Unlike in `leptos_router`, a URL is a typed value that needs no browser, so links are checked by the compiler and by native tests.
+//! Unlike in `leptos_router`, a URL is a typed value that needs no browser, so links are checked by
+//! the compiler and by native tests.
 
 #[cfg(target_arch = "wasm32")]
 mod navigation;
@@ -24,7 +25,8 @@ pub const EVENT_FILTER: &str = "events";
 pub const SPAN: &str = "span";
 /// The query parameter with the part of the time axis that the charts of a page are zoomed to.
 pub const ZOOM: &str = "zoom";
-/// The query parameter with the time span of a lock's lanes. It is separate from [`SPAN`], because the other charts cover a much longer time by default.
+/// The query parameter with the time span of a lock's lanes. It is separate from [`SPAN`], because
+/// the other charts cover a much longer time by default.
 pub const LOCK_SPAN: &str = "last";
 /// The query parameter with the panel that a link leads to.
 pub const PANEL: &str = "panel";
@@ -125,7 +127,8 @@ pub struct Audience {
 }
 
 impl Audience {
-    /// Returns the pages of a place that the navigation offers. The list is empty if the place is not offered at all.
+    /// Returns the pages of a place that the navigation offers. The list is empty if the place is
+    /// not offered at all.
     pub fn pages(self, place: Place) -> Vec<&'static ListPage> {
         let is_offered = |known: &&ListPage| match known.page {
             _ if !known.page.is_available(self.capabilities) => false,
@@ -135,7 +138,8 @@ impl Audience {
         place.pages().filter(is_offered).collect()
     }
 
-    /// Returns the tabs to show above a page. There are none if there is nothing to choose. A single lock and the tree have none either, because they need the whole height.
+    /// Returns the tabs to show above a page. There are none if there is nothing to choose. A
+    /// single lock and the tree have none either, because they need the whole height.
     pub fn tabs(self, page: &Page) -> Vec<&'static ListPage> {
         let tabs = self.pages(page.place());
         let list = page.clone().list_page();
@@ -196,7 +200,8 @@ impl Page {
         }
     }
 
-    /// Returns the list from which this page is opened, even if the page is not shown beside that list.
+    /// Returns the list from which this page is opened, even if the page is not shown beside that
+    /// list.
     pub fn origin(&self) -> &'static ListPage {
         let list = self.clone().list_page();
         let own = PAGES.iter().find(|known| known.page == list);
@@ -204,7 +209,9 @@ impl Page {
             .unwrap_or(&PAGES[0])
     }
 
-    /// Returns the page to open after a switch to another cluster. A page about a path stays, because the path may exist there too. IDs and keys belong to one cluster, so their list opens instead.
+    /// Returns the page to open after a switch to another cluster. A page about a path stays,
+    /// because the path may exist there too. IDs and keys belong to one cluster, so their list
+    /// opens instead.
     pub fn in_other_cluster(self) -> Self {
         match self {
             Self::Tree(_) | Self::Lock(_) | Self::Family(_) | Self::Queue(_) => self,
@@ -337,7 +344,8 @@ impl Route {
         Self::new(cluster, Page::Settings).with(PANEL, panel)
     }
 
-    /// Returns the route to the znode of an event. If the event changed the data, the route opens that change.
+    /// Returns the route to the znode of an event. If the event changed the data, the route opens
+    /// that change.
     pub fn of_event(cluster: &str, event: &Event) -> Option<Self> {
         let path = event.path.as_ref()?.to_string();
         let route = Self::new(cluster, Page::Tree(Some(path)));
@@ -528,7 +536,8 @@ pub fn encode_segment(text: &str) -> String {
     utf8_percent_encode(text, ESCAPED).to_string()
 }
 
-/// Percent-encodes the value of a query parameter. Slashes are allowed there, so they stay readable.
+/// Percent-encodes the value of a query parameter. Slashes are allowed there, so they stay
+/// readable.
 pub fn encode_value(text: &str) -> String {
     utf8_percent_encode(text, ESCAPED_IN_QUERY).to_string()
 }
@@ -547,7 +556,8 @@ pub fn sign_in_url(back: Option<&str>) -> String {
     }
 }
 
-/// Returns the URL to open after signing in. The `back` parameter is parsed as a route and printed again, so it can never lead to another site.
+/// Returns the URL to open after signing in. The `back` parameter is parsed as a route and printed
+/// again, so it can never lead to another site.
 pub fn return_url(query: &str) -> String {
     let route = query_value(query, "back").and_then(|back| {
         let (path, query) = back.split_once('?').unwrap_or((&back, ""));

@@ -115,7 +115,8 @@ pub const COPY_UNSAVED: &str = "Copy your text to keep it.";
 pub const CONFLICT: &str = "You both changed the same lines. Choose which version to keep.";
 pub const MERGED: &str = "Both changes are merged.";
 
-/// Says that a new version was saved during an edit. `author` is `None` if the znode was not changed with this console.
+/// Says that a new version was saved during an edit. `author` is `None` if the znode was not
+/// changed with this console.
 pub fn saved_meanwhile(author: Option<&str>, new: i32, edited: i32) -> String {
     match author {
         Some(author) => {
@@ -266,7 +267,8 @@ pub fn search_progress(found: &SearchPage) -> String {
     }
 }
 
-/// Says which left-out subtrees were not searched. Returns `None` if none of them could have a match.
+/// Says which left-out subtrees were not searched. Returns `None` if none of them could have a
+/// match.
 pub fn not_searched(found: &SearchPage) -> Option<String> {
     let first = found.first_left_out.as_ref()?;
     let others = match found.left_out.saturating_sub(1) {
@@ -288,7 +290,8 @@ pub fn partly_searched(count: u64) -> String {
     format!("{large} Only the beginning was searched.")
 }
 
-/// Returns the label of the button that searches all data. `truncated` is the number of znodes that were not searched completely.
+/// Returns the label of the button that searches all data. `truncated` is the number of znodes that
+/// were not searched completely.
 pub fn search_all_data(truncated: u64) -> String {
     match truncated {
         0 => "Search all data".to_owned(),
@@ -337,12 +340,14 @@ pub fn needs_confirm(expected: &str, typed: &str) -> String {
     }
 }
 
-/// Removes the backticks around code from a sentence, for a tooltip or a one-line cell. Everywhere else, use `prose`, which renders the code.
+/// Removes the backticks around code from a sentence, for a tooltip or a one-line cell. Everywhere
+/// else, use `prose`, which renders the code.
 pub fn plain(sentence: &str) -> String {
     split_code(sentence).concat()
 }
 
-/// Splits a sentence into parts that alternate between text and code, beginning with text. A backtick inside a word or without a partner is part of a name, and is kept.
+/// Splits a sentence into parts that alternate between text and code, beginning with text. A
+/// backtick inside a word or without a partner is part of a name, and is kept.
 pub fn split_code(sentence: &str) -> Vec<&str> {
     let opens = |at: usize| !sentence[..at].ends_with(char::is_alphanumeric);
     let closes = |at: usize| {

@@ -1,7 +1,8 @@
 //! Layout of the wait-for graph.
 //!
-//! Blockers are drawn to the left of their waiters. Sessions keep their row while they are in the graph. The layout
-//! depends only on the graph and the previous layout, not on the order of the edges.
+//! Blockers are drawn to the left of their waiters. Sessions keep their row while they are in the
+//! graph. The layout depends only on the graph and the previous layout, not on the order of the
+//! edges.
 
 mod cycle;
 mod geometry;
@@ -44,7 +45,8 @@ pub struct Edge {
     pub from: Node,
     pub to: Node,
     pub lock: String,
-    /// Whether the blocker holds the lock. Otherwise the blocker is only ahead of the waiter in the lock's line.
+    /// Whether the blocker holds the lock. Otherwise the blocker is only ahead of the waiter in the
+    /// lock's line.
     pub held: bool,
     /// Whether the waiter continues when any one of several blockers releases.
     pub any: bool,
@@ -68,7 +70,8 @@ pub struct Layout {
 type OutgoingEdges<'a> = HashMap<&'a Node, Vec<&'a Edge>>;
 
 impl Diagram {
-    /// Returns the outgoing edges of each node. They are sorted, so that the layout does not depend on the order of the input.
+    /// Returns the outgoing edges of each node. They are sorted, so that the layout does not depend
+    /// on the order of the input.
     fn outgoing_edges(&self) -> OutgoingEdges<'_> {
         let mut outgoing = OutgoingEdges::new();
         for edge in &self.edges {

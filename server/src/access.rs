@@ -42,7 +42,8 @@ pub const LOCAL_USER: &str = "local user";
 /// An authenticated caller. Handlers take it from the request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Principal {
-    /// The caller's identifier, which never changes and is never reused: `loopback`, `link`, `local:NAME`, `proxy:NAME`, `oidc:ISSUER#SUBJECT`, `key:ID` or `token:NAME`.
+    /// The caller's identifier, which never changes and is never reused: `loopback`, `link`,
+    /// `local:NAME`, `proxy:NAME`, `oidc:ISSUER#SUBJECT`, `key:ID` or `token:NAME`.
     pub subject: String,
     /// The display name.
     pub name: String,
@@ -52,7 +53,8 @@ pub struct Principal {
     pub mode: AuthMode,
     /// Whether the caller may approve actions regardless of their role.
     pub approver: bool,
-    /// When the user last proved their identity. `None` if they never do, for example behind a proxy.
+    /// When the user last proved their identity. `None` if they never do, for example behind a
+    /// proxy.
     pub authenticated_at: Option<Instant>,
     /// When the role was taken from the configuration.
     pub role_checked_at: Instant,
@@ -66,7 +68,8 @@ pub struct Principal {
 pub type SessionKey = [u8; 32];
 
 impl Principal {
-    /// Returns the principal that is used while authentication is off, which is only possible on loopback.
+    /// Returns the principal that is used while authentication is off, which is only possible on
+    /// loopback.
     pub fn loopback(address: IpAddr, role: Role) -> Self {
         Self::new(
             AuthMode::None,
@@ -104,7 +107,8 @@ impl Principal {
         }
     }
 
-    /// Fails unless the caller is an administrator. Use it for changes that no policy rule can allow.
+    /// Fails unless the caller is an administrator. Use it for changes that no policy rule can
+    /// allow.
     pub fn check_administrator(&self) -> Result<(), Refusal> {
         if self.role < Role::Admin {
             return Err(SignInRefusal::AdministratorRequired.into());

@@ -1,11 +1,11 @@
 //! Operations on znodes: plan, review, approve, execute.
 //!
-//! A person reviews a plan before it is executed. Right before the execution, the action is planned again. If the plan has changed,
-//! a single action is refused, and a job skips the item. The audit log contains the intent before anything is written to
-//! ZooKeeper, and the outcome afterwards.
+//! A person reviews a plan before it is executed. Right before the execution, the action is planned
+//! again. If the plan has changed, a single action is refused, and a job skips the item. The audit
+//! log contains the intent before anything is written to ZooKeeper, and the outcome afterwards.
 //!
-//! [`plan_operation`] and [`execute_operation`] are the two requests of each write. Imports point from `run` to `review`, and from
-//! both to `plan`.
+//! [`plan_operation`] and [`execute_operation`] are the two requests of each write. Imports point
+//! from `run` to `review`, and from both to `plan`.
 //!
 //! Only this module reads clusters without redaction. Its public functions redact their results.
 
@@ -58,7 +58,8 @@ pub struct Actions {
 #[derive(Debug)]
 pub enum ExecuteError {
     Refused(Refusal),
-    /// The plan has changed since its review. The variant contains the new plan, which must be reviewed.
+    /// The plan has changed since its review. The variant contains the new plan, which must be
+    /// reviewed.
     PlanChanged(Box<Plan>),
     AwaitsApproval(Box<OperationBody>),
 }
@@ -69,9 +70,11 @@ impl From<Refusal> for ExecuteError {
     }
 }
 
-/// Plans an operation for the caller, and returns the redacted plan with the requirements of the policy. Unless the request is a dry run, the plan is stored for [`execute_operation`].
+/// Plans an operation for the caller, and returns the redacted plan with the requirements of the
+/// policy. Unless the request is a dry run, the plan is stored for [`execute_operation`].
 ///
-/// Fails if the cluster is not live, if the caller lacks a permission, or if the action is not possible.
+/// Fails if the cluster is not live, if the caller lacks a permission, or if the action is not
+/// possible.
 pub async fn plan_operation(
     reviews: &Reviews,
     request: PlanRequest,
@@ -85,7 +88,8 @@ pub async fn plan_operation(
     caller.is_dry_run = options.dry_run && is_typed_in_form(kind);
     let caller = &caller;
 
-    // An undo is planned from the audit log. Pending outcomes are written first, so that a finished action does not look as if it was not done.
+    // An undo is planned from the audit log. Pending outcomes are written first, so that a finished
+    // action does not look as if it was not done.
     caller.app.audit.write_pending_outcomes().await?;
 
     let planned = match request {
@@ -119,7 +123,8 @@ pub async fn plan_operation(
     Ok(body)
 }
 
-/// Executes a reviewed action, or starts a reviewed job. Requests with the same idempotency key have the same result.
+/// Executes a reviewed action, or starts a reviewed job. Requests with the same idempotency key
+/// have the same result.
 ///
 /// After an error, nothing was changed in ZooKeeper by this request.
 pub async fn execute_operation(
@@ -130,7 +135,8 @@ pub async fn execute_operation(
     let caller = &runner.reviews.caller;
     validate(request)?;
 
-    // The reservation keeps other requests from executing the same plan. A repeated request gets the earlier answer instead.
+    // The reservation keeps other requests from executing the same plan. A repeated request gets
+    // the earlier answer instead.
     let reservation = match runner.reviews.reserve(id, request)? {
         Admission::New(reservation) => reservation,
         Admission::Repeated(operation) => return Ok(earlier_answer(caller, &operation).await?),
@@ -147,7 +153,8 @@ pub async fn execute_operation(
         }
     };
 
-    // Only refusals still need to be redacted. The other errors were redacted where they were created.
+    // Only refusals still need to be redacted. The other errors were redacted where they were
+    // created.
     executed.map_err(|error| match error {
         ExecuteError::Refused(refusal) => redacted_refusal(caller, refusal).into(),
         redacted => redacted,
@@ -164,13 +171,15 @@ impl Actions {
         }
     }
 
-    /// Returns the operations of a cluster as `principal` may see and decide them, or `None` if there is no such cluster.
+    /// Returns the operations of a cluster as `principal` may see and decide them, or `None` if
+    /// there is no such cluster.
     pub fn reviews(&self, cluster: &str, principal: Principal) -> Option<Reviews> {
         let caller = Caller::new(&self.app, &self.clusters, cluster, principal)?;
         Some(Reviews::new(caller, self.store.clone()))
     }
 
-    /// Returns a runner that executes the plans of `principal` in a cluster, or `None` if there is no such cluster.
+    /// Returns a runner that executes the plans of `principal` in a cluster, or `None` if there is
+    /// no such cluster.
     pub fn runner(&self, cluster: &str, principal: Principal) -> Option<Runner> {
         let reviews = self.reviews(cluster, principal)?;
         Some(Runner::new(reviews, self.job_start.clone()))
@@ -184,8 +193,8 @@ impl Actions {
             .insert(name, (cluster, mirror));
     }
 
-    /// Refuses actions in these clusters until they are added again, and discards their plans and requests. Fails, and changes nothing,
-    /// while an operation runs in one of them.
+    /// Refuses actions in these clusters until they are added again, and discards their plans and
+    /// requests. Fails, and changes nothing, while an operation runs in one of them.
     pub fn withdraw_clusters(&self, names: &[&str]) -> Result<(), Refusal> {
         let mut clusters = self.clusters.write();
         self.store.discard_in(names)?;
@@ -197,12 +206,14 @@ impl Actions {
         Ok(())
     }
 
-    /// Discards all operations that have not started, because they were planned and approved under an older policy.
+    /// Discards all operations that have not started, because they were planned and approved under
+    /// an older policy.
     pub fn invalidate(&self) {
         self.store.discard_all();
     }
 
-    /// Returns the requests for approval and the started jobs that the reader may see, in all clusters. If `id` is given, only that operation is returned.
+    /// Returns the requests for approval and the started jobs that the reader may see, in all
+    /// clusters. If `id` is given, only that operation is returned.
     pub fn visible_operations(&self, reader: &Principal, id: Option<&str>) -> Vec<api::Operation> {
         visible_operations(&self.store, &self.app, reader, id)
     }
@@ -218,7 +229,9 @@ impl Actions {
     }
 }
 
-/// Whether the frontend plans this kind of action repeatedly while the user types in a form. Denials of such dry runs are not audited. For all other kinds, denials are audited even in a dry run.
+/// Whether the frontend plans this kind of action repeatedly while the user types in a form.
+/// Denials of such dry runs are not audited. For all other kinds, denials are audited even in a dry
+/// run.
 fn is_typed_in_form(kind: ActionKind) -> bool {
     matches!(kind, ActionKind::Create | ActionKind::SetAcl)
 }

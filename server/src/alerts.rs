@@ -1,6 +1,7 @@
 //! Delivers the alerts of all clusters to webhooks, Slack and Alertmanager.
 //!
-//! Each receiver has its own task, which retries while the receiver is down. Nothing else waits for a receiver.
+//! Each receiver has its own task, which retries while the receiver is down. Nothing else waits for
+//! a receiver.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -42,10 +43,12 @@ pub use heartbeat::HeartbeatAddress;
 use message::Message;
 pub use message::{Addresses, Format, incident_link, problem_link};
 
-/// The header that signs a request. Its value is `sha256=` and the HMAC-SHA-256 of the body in hexadecimal.
+/// The header that signs a request. Its value is `sha256=` and the HMAC-SHA-256 of the body in
+/// hexadecimal.
 const SIGNATURE_HEADER: &str = "x-zooscope-signature";
 
-/// A console that cannot detect problems or deliver alerts for this long stops its heartbeat, and leaves the alerts to the other consoles of its group.
+/// A console that cannot detect problems or deliver alerts for this long stops its heartbeat, and
+/// leaves the alerts to the other consoles of its group.
 const MAX_DELAY: Duration = Duration::from_secs(20);
 
 /// The settings of one destination for alerts, from an `[[alert]]` table in the configuration.
@@ -56,7 +59,8 @@ pub struct Receiver {
     /// The host of the URL, for logs.
     pub host: String,
     pub format: Format,
-    /// The types of problems that the receiver wants, keyed by their names in the configuration. An empty map means all types.
+    /// The types of problems that the receiver wants, keyed by their names in the configuration. An
+    /// empty map means all types.
     pub types: BTreeMap<String, FindingCode>,
     pub min_severity: Severity,
     pub path: Option<PathPattern>,
@@ -110,7 +114,9 @@ impl Alerts {
         Self { heartbeat, ..self }
     }
 
-    /// Makes this console a member of a group, if there are settings for one. Its ID is derived from `own_key`, which differs for each data folder. The other consoles of the group link to `public_url`.
+    /// Makes this console a member of a group, if there are settings for one. Its ID is derived
+    /// from `own_key`, which differs for each data folder. The other consoles of the group link to
+    /// `public_url`.
     pub fn with_group(
         self,
         settings: Option<GroupSettings>,
@@ -122,7 +128,8 @@ impl Alerts {
         Self { group, ..self }
     }
 
-    /// Starts the task that calls the heartbeat URL, if one is configured. `detection_stall` returns for how long the detection of problems has made no progress.
+    /// Starts the task that calls the heartbeat URL, if one is configured. `detection_stall`
+    /// returns for how long the detection of problems has made no progress.
     pub fn start_heartbeat(
         self: Arc<Self>,
         tasks: &Tasks,
@@ -151,7 +158,8 @@ impl Alerts {
             return true;
         };
 
-        // A receiver is failing. Look for a working one whose filters let the alert about that failure through.
+        // A receiver is failing. Look for a working one whose filters let the alert about that
+        // failure through.
         self.channels.iter().any(|channel| {
             let receiver = &channel.receiver;
             channel.lasting_failure(now).is_none()
@@ -161,7 +169,8 @@ impl Alerts {
         })
     }
 
-    /// Returns the severity of the worst undelivered alert among the receivers that have been failing for [`MAX_DELAY`].
+    /// Returns the severity of the worst undelivered alert among the receivers that have been
+    /// failing for [`MAX_DELAY`].
     fn lasting_failure(&self, now: Timestamp) -> Option<Severity> {
         let channels = self.channels.iter();
         channels.filter_map(|it| it.lasting_failure(now)).max()
@@ -193,12 +202,14 @@ impl AlertListener for Alerts {
     }
 }
 
-/// Whether a problem concerns only this console, so that the other consoles of its group do not have it.
+/// Whether a problem concerns only this console, so that the other consoles of its group do not
+/// have it.
 fn is_own_problem(finding: &Finding) -> bool {
     finding.is_about_console() || finding.code() == FindingCode::NoLiveData
 }
 
-/// Whether each console of a group sends this alert, even a standby. This includes an outage of the ensemble, because only one console may be seeing it.
+/// Whether each console of a group sends this alert, even a standby. This includes an outage of the
+/// ensemble, because only one console may be seeing it.
 fn is_sent_by_each(alert: &Alert) -> bool {
     let finding = &alert.incident.finding;
     is_own_problem(finding) || finding.code() == FindingCode::EnsembleDown
@@ -220,7 +231,8 @@ pub(crate) async fn send_test(
 }
 
 impl Receiver {
-    /// Returns the severity with which this receiver gets an alert. Returns `None` if the alert is hidden, or if neither its cause nor a symptom passes the receiver's filters.
+    /// Returns the severity with which this receiver gets an alert. Returns `None` if the alert is
+    /// hidden, or if neither its cause nor a symptom passes the receiver's filters.
     fn severity_of(&self, alert: &Alert, reader: &dyn Reader) -> Option<Severity> {
         let (_, severity) = alert.identity(reader)?;
         let mut findings = alert.record.findings.iter();
@@ -230,7 +242,8 @@ impl Receiver {
         (is_wanted && severity >= self.min_severity).then_some(severity)
     }
 
-    /// Whether the alert is about the failure of this receiver, or of another receiver on the same host.
+    /// Whether the alert is about the failure of this receiver, or of another receiver on the same
+    /// host.
     fn is_subject_of(&self, alert: &Alert) -> bool {
         let fact = alert.incident.finding.statement.fact();
         let host = Verbatim::new(self.host.as_str());
@@ -261,7 +274,8 @@ impl Receiver {
     }
 }
 
-/// Fails unless the response has a success status. The URL is removed from the error, because it may contain a token.
+/// Fails unless the response has a success status. The URL is removed from the error, because it
+/// may contain a token.
 fn check_answer(response: reqwest::Result<reqwest::Response>) -> Result<(), SendError> {
     let status = response
         .map_err(|error| SendError::Request(error.without_url()))?
@@ -351,7 +365,8 @@ mod tests {
         }
     }
 
-    /// Returns a holder that runs in a pod, and that took the lock before the wait in [`finding`] began.
+    /// Returns a holder that runs in a pod, and that took the lock before the wait in [`finding`]
+    /// began.
     pub(super) fn holder_in_pod() -> Blocker {
         let znode = "/locks/a&b/holder";
         let blocker = json!({

@@ -1,4 +1,5 @@
-//! The state of the server. Only the submodules [`read`] and `visible` can reach the unredacted clusters.
+//! The state of the server. Only the submodules [`read`] and `visible` can reach the unredacted
+//! clusters.
 
 pub mod read;
 mod setting_rights;
@@ -80,7 +81,8 @@ impl AppState {
             .cloned()
     }
 
-    /// Returns whether the console shows a data directory. If it does, that directory is its only cluster.
+    /// Returns whether the console shows a data directory. If it does, that directory is its only
+    /// cluster.
     pub fn shows_files(&self) -> bool {
         self.clusters()
             .iter()
@@ -96,7 +98,8 @@ impl AppState {
         stalls.max().unwrap_or_default()
     }
 
-    /// Returns the time that browsers treat as the present: the wall clock or, for a data directory, the end of its files.
+    /// Returns the time that browsers treat as the present: the wall clock or, for a data
+    /// directory, the end of its files.
     pub fn now(&self) -> Timestamp {
         self.clusters()
             .first()
@@ -160,7 +163,8 @@ impl AppState {
 #[derive(Debug, Clone)]
 pub struct MirroredCluster {
     pub config: Arc<config::Cluster>,
-    /// Identifies one run of the cluster. It changes whenever the cluster's settings change, because its revisions then start again.
+    /// Identifies one run of the cluster. It changes whenever the cluster's settings change,
+    /// because its revisions then start again.
     pub instance: u64,
     /// The cluster itself. The field is private, because its contents are not redacted.
     unredacted: Cluster,
@@ -216,18 +220,21 @@ impl MirroredCluster {
         self.unredacted.monitor().mute(incident, until);
     }
 
-    /// Marks an ended incident as a fault. The console forgets the durations seen during it, so that they do not raise any learned limit.
+    /// Marks an ended incident as a fault. The console forgets the durations seen during it, so
+    /// that they do not raise any learned limit.
     pub async fn mark_as_fault(&self, incident: u64) {
         let cluster = self.unredacted.clone();
         run_blocking(move || cluster.monitor().mark_as_fault(incident)).await;
     }
 
-    /// Records an action in the open incidents of its znode. Call this after the action's outcome is in the audit log.
+    /// Records an action in the open incidents of its znode. Call this after the action's outcome
+    /// is in the audit log.
     pub fn add_action_to_incidents(&self, path: &ZnodePath) {
         self.unredacted.monitor().record_action(path);
     }
 
-    /// Records that an action has ended these holds, claims or items, so that the console does not learn their durations as normal.
+    /// Records that an action has ended these holds, claims or items, so that the console does not
+    /// learn their durations as normal.
     pub fn record_forced_ends(&self, czxids: impl IntoIterator<Item = Zxid>) {
         self.unredacted.mirror().record_forced_ends(czxids);
     }
@@ -239,7 +246,8 @@ impl MirroredCluster {
             .record_removal(&znode.path, znode.czxid, action);
     }
 
-    /// Records who has deleted a znode, in case the znode belongs to the blocker of a problem. `user` is `None` if there is no authentication.
+    /// Records who has deleted a znode, in case the znode belongs to the blocker of a problem.
+    /// `user` is `None` if there is no authentication.
     pub fn add_release_to_incidents(&self, znode: &ExpectedZnode, user: Option<&str>) {
         self.unredacted
             .monitor()
@@ -284,7 +292,8 @@ impl MirroredCluster {
         stats
     }
 
-    /// Returns how many of the latest holds of a lock the console has seen from start to end, at most 15. The result is not redacted.
+    /// Returns how many of the latest holds of a lock the console has seen from start to end, at
+    /// most 15. The result is not redacted.
     pub fn observed_holds(&self, lock: &ZnodePath) -> usize {
         self.unredacted.mirror().current().lessons().count(lock)
     }
@@ -293,7 +302,8 @@ impl MirroredCluster {
         self.unredacted.mirror().changes()
     }
 
-    /// Waits for the first tree, and returns the time since which the cluster's name has referred to the same ensemble.
+    /// Waits for the first tree, and returns the time since which the cluster's name has referred
+    /// to the same ensemble.
     pub async fn same_ensemble_since(&self) -> Timestamp {
         self.unredacted.same_ensemble_since().await
     }

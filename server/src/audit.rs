@@ -1,6 +1,8 @@
-//! The audit log: who did what, when and why. One entry is on disk before an action starts, and another is written after it ends.
+//! The audit log: who did what, when and why. One entry is on disk before an action starts, and
+//! another is written after it ends.
 //!
-//! The log is an append-only SQLite database. The hash of each entry covers the entry and the hash of the previous entry.
+//! The log is an append-only SQLite database. The hash of each entry covers the entry and the hash
+//! of the previous entry.
 
 mod archive;
 mod entry;
@@ -105,15 +107,18 @@ impl From<AuditError> for Refusal {
     }
 }
 
-/// Returns the name of an entry's user, or `None` for a local user whose system account is unknown. In older entries, such a user has the subject as their name.
+/// Returns the name of an entry's user, or `None` for a local user whose system account is unknown.
+/// In older entries, such a user has the subject as their name.
 pub fn user_name(entry: &AuditEntry) -> Option<&str> {
     let has_name = ![LOCAL_USER, LOOPBACK_SUBJECT].contains(&entry.who.as_str());
     (has_name || entry.subject != LOOPBACK_SUBJECT).then_some(&entry.who)
 }
 
-/// Returns the note with which an entry is shown as an event. `outcome` is `None` while the action is running.
+/// Returns the note with which an entry is shown as an event. `outcome` is `None` while the action
+/// is running.
 ///
-/// `detail` is the detail of the outcome. If the action did not succeed, it is shown instead of the user's reason, which would read like the cause of the failure.
+/// `detail` is the detail of the outcome. If the action did not succeed, it is shown instead of the
+/// user's reason, which would read like the cause of the failure.
 pub fn event_note(
     entry: &AuditEntry,
     outcome: Option<AuditOutcome>,
@@ -133,7 +138,9 @@ pub fn event_note(
     }
 }
 
-/// Returns the znodes at which an action is shown as an event. Only users who can see these znodes get the action's reason. An eviction has no path of its own, so it is shown at each holder that its plan deletes.
+/// Returns the znodes at which an action is shown as an event. Only users who can see these znodes
+/// get the action's reason. An eviction has no path of its own, so it is shown at each holder that
+/// its plan deletes.
 pub fn event_paths(entry: &AuditEntry, plan: Option<&Plan>) -> Vec<ZnodePath> {
     match &entry.path {
         Some(path) => ZnodePath::parse(path).into_iter().collect(),
@@ -144,7 +151,8 @@ pub fn event_paths(entry: &AuditEntry, plan: Option<&Plan>) -> Vec<ZnodePath> {
     }
 }
 
-/// Returns the plan that an intent has recorded, without its messages and its confirmation. Returns `None` for other entries, and if the steps cannot be decoded.
+/// Returns the plan that an intent has recorded, without its messages and its confirmation. Returns
+/// `None` for other entries, and if the steps cannot be decoded.
 pub fn recorded_plan(entry: &AuditEntry) -> Option<Plan> {
     let plan = entry.plan.as_ref()?;
     let work = Transaction::new(
@@ -167,7 +175,8 @@ pub fn failure(error: &impl std::fmt::Display) -> AuditDetail {
     AuditDetail::Failed { error }
 }
 
-/// Builds the entry to which saved znodes are attached. `action` is any other entry of the same action.
+/// Builds the entry to which saved znodes are attached. `action` is any other entry of the same
+/// action.
 fn snapshot_entry(action: AuditEntry, snapshots: &[ZnodeSnapshot]) -> AuditEntry {
     let listed = || snapshots.iter().filter(|snapshot| snapshot.is_listed());
     let detail = AuditDetail::ZnodesSaved {
@@ -201,7 +210,8 @@ impl AuditLog {
     /// Opens and verifies the log, and records it if entries were lost. Blocks for up to a second.
     ///
     /// # Errors
-    /// If the system refuses access to the file, or its version is unknown. A damaged log is not an error: [`Self::damage`] reports it.
+    /// If the system refuses access to the file, or its version is unknown. A damaged log is not an
+    /// error: [`Self::damage`] reports it.
     pub fn open(data_dir: &Path, config: &config::Audit) -> Result<Self, AuditError> {
         let store = Arc::new(Store::open(data_dir)?);
         store.verify_in_background(|folder| verify(folder, None, &[]).map(drop));
@@ -223,7 +233,8 @@ impl AuditLog {
 
     /// Records an action before it starts. If this fails, the action must not start.
     pub async fn record_intent(&self, action: &AuditEntry, plan: &Plan) -> Result<(), AuditError> {
-        // ZooKeeper cannot set ACLs in a transaction, so a plan that sets them has no commit marker.
+        // ZooKeeper cannot set ACLs in a transaction, so a plan that sets them has no commit
+        // marker.
         let replaces_acls = plan
             .work
             .steps
@@ -242,7 +253,8 @@ impl AuditLog {
         self.append(entry).await
     }
 
-    /// Returns the detail that names the client which a plan releases or evicts. Returns `None` for other plans.
+    /// Returns the detail that names the client which a plan releases or evicts. Returns `None` for
+    /// other plans.
     pub fn release_detail(
         &self,
         plan: &Plan,
@@ -273,7 +285,8 @@ impl AuditLog {
         }
     }
 
-    /// Saves znodes that an action is about to change or delete. If this fails, the action must stop.
+    /// Saves znodes that an action is about to change or delete. If this fails, the action must
+    /// stop.
     pub async fn save_snapshots(
         &self,
         action: &AuditEntry,
@@ -287,7 +300,8 @@ impl AuditLog {
             .await
     }
 
-    /// Records that the transaction of an action has no commit marker. Call this before the transaction is sent.
+    /// Records that the transaction of an action has no commit marker. Call this before the
+    /// transaction is sent.
     pub async fn record_missing_marker(&self, audit_id: &str) -> Result<(), AuditError> {
         let audit_id = audit_id.to_owned();
         let append = move |store: &Store| {
@@ -302,7 +316,8 @@ impl AuditLog {
         self.run_blocking(append).await
     }
 
-    /// Records an outcome. Unlike [`Self::conclude_action`], this fails if the log is unwritable, and does not retry.
+    /// Records an outcome. Unlike [`Self::conclude_action`], this fails if the log is unwritable,
+    /// and does not retry.
     async fn record_outcome(
         &self,
         action: &AuditEntry,
@@ -336,7 +351,8 @@ impl AuditLog {
         }
     }
 
-    /// The intents of actions whose outcome is not known, because the server or the connection to ZooKeeper failed.
+    /// The intents of actions whose outcome is not known, because the server or the connection to
+    /// ZooKeeper failed.
     pub async fn open_actions(&self) -> Result<Vec<AuditEntry>, AuditError> {
         let sql = "SELECT * FROM log AS intent WHERE phase = 'intent' AND plan IS NOT NULL AND NOT EXISTS (
                        SELECT 1 FROM log WHERE audit_id = intent.audit_id AND seq > intent.seq
@@ -385,7 +401,8 @@ impl AuditLog {
         Ok(event)
     }
 
-    /// Like [`Self::record_event_intent`], but only logs an error. Use it for a change that may remove a right or a password, because such a change must work even on a full disk.
+    /// Like [`Self::record_event_intent`], but only logs an error. Use it for a change that may
+    /// remove a right or a password, because such a change must work even on a full disk.
     pub async fn try_event_intent(
         &self,
         author: impl Into<Author>,
@@ -399,7 +416,8 @@ impl AuditLog {
         event
     }
 
-    /// Records whether the change was made, now or as soon as the log is writable. If the change failed, `failure` is the reason.
+    /// Records whether the change was made, now or as soon as the log is writable. If the change
+    /// failed, `failure` is the reason.
     pub async fn record_event_outcome(&self, event: AuditEntry, failure: Option<AuditDetail>) {
         let (outcome, detail) = match failure {
             Some(failure) => (AuditOutcome::Refused, Some(failure.into())),
@@ -424,7 +442,8 @@ impl AuditLog {
         .await;
     }
 
-    /// Records the outcome of an event. An error is only logged, because the event cannot be undone.
+    /// Records the outcome of an event. An error is only logged, because the event cannot be
+    /// undone.
     async fn finish_event(
         &self,
         event: &AuditEntry,
@@ -473,7 +492,8 @@ impl AuditLog {
             .await;
     }
 
-    /// Passes a result through, and records a denial if the result is a refusal for a missing permission.
+    /// Passes a result through, and records a denial if the result is a refusal for a missing
+    /// permission.
     pub async fn record_if_denied<T>(
         &self,
         principal: &Principal,
@@ -551,7 +571,8 @@ impl AuditLog {
         }))
     }
 
-    /// Returns the outcomes of a job's successful transactions that have saved znodes before changing them, newest first.
+    /// Returns the outcomes of a job's successful transactions that have saved znodes before
+    /// changing them, newest first.
     pub async fn job_transactions(&self, job: &str) -> Result<Vec<AuditEntry>, AuditError> {
         let sql = "SELECT * FROM log WHERE outcome = 'done'
                        AND audit_id IN (SELECT audit_id FROM log WHERE phase = 'intent' AND job = ?)
@@ -560,7 +581,8 @@ impl AuditLog {
         self.query(sql, [job.to_owned()]).await
     }
 
-    /// Returns the undos of an action, oldest first. Each has its newest intent, and its outcome if it has one yet.
+    /// Returns the undos of an action, oldest first. Each has its newest intent, and its outcome if
+    /// it has one yet.
     pub async fn undos_of(
         &self,
         audit_id: &str,
@@ -659,7 +681,8 @@ impl DenialLimit {
     const PER_MINUTE: u32 = 60;
     const MINUTE_MS: u64 = 60_000;
 
-    /// Decides whether a denial is recorded. Returns how many denials were suppressed since the last recorded one, or `None` if this one is suppressed too.
+    /// Decides whether a denial is recorded. Returns how many denials were suppressed since the
+    /// last recorded one, or `None` if this one is suppressed too.
     fn admit(&mut self, now: Timestamp) -> Option<u32> {
         if self.window_start.millis_until(now) >= Self::MINUTE_MS || now < self.window_start {
             self.window_start = now;

@@ -1,4 +1,5 @@
-//! The version, the commit and the frontend of this build. The binary passes in the commit and the frontend when it starts, so that this library is not recompiled when they change.
+//! The version, the commit and the frontend of this build. The binary passes in the commit and the
+//! frontend when it starts, so that this library is not recompiled when they change.
 
 use std::sync::OnceLock;
 

@@ -68,21 +68,24 @@ pub(crate) enum Command {
     Ensemble(EnsembleFlags),
     /// Print the changes of a subtree as they happen.
     ///
-    /// Each row has the local time, the kind of the change, the path, and the meaning if it is known: who gets a lock, which item was
-    /// taken, what changed in a value. It runs until Ctrl-C, and continues after an outage.
+    /// Each row has the local time, the kind of the change, the path, and the meaning if it is
+    /// known: who gets a lock, which item was taken, what changed in a value. It runs until Ctrl-C,
+    /// and continues after an outage.
     Watch(watch::WatchFlags),
     /// Create a znode, with its missing parents.
     ///
-    /// It gets the ACL of its closest existing ancestor. Without DATA or --file, it is empty. Needs a running console.
+    /// It gets the ACL of its closest existing ancestor. Without DATA or --file, it is empty. Needs
+    /// a running console.
     Create(CreateFlags),
     /// Replace the data of a znode.
     ///
-    /// The plan shows the changed lines. If another client changes the znode after the command has read it, nothing is written. Needs a
-    /// running console.
+    /// The plan shows the changed lines. If another client changes the znode after the command has
+    /// read it, nothing is written. Needs a running console.
     Set(SetFlags),
     /// Delete a znode, or a subtree.
     ///
-    /// A large subtree is deleted by a job, which skips znodes that change meanwhile. The command then exits with 4. Needs a running console.
+    /// A large subtree is deleted by a job, which skips znodes that change meanwhile. The command
+    /// then exits with 4. Needs a running console.
     Rm(RemoveFlags),
     /// Release a lock by force.
     ///
@@ -104,7 +107,8 @@ pub(crate) enum Command {
         /// The znode of the item, or a queue for the item that its problem names.
         #[arg(value_parser = ZnodePath::parse_openable)]
         path: ZnodePath,
-        /// Its place: old, end, front, priority=N, now, or a time. By default old for a taken item, and otherwise end.
+        /// Its place: old, end, front, priority=N, now, or a time. By default old for a taken item,
+        /// and otherwise end.
         #[arg(long, value_name = "PLACE")]
         to: Option<RequeuePlace>,
         /// Take it from a consumer that may still be running. The item may then be processed twice.
@@ -141,7 +145,8 @@ pub(crate) enum Command {
     Copy(CopyFlags),
     /// Mute the alerts of a problem for a while.
     ///
-    /// New alerts and escalations wait until the mute ends. An open alert still gets its ending. Needs a running console.
+    /// New alerts and escalations wait until the mute ends. An open alert still gets its ending.
+    /// Needs a running console.
     Mute {
         /// How long, 1m to 7d.
         #[arg(long = "for", value_name = "TIME", default_value = "1h", value_parser = incidents::parse_minutes)]
@@ -155,8 +160,8 @@ pub(crate) enum Command {
     Unmute(IncidentFlags),
     /// Say that an incident was a fault, so that it raises no limit.
     ///
-    /// The console learns from long holds, claims and pauses that end by themselves. This makes it forget those of one incident, by
-    /// default the newest of its problem. Needs a running console.
+    /// The console learns from long holds, claims and pauses that end by themselves. This makes it
+    /// forget those of one incident, by default the newest of its problem. Needs a running console.
     MarkFault(IncidentFlags),
     /// List, set or remove the settings of paths.
     ///
@@ -242,8 +247,8 @@ pub(crate) enum ViewCommand {
     },
     /// Rank the locks by waiting, or explain why one is slow.
     ///
-    /// WAITING is the average number of waiting clients. With a path, it also lists who causes that waiting and who suffers it. Needs a
-    /// running console or --from.
+    /// WAITING is the average number of waiting clients. With a path, it also lists who causes that
+    /// waiting and who suffers it. Needs a running console or --from.
     #[command(mut_args(hide_direct_flags))]
     Contention {
         /// The path of a lock, or the pattern of a family. Default: all locks.
@@ -300,7 +305,8 @@ pub(crate) struct PathFlags {
 
 #[derive(Debug, Args)]
 pub(crate) struct ViewFlags {
-    /// Print the JSON of the API on one line, with all pages merged and the additional key `freshness`.
+    /// Print the JSON of the API on one line, with all pages merged and the additional key
+    /// `freshness`.
     #[arg(long)]
     json: bool,
     /// Print again after each change, at most once a second.
@@ -425,7 +431,8 @@ pub(crate) async fn run(command: Command) -> Result<(), Failure> {
         ViewCommand::Locks { flags, .. }
         | ViewCommand::Queues(flags)
         | ViewCommand::Applications(flags) => (flags, Lookback::Recent),
-        // Problems need the whole history, because a queue stalls over minutes and thresholds depend on the usual behaviour.
+        // Problems need the whole history, because a queue stalls over minutes and thresholds
+        // depend on the usual behaviour.
         ViewCommand::Problems { flags, .. } => (flags, Lookback::All),
         ViewCommand::Contention { flags, .. } => (flags, Lookback::Contention),
         ViewCommand::Tree { root, .. } | ViewCommand::Ls(root) => (&root.flags, Lookback::None),
@@ -462,7 +469,8 @@ pub(crate) async fn run(command: Command) -> Result<(), Failure> {
     }
 }
 
-/// Runs a command until it ends or the user presses Ctrl-C. Unlike the default handling of Ctrl-C, this lets the command delete its temporary files.
+/// Runs a command until it ends or the user presses Ctrl-C. Unlike the default handling of Ctrl-C,
+/// this lets the command delete its temporary files.
 async fn until_interrupted<T>(
     command: impl Future<Output = Result<T, Failure>>,
 ) -> Result<T, Failure> {
@@ -487,7 +495,8 @@ async fn show_files(
             return Ok(Vec::new());
         }
 
-        // Checking whether ZooKeeper can start takes seconds while the replay can take minutes, so this result is printed as soon as it is known.
+        // Checking whether ZooKeeper can start takes seconds while the replay can take minutes, so
+        // this result is printed as soon as it is known.
         let checks = flags
             .files
             .check_start(flags.connection.config.as_deref())
@@ -501,7 +510,8 @@ async fn show_files(
     let (files, start_checks) = tokio::join!(load, check_start);
     let start_checks = start_checks?;
 
-    // Even if the files are too damaged to be replayed, the JSON output says whether ZooKeeper can start from them.
+    // Even if the files are too damaged to be replayed, the JSON output says whether ZooKeeper can
+    // start from them.
     if files.is_err() && is_about_problems && flags.json {
         let body = serde_json::json!({ "start": start_checks });
         print(terminal::visible_json(&body.to_string()) + "\n")?;
@@ -534,12 +544,14 @@ async fn show(
     let mut shown = None;
     let mut is_watching = false;
     loop {
-        // Stale data is accepted for the past, which does not depend on the mirror. A running `--watch` also accepts it, and prints a warning.
+        // Stale data is accepted for the past, which does not depend on the mirror. A running
+        // `--watch` also accepts it, and prints a warning.
         let accepts = |source: &Source| {
             source.is_current() || is_past || (is_watching && !is_check && source.has_data())
         };
         match read(client, view, flags, accepts).await {
-            // Keep watching, because the error may pass. For example, ZooKeeper deletes the directory of an idle lock.
+            // Keep watching, because the error may pass. For example, ZooKeeper deletes the
+            // directory of an idle lock.
             Err(failure) if is_watching && failure.exit_code == 1 && !is_check => {
                 if shown.take().is_some() {
                     terminal::error(&failure.message);
@@ -610,12 +622,14 @@ fn print_content(content: Content, source: &Source, flags: &ViewFlags) -> Result
     Ok(has_reader)
 }
 
-/// Prints text, with its colours if the standard output has any. Returns `false` if the reader is gone, as after `| head`.
+/// Prints text, with its colours if the standard output has any. Returns `false` if the reader is
+/// gone, as after `| head`.
 pub(crate) fn print(text: impl AsRef<str>) -> Result<bool, Failure> {
     print_bytes(Stream::Output.adapt(text.as_ref()))
 }
 
-/// Prints a notice of a running server, as JSON if the server logs JSON. A closed terminal is ignored.
+/// Prints a notice of a running server, as JSON if the server logs JSON. A closed terminal is
+/// ignored.
 pub(crate) fn print_notice(text: &str) {
     let json = crate::telemetry::as_json(tracing::Level::INFO, text);
     print(json.as_deref().unwrap_or(text)).ok();

@@ -24,7 +24,8 @@ pub fn ago(duration: Duration) -> Timestamp {
     Clock::new(now).ago(duration)
 }
 
-/// Parses a time from the command line, in the time zone of this machine. Values such as `5m` and `01:35` are resolved backwards from `now`.
+/// Parses a time from the command line, in the time zone of this machine. Values such as `5m` and
+/// `01:35` are resolved backwards from `now`.
 pub fn parse_moment(text: &str, now: Timestamp) -> Result<Timestamp, ParseMomentError> {
     moment::parse_moment(text, now, |at| {
         let time = DateTime::from_timestamp_millis(at.0).unwrap_or_default();

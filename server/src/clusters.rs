@@ -1,4 +1,5 @@
-//! Decides which clusters run: those of the configuration, and those that administrators have saved in the browser.
+//! Decides which clusters run: those of the configuration, and those that administrators have saved
+//! in the browser.
 
 pub(crate) mod accepted;
 mod known;
@@ -55,7 +56,8 @@ const EXPIRY_INTERVAL: Duration = Duration::from_secs(3_600);
 pub struct ClusterManager {
     app: App,
     running_tests: SharedQuota,
-    /// This mutex is held during a whole change, so that changes run one after the other. Reading a cluster doesn't need it.
+    /// This mutex is held during a whole change, so that changes run one after the other. Reading a
+    /// cluster doesn't need it.
     state: Mutex<State>,
 }
 
@@ -65,7 +67,8 @@ struct State {
     running: RunningClusters,
 }
 
-/// A change of the saved clusters, or of the `leave_out` patterns that were accepted for any cluster.
+/// A change of the saved clusters, or of the `leave_out` patterns that were accepted for any
+/// cluster.
 #[derive(Debug)]
 pub enum Edit {
     Add(ClusterForm),
@@ -107,7 +110,8 @@ impl ClusterManager {
         running.switch_to(&wanted, None).await
     }
 
-    /// Supervises the clusters until the console stops: reacts to what they find out about their ensembles, restarts failed clusters, and deletes old recordings.
+    /// Supervises the clusters until the console stops: reacts to what they find out about their
+    /// ensembles, restarts failed clusters, and deletes old recordings.
     pub async fn supervise(self: Arc<Self>) {
         let mut checks = ticks(SUPERVISION_INTERVAL);
         let mut expiries = ticks(EXPIRY_INTERVAL);
@@ -157,7 +161,8 @@ impl ClusterManager {
         };
         cluster.overlaps = Some(earlier.config.name.clone());
 
-        // The overlapping cluster must stop even if the disk is full, so an error in saving is ignored. If an action is running in that cluster, the next check tries again.
+        // The overlapping cluster must stop even if the disk is full, so an error in saving is
+        // ignored. If an action is running in that cluster, the next check tries again.
         let store = |known: &KnownClusters| {
             self.store(known).ok();
             known.warn_of_unused();
@@ -172,7 +177,8 @@ impl ClusterManager {
         }
     }
 
-    /// Returns the only cluster of a console that shows a data directory. The cluster is not redacted.
+    /// Returns the only cluster of a console that shows a data directory. The cluster is not
+    /// redacted.
     pub(crate) async fn files_cluster(&self) -> Option<(zooscope_cluster::Cluster, Services)> {
         self.state.lock().await.running.first()
     }
@@ -182,7 +188,8 @@ impl ClusterManager {
         self.state.lock().await.running.replace(cluster);
     }
 
-    /// Applies the clusters and the policy of a new configuration. `commit` applies the other settings first. After an error, nothing has changed.
+    /// Applies the clusters and the policy of a new configuration. `commit` applies the other
+    /// settings first. After an error, nothing has changed.
     pub async fn reload<T>(
         &self,
         config: &Config,
@@ -352,7 +359,8 @@ impl ClusterManager {
         let added = state.known.clone().add(form.clone())?;
         let replaced = self.check_servers(state, principal, &added).await?;
 
-        // Saving the first cluster would stop the default cluster, which may be in use, so a working default cluster is saved too.
+        // Saving the first cluster would stop the default cluster, which may be in use, so a
+        // working default cluster is saved too.
         let default = match replaced {
             Some(_) => None,
             None => state.running.working_default(),
@@ -395,7 +403,8 @@ impl ClusterManager {
         .await
     }
 
-    /// Removes a saved cluster. This works regardless of settings, a freeze or an unwritable audit log, because it must always be possible to remove a password from the disk.
+    /// Removes a saved cluster. This works regardless of settings, a freeze or an unwritable audit
+    /// log, because it must always be possible to remove a password from the disk.
     async fn remove(
         &self,
         state: &mut State,
@@ -421,7 +430,9 @@ impl ClusterManager {
         result
     }
 
-    /// Accepts the suggested `leave_out` patterns for a cluster. This is allowed even if clusters cannot be edited, because only the console's own suggestion is accepted, and without it the cluster shows nothing.
+    /// Accepts the suggested `leave_out` patterns for a cluster. This is allowed even if clusters
+    /// cannot be edited, because only the console's own suggestion is accepted, and without it the
+    /// cluster shows nothing.
     async fn accept_patterns(
         &self,
         state: &mut State,
@@ -530,7 +541,8 @@ impl ClusterManager {
         Ok(known.editing.clone()?)
     }
 
-    /// Checks the servers of a cluster that is about to be saved. Returns the default cluster if the new cluster replaces it.
+    /// Checks the servers of a cluster that is about to be saved. Returns the default cluster if
+    /// the new cluster replaces it.
     async fn check_servers(
         &self,
         state: &State,
@@ -593,7 +605,8 @@ fn no_such_cluster(name: &str) -> Refusal {
     ReadRefusal::NoSuchCluster { cluster }.into()
 }
 
-/// Returns the running clusters, except the one that runs with the earlier settings of this saved cluster.
+/// Returns the running clusters, except the one that runs with the earlier settings of this saved
+/// cluster.
 fn other_clusters(running: &RunningClusters, cluster: &SavedCluster) -> Vec<Candidate> {
     let mut others = running.candidates();
     others.retain(|other| {

@@ -1,6 +1,7 @@
 //! Compares a subtree or an uploaded file with a target subtree, as the caller may see both.
 //!
-//! Names and data come from one revision of each mirror. Only long data and ACLs are read from ZooKeeper.
+//! Names and data come from one revision of each mirror. Only long data and ACLs are read from
+//! ZooKeeper.
 
 mod read;
 
@@ -27,12 +28,16 @@ use crate::app::{ClusterContext, VisibleCluster, left_out_refusal, read_refusal}
 use crate::quota::SharedPermit;
 use crate::tree_file::TreeFile;
 
-/// The number of znodes above which exports and comparisons leave out ACLs by default, because each ACL needs its own request.
+/// The number of znodes above which exports and comparisons leave out ACLs by default, because each
+/// ACL needs its own request.
 pub const MAX_DEFAULT_ACLS: u64 = 10_000;
 const MAX_CONCURRENT_READS: usize = 32;
-/// The approximate size of the chunks in which the compared znodes are passed from the walk to the rest of the comparison.
+/// The approximate size of the chunks in which the compared znodes are passed from the walk to the
+/// rest of the comparison.
 const CHUNK_BYTES: usize = 64 * 1024;
-/// The memory that the paths of the kept differences may take, in addition to `PATH_BYTES_PER_ZNODE` for each path. A limit is needed because a tree stores a long name only once, whereas paths repeat it for each descendant.
+/// The memory that the paths of the kept differences may take, in addition to
+/// `PATH_BYTES_PER_ZNODE` for each path. A limit is needed because a tree stores a long name only
+/// once, whereas paths repeat it for each descendant.
 const SPARE_PATH_BYTES: usize = 16 * 1024 * 1024;
 const PATH_BYTES_PER_ZNODE: usize = 256;
 
@@ -42,7 +47,8 @@ pub struct Side {
     /// The name of the cluster. For a file, this is the cluster that the file claims to come from.
     pub cluster: Option<String>,
     pub top: ZnodePath,
-    /// The whole tree that contains `top`. For a cluster, the tree has only what the caller may see.
+    /// The whole tree that contains `top`. For a cluster, the tree has only what the caller may
+    /// see.
     pub tree: Tree,
     pub file: Option<Arc<TreeFile>>,
     /// The cluster from which long data and ACLs are read, or `None` for a file.
@@ -53,7 +59,8 @@ pub struct Side {
 pub struct Compared {
     pub source: Side,
     pub target: Side,
-    /// The differences that the caller asked to keep, with their paths in the target. The order is depth first, with parents before their children.
+    /// The differences that the caller asked to keep, with their paths in the target. The order is
+    /// depth first, with parents before their children.
     pub differences: Vec<ZnodeDifference>,
     /// The number of all differences, including those that were not kept.
     total: usize,
@@ -62,7 +69,8 @@ pub struct Compared {
     _permit: SharedPermit,
 }
 
-/// Selects the differences that a comparison keeps in memory. The other differences are only counted.
+/// Selects the differences that a comparison keeps in memory. The other differences are only
+/// counted.
 #[derive(Debug, Clone, Copy)]
 pub enum Kept {
     Page {
@@ -84,9 +92,11 @@ enum Verdict {
 /// The whole data of a znode, or `None` if the data is null.
 type Data = Option<Arc<[u8]>>;
 
-/// Compares a source with a target subtree. `context` is the cluster of the target. A missing target counts as empty.
+/// Compares a source with a target subtree. `context` is the cluster of the target. A missing
+/// target counts as empty.
 ///
-/// If the source is a file without ACLs, ACLs are not compared. Otherwise `with_acls` decides; by default, ACLs are compared if the smaller side is small enough.
+/// If the source is a file without ACLs, ACLs are not compared. Otherwise `with_acls` decides; by
+/// default, ACLs are compared if the smaller side is small enough.
 pub async fn compare(
     context: &ClusterContext,
     source: &TreeSource,
@@ -172,7 +182,8 @@ impl Kept {
 }
 
 impl Compared {
-    /// Returns a page with the first `limit` of the kept differences. `after` is the number of differences that precede the kept ones.
+    /// Returns a page with the first `limit` of the kept differences. `after` is the number of
+    /// differences that precede the kept ones.
     pub fn page(&self, after: usize, limit: usize) -> Comparison {
         let end = after.saturating_add(limit);
 
@@ -190,7 +201,8 @@ impl Compared {
     }
 }
 
-/// Fails if the mirror lacks znodes of a subtree in a way that the tree does not show: either they are too deep, or the whole subtree is left out.
+/// Fails if the mirror lacks znodes of a subtree in a way that the tree does not show: either they
+/// are too deep, or the whole subtree is left out.
 pub fn check_complete(tree: &Tree, top: &ZnodePath) -> Result<(), Refusal> {
     check_not_left_out(tree, top)?;
 
@@ -226,7 +238,8 @@ async fn open_sides(
 ) -> Result<(Side, Side), Refusal> {
     let source = open_source(context, source).await?;
 
-    // A missing source is an error, because an empty source would make every znode of the target look surplus.
+    // A missing source is an error, because an empty source would make every znode of the target
+    // look surplus.
     let path = Verbatim::new(source.top.as_str());
     match source.tree.get(&source.top) {
         None => return Err(ReadRefusal::NoSuchZnode { path }.into()),
@@ -240,7 +253,9 @@ async fn open_sides(
     Ok((source, target))
 }
 
-/// Compares the trees on another thread, which sends the znodes that differ or need further reads to `chunks` until the receiver is dropped. The returned future yields the number of the other znodes, which are equal.
+/// Compares the trees on another thread, which sends the znodes that differ or need further reads
+/// to `chunks` until the receiver is dropped. The returned future yields the number of the other
+/// znodes, which are equal.
 fn compare_in_memory(
     source: &Side,
     target: &Side,
@@ -290,7 +305,8 @@ fn compare_in_memory(
     }
 }
 
-/// Completes the comparison of a znode with the parts that the trees lack: the rest of long data, and the ACLs.
+/// Completes the comparison of a znode with the parts that the trees lack: the rest of long data,
+/// and the ACLs.
 async fn complete(
     source: &Side,
     target: &Side,
@@ -341,7 +357,9 @@ async fn complete(
     Ok(ListedZnode { path, kind })
 }
 
-/// Compares two ACLs, and ignores the order of their entries, as ZooKeeper does. Only administrators get password hashes, so other users cannot use a comparison to confirm a guessed password.
+/// Compares two ACLs, and ignores the order of their entries, as ZooKeeper does. Only
+/// administrators get password hashes, so other users cannot use a comparison to confirm a guessed
+/// password.
 fn compare_acls(source: &[AclEntry], target: &[AclEntry]) -> Verdict {
     let without_hashes = |acl: &[AclEntry]| {
         let mut acl = acl.to_vec();
@@ -411,7 +429,8 @@ impl Side {
     fn of_upload(context: &ClusterContext, id: &str) -> Result<Self, Refusal> {
         let ClusterContext { app, principal, .. } = context;
 
-        // A file may contain data from any cluster, so only an unrestricted administrator may use the uploads of other users.
+        // A file may contain data from any cluster, so only an unrestricted administrator may use
+        // the uploads of other users.
         let sees_all =
             principal.role == Role::Admin && app.authorizer.policy().is_unrestricted(Role::Admin);
         let owner = (!sees_all).then_some(principal.subject.as_str());
@@ -436,7 +455,8 @@ impl Side {
         in_file.is_some_and(|(file, znode)| file.is_placeholder(znode))
     }
 
-    /// Returns the whole data of a znode, or `None` if the znode is masked or unreadable, or was deleted in the meantime.
+    /// Returns the whole data of a znode, or `None` if the znode is masked or unreadable, or was
+    /// deleted in the meantime.
     async fn data(&self, path: &ZnodePath) -> Result<Option<Data>, Refusal> {
         let Some(znode) = self.tree.get(path).filter(|znode| znode.readable()) else {
             return Ok(None);

@@ -1,4 +1,5 @@
-//! The configuration. Flags override environment variables, which override the file, which overrides the defaults.
+//! The configuration. Flags override environment variables, which override the file, which
+//! overrides the defaults.
 //!
 //! Each error names the key that must be corrected.
 
@@ -47,8 +48,9 @@ pub use sources::Setting;
 /// The flags of `serve`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Args)]
 pub struct Flags {
-    /// A ZooKeeper ensemble, as [NAME=]HOST:PORT[,HOST:PORT…][/chroot]. Repeat the flag for several ensembles. The default name is
-    /// `default`, and the default address 127.0.0.1:2181. It replaces the configured clusters, and hides the saved ones.
+    /// A ZooKeeper ensemble, as [NAME=]HOST:PORT[,HOST:PORT…][/chroot]. Repeat the flag for several
+    /// ensembles. The default name is `default`, and the default address 127.0.0.1:2181. It
+    /// replaces the configured clusters, and hides the saved ones.
     #[arg(
         long,
         value_name = "CONNECT",
@@ -61,7 +63,8 @@ pub struct Flags {
     /// The address to listen on. Default: 127.0.0.1:9180.
     #[arg(long, value_name = "ADDR", env = "ZOOSCOPE_LISTEN")]
     pub listen: Option<String>,
-    /// The folder for the audit log and other data. Default: `zooscope` in the user's standard folder for data, such as ~/.local/share.
+    /// The folder for the audit log and other data. Default: `zooscope` in the user's standard
+    /// folder for data, such as ~/.local/share.
     #[arg(long, value_name = "DIR", env = "ZOOSCOPE_DATA_DIR")]
     pub data_dir: Option<PathBuf>,
     /// The configuration file.
@@ -82,9 +85,11 @@ pub struct Config {
     pub auth: Auth,
     pub data_dir: PathBuf,
     pub read_only: bool,
-    /// The configured clusters: at least one, with unique names. A running console may have other clusters by now, which `AppState::clusters` returns.
+    /// The configured clusters: at least one, with unique names. A running console may have other
+    /// clusters by now, which `AppState::clusters` returns.
     pub clusters: Vec<Cluster>,
-    /// Whether clusters can be edited in the browser. If this is `None`, [`Self::check_cluster_editing`] applies the default.
+    /// Whether clusters can be edited in the browser. If this is `None`,
+    /// [`Self::check_cluster_editing`] applies the default.
     pub edit_clusters: Option<bool>,
     pub recipes: Arc<Declarations>,
     pub dead_letters: DeadLetters,
@@ -104,7 +109,8 @@ pub struct Config {
     pub flags: Flags,
     /// SHA-256 of the configuration file and the users file, in hexadecimal.
     pub hash: String,
-    /// A summary for comparing this configuration with another one. [`Self::load_for_reading`] leaves it empty.
+    /// A summary for comparing this configuration with another one. [`Self::load_for_reading`]
+    /// leaves it empty.
     pub fingerprint: Fingerprint,
 }
 
@@ -188,7 +194,8 @@ impl Config {
         Self::load_with(flags, Self::merge)
     }
 
-    /// Loads only the setting `data_dir`, for commands that must work even if other settings are wrong or their files are unreadable.
+    /// Loads only the setting `data_dir`, for commands that must work even if other settings are
+    /// wrong or their files are unreadable.
     pub fn load_data_dir(flags: &Flags) -> Result<PathBuf, Error> {
         if let Some(folder) = &flags.data_dir {
             return Ok(folder.clone());
@@ -221,7 +228,8 @@ impl Config {
         })
     }
 
-    /// Loads the configuration for a command that reads ZooKeeper directly. Only the settings about ZooKeeper's contents apply. The caller must replace `data_dir`.
+    /// Loads the configuration for a command that reads ZooKeeper directly. Only the settings about
+    /// ZooKeeper's contents apply. The caller must replace `data_dir`.
     pub fn load_for_reading(flags: &Flags) -> Result<Self, Error> {
         let File {
             cluster,
@@ -251,7 +259,8 @@ impl Config {
         )
     }
 
-    /// Merges the flags with the file. The flags already include the values of their environment variables.
+    /// Merges the flags with the file. The flags already include the values of their environment
+    /// variables.
     fn merge(flags: &Flags, file: File) -> Result<Self, Error> {
         let listen = Listen::parse(flags.listen.as_deref(), &file)?;
         let read_only = flags.read_only || file.read_only;
@@ -323,7 +332,8 @@ impl Config {
         })
     }
 
-    /// Returns whether the saved clusters are hidden. That is the case with `--zookeeper`, which names all clusters of a run.
+    /// Returns whether the saved clusters are hidden. That is the case with `--zookeeper`, which
+    /// names all clusters of a run.
     pub fn hides_saved_clusters(&self) -> bool {
         !self.flags.zookeeper.is_empty()
     }
@@ -351,7 +361,8 @@ impl Config {
         }
     }
 
-    /// The address for a browser on this machine. `address` is the one on which the console listens.
+    /// The address for a browser on this machine. `address` is the one on which the console
+    /// listens.
     pub fn browser_url(&self, address: SocketAddr) -> String {
         if !matches!(self.auth.mode, AuthMode::None | AuthMode::Key) {
             return self.public_url(address);
@@ -689,7 +700,8 @@ mod tests {
             .skip(1)
             .take_while(|line| line.starts_with('#'));
 
-        // A line with a key has a single word before its `=`, which distinguishes it from a sentence.
+        // A line with a key has a single word before its `=`, which distinguishes it from a
+        // sentence.
         let is_key = |line: &&str| {
             line.split_once(" = ")
                 .is_some_and(|(key, _)| !key.contains(' '))
@@ -709,7 +721,8 @@ mod tests {
         let file: File = toml::from_str(include_str!("../console.example.toml")).unwrap();
         let mut config = Config::merge(&Flags::default(), file).unwrap();
 
-        // The example spells out the default address, so only the origin of its cluster differs from the defaults.
+        // The example spells out the default address, so only the origin of its cluster differs
+        // from the defaults.
         config.clusters[0].origin = ClusterOrigin::Default;
         assert_eq!(
             config,

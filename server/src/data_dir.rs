@@ -15,7 +15,8 @@ use crate::audit;
 use crate::clusters::{accepted, saved};
 use crate::recipes::Recipes;
 
-/// The file that holds the version of the folder's layout. Raise that version when you add a file that an older program must not ignore.
+/// The file that holds the version of the folder's layout. Raise that version when you add a file
+/// that an older program must not ignore.
 const LAYOUT_FILE: &str = "format";
 const LAYOUT: u32 = 6;
 /// The oldest layout that this program can upgrade.
@@ -41,16 +42,19 @@ pub enum Error {
     Storage(#[from] storage::Error),
 }
 
-/// Locks the folder until the returned file is dropped, and writes the current layout version into it. Each store then upgrades itself when it is opened.
+/// Locks the folder until the returned file is dropped, and writes the current layout version into
+/// it. Each store then upgrades itself when it is opened.
 ///
 /// # Errors
-/// If [`storage::check_owners`] or [`check_versions`] fails, in which case nothing is changed. Also if another console has the lock, or the folder is not writable.
+/// If [`storage::check_owners`] or [`check_versions`] fails, in which case nothing is changed. Also
+/// if another console has the lock, or the folder is not writable.
 pub fn open(data_dir: &Path) -> Result<File, Error> {
     storage::check_owners(data_dir)?;
     check_versions(data_dir)?;
     let lock = lock_data_dir(data_dir)?;
 
-    // The layout version is written before any store is upgraded, so that an older program refuses a folder whose upgrade was interrupted.
+    // The layout version is written before any store is upgraded, so that an older program refuses
+    // a folder whose upgrade was interrupted.
     if read_layout(data_dir) != Some(LAYOUT.into()) {
         failpoint::reach_blocking(UPGRADE_FAILPOINT);
         let written = write_atomic(
@@ -62,7 +66,8 @@ pub fn open(data_dir: &Path) -> Result<File, Error> {
     Ok(lock)
 }
 
-/// Checks the versions of the folder and its stores, without changing anything. Missing and damaged files are not errors here, because each store deals with them itself.
+/// Checks the versions of the folder and its stores, without changing anything. Missing and damaged
+/// files are not errors here, because each store deals with them itself.
 ///
 /// # Errors
 /// If the folder or one of its stores is newer than this program, or too old to be upgraded.

@@ -107,7 +107,8 @@ fn protected_routes() -> Routes {
         .merge(export_routes())
 }
 
-/// The routes of exports. They have no timeout, because an export first checks every znode against ZooKeeper, and the read budget limits how fast it can do that.
+/// The routes of exports. They have no timeout, because an export first checks every znode against
+/// ZooKeeper, and the read budget limits how fast it can do that.
 fn export_routes() -> Routes {
     Routes::default()
         .get(
@@ -123,7 +124,8 @@ fn export_routes() -> Routes {
         .returns_media(StatusCode::OK, &["application/gzip"])
 }
 
-/// The routes that need a longer timeout: they may transfer a large file, or send a request to ZooKeeper for each znode of a subtree.
+/// The routes that need a longer timeout: they may transfer a large file, or send a request to
+/// ZooKeeper for each znode of a subtree.
 fn slow_routes() -> Routes {
     Routes::default()
         .write::<command::CreatePlan, _, _>(plans::create, "Plan an action or a job")
@@ -403,7 +405,8 @@ pub fn router(console: Console) -> Router {
         .fallback(unknown_route)
         .method_not_allowed_fallback(method_not_allowed)
         .layer(from_fn_with_state(app.clone(), freshness::add_headers))
-        // This layer also wraps the fallbacks, so that callers who are not signed in cannot find out which routes exist.
+        // This layer also wraps the fallbacks, so that callers who are not signed in cannot find
+        // out which routes exist.
         .layer(require_principal());
 
     let open = Router::new()
@@ -434,7 +437,8 @@ pub fn router(console: Console) -> Router {
     below_base_path(router, app)
 }
 
-/// Serves `router` below `base_path`. A request for any other path gets an error that names `base_path`, because such requests usually come from a proxy that strips the prefix.
+/// Serves `router` below `base_path`. A request for any other path gets an error that names
+/// `base_path`, because such requests usually come from a proxy that strips the prefix.
 fn below_base_path(router: Router, app: App) -> Router {
     let base_path = app.config.listen.base_path.clone();
     if base_path.is_empty() {
@@ -451,7 +455,8 @@ fn below_base_path(router: Router, app: App) -> Router {
         .nest_service(&base_path, router)
 }
 
-/// The routes of `ops_listen`. Probes and Prometheus connect by IP address, so `Host` is not checked.
+/// The routes of `ops_listen`. Probes and Prometheus connect by IP address, so `Host` is not
+/// checked.
 pub fn ops_router(app: App) -> Router {
     probe_routes()
         .undocumented(Method::Get, "/metrics", metrics::viewer_metrics)
@@ -467,7 +472,8 @@ async fn method_not_allowed() -> HttpError {
     RequestRefusal::UnsupportedMethod.into()
 }
 
-/// Logs the panic of a handler and turns it into an error response, so that only that request fails.
+/// Logs the panic of a handler and turns it into an error response, so that only that request
+/// fails.
 #[expect(
     clippy::needless_pass_by_value,
     reason = "`CatchPanicLayer` requires this signature"

@@ -1,4 +1,5 @@
-//! Describes the running console in a file in its data folder, so that a second start can tell whether the running console is the one that the user wants.
+//! Describes the running console in a file in its data folder, so that a second start can tell
+//! whether the running console is the one that the user wants.
 
 use std::net::SocketAddr;
 use std::path::Path;
@@ -44,7 +45,8 @@ pub enum Mismatch {
 /// Returns the address of the console that has locked the data folder of `config`.
 ///
 /// # Errors
-/// If that console belongs to another user, is not listening, or has another version or configuration.
+/// If that console belongs to another user, is not listening, or has another version or
+/// configuration.
 pub fn find_same(config: &Config) -> Result<SocketAddr, Mismatch> {
     let instance = read(&config.data_dir).ok_or(Mismatch::NotListening)?;
     let file = config.data_dir.join(FILE);
@@ -67,7 +69,8 @@ pub fn find_same(config: &Config) -> Result<SocketAddr, Mismatch> {
     Ok(instance.address)
 }
 
-/// Writes the description of this console to the data folder, where it stays until the console begins to stop.
+/// Writes the description of this console to the data folder, where it stays until the console
+/// begins to stop.
 pub(crate) fn publish(app: &App, address: SocketAddr) {
     let config = &app.config;
     let instance = Instance {

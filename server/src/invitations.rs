@@ -1,4 +1,5 @@
-//! Creates and revokes invitations, with entries in the audit log. Administrators do that over HTTP, and `zooscope invite` over a [`socket`].
+//! Creates and revokes invitations, with entries in the audit log. Administrators do that over
+//! HTTP, and `zooscope invite` over a [`socket`].
 
 pub mod socket;
 
@@ -13,7 +14,8 @@ use crate::access::one_time_keys::draft_invitation;
 use crate::app::App;
 use crate::audit;
 
-/// Creates an invitation, and returns its link. `url` is the address at which the guest reaches the console.
+/// Creates an invitation, and returns its link. `url` is the address at which the guest reaches the
+/// console.
 pub async fn create(
     app: &App,
     author: &Principal,
@@ -24,9 +26,11 @@ pub async fn create(
         .await?;
 
     let page = match app.authenticator.mode {
-        // A link preview in a chat cannot use up the key, because the guest has to press a button on the page.
+        // A link preview in a chat cannot use up the key, because the guest has to press a button
+        // on the page.
         AuthMode::Static => format!("{url}/login{KEY_FRAGMENT}"),
-        // The key goes into the query, because this mode does not even serve the frontend without a key.
+        // The key goes into the query, because this mode does not even serve the frontend without a
+        // key.
         AuthMode::Key => format!("{url}/?key="),
         mode => return Err(SignInRefusal::InvitationsDisabled { mode }.into()),
     };
@@ -51,7 +55,8 @@ pub async fn create(
     Ok(InvitationLink { invitation, link })
 }
 
-/// Revokes an invitation. This works even if the audit log is unwritable, because a leaked link must be revocable on a full disk.
+/// Revokes an invitation. This works even if the audit log is unwritable, because a leaked link
+/// must be revocable on a full disk.
 pub async fn revoke(app: &App, author: &Principal, id: &str) -> Result<(), Refusal> {
     app.require_administrator(author, AuditKind::Invitation)
         .await?;

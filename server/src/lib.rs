@@ -1,6 +1,7 @@
 #![cfg_attr(doc, doc = include_str!("../README.md"))]
 
-/// Prints a line on the standard error. Unlike `eprintln!`, it does not panic if that stream is closed or full.
+/// Prints a line on the standard error. Unlike `eprintln!`, it does not panic if that stream is
+/// closed or full.
 macro_rules! note {
     ($($arguments:tt)*) => {
         $crate::cli::terminal::note(&format!($($arguments)*))
@@ -74,7 +75,8 @@ use crate::recipes::Recipes;
 /// How long the server waits for open requests, and then for its tasks, when it stops.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// A callback that gets the address on which the console listens. It is boxed, because a generic closure would compile [`run`] once for each caller.
+/// A callback that gets the address on which the console listens. It is boxed, because a generic
+/// closure would compile [`run`] once for each caller.
 type OnReady<'a> = Box<dyn FnOnce(&App, SocketAddr) + 'a>;
 
 /// The parts of a console that has started.
@@ -163,7 +165,9 @@ fn authorizer(config: &Config) -> Result<Authorizer, storage::FileError> {
     ))
 }
 
-/// Runs the server until it is [interrupted](signals::interrupted) or its terminal closes. Calls `ready` once it listens. If `files` is set, the console shows that data directory instead of a running cluster.
+/// Runs the server until it is [interrupted](signals::interrupted) or its terminal closes. Calls
+/// `ready` once it listens. If `files` is set, the console shows that data directory instead of a
+/// running cluster.
 async fn run(
     config: Config,
     files: Option<DirectoryListing>,
@@ -252,7 +256,8 @@ async fn run(
     }
 }
 
-/// Reads a data directory in the background. Stops the console if nothing in the directory can be shown.
+/// Reads a data directory in the background. Stops the console if nothing in the directory can be
+/// shown.
 fn read_files(
     console: &Console,
     listing: DirectoryListing,
@@ -300,12 +305,14 @@ async fn stop_on_signal_or_failure(app: App, terminal_closed: impl Future<Output
     app.stop.cancel();
 }
 
-/// Opens the data folder and starts the mirrors, without a listener. `address` is used for the links in alerts.
+/// Opens the data folder and starts the mirrors, without a listener. `address` is used for the
+/// links in alerts.
 async fn start(config: Config, address: SocketAddr) -> Result<Console, Error> {
     start_with(config, address, Source::Servers, Purpose::Command).await
 }
 
-/// Like [`start`], for a configuration from [`Config::into_files`]. It returns when the files are replayed.
+/// Like [`start`], for a configuration from [`Config::into_files`]. It returns when the files are
+/// replayed.
 async fn start_files(config: Config, address: SocketAddr, files: Files) -> Result<Console, Error> {
     start_with(config, address, Source::Files(files), Purpose::Command).await
 }
@@ -317,7 +324,8 @@ async fn start_with(
     purpose: Purpose,
 ) -> Result<Console, Error> {
     let stop = CancellationToken::new();
-    // This guard stops the threads that have already started if a later step fails. Otherwise the program would wait for them.
+    // This guard stops the threads that have already started if a later step fails. Otherwise the
+    // program would wait for them.
     let stop_on_failure = stop.clone().drop_guard();
     let tasks = Tasks::new(stop.clone());
     let audit = AuditLog::open(&config.data_dir, &config.audit)?;

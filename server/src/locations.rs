@@ -1,4 +1,5 @@
-//! Finds the pods and host names behind the addresses of clients, and adds them to the next revision. No request waits for these look-ups.
+//! Finds the pods and host names behind the addresses of clients, and adds them to the next
+//! revision. No request waits for these look-ups.
 
 mod pods;
 mod schedule;
@@ -69,7 +70,8 @@ pub async fn follow(directories: Directories, cluster: Cluster) {
         logged_failures: Vec::new(),
     };
 
-    // A first look-up of a dummy address reveals a missing permission at the start, before any client appears.
+    // A first look-up of a dummy address reveals a missing permission at the start, before any
+    // client appears.
     locator.request_pods(Lookup {
         address: Ipv4Addr::UNSPECIFIED.into(),
         sessions: BTreeSet::new(),
@@ -148,12 +150,14 @@ impl Locator {
 
 /// Looks up the host name of an address with the system's resolver, which has its own timeouts.
 async fn host_name(address: IpAddr) -> Option<String> {
-    // The look-up runs on a plain thread, because it cannot be cancelled, and the shutdown would wait for a blocking task of Tokio.
+    // The look-up runs on a plain thread, because it cannot be cancelled, and the shutdown would
+    // wait for a blocking task of Tokio.
     let (sender, answer) = oneshot::channel();
     let resolve = move || sender.send(dns_lookup::lookup_addr(&address).ok()).ok();
     std::thread::Builder::new().spawn(resolve).ok()?;
 
-    // The name is validated, because the owner of an address chooses its name, and could make it look like another address.
+    // The name is validated, because the owner of an address chooses its name, and could make it
+    // look like another address.
     let name = answer.await.ok()??;
     (is_dns_name(&name) && name.parse::<IpAddr>().is_err()).then_some(name)
 }

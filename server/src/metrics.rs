@@ -1,4 +1,5 @@
-//! The counters of the server. `http/metrics.rs` reports these together with gauges from the mirrors.
+//! The counters of the server. `http/metrics.rs` reports these together with gauges from the
+//! mirrors.
 
 use std::sync::Arc;
 

@@ -16,7 +16,8 @@ pub use needs::{Shortage, shortages};
 /// The name of the only cluster of a console that shows a data directory.
 pub const CLUSTER: &str = "files";
 
-/// Creates a temporary data folder for one run of a console. The folder is private, because the recording contains the data of locks and queues.
+/// Creates a temporary data folder for one run of a console. The folder is private, because the
+/// recording contains the data of locks and queues.
 ///
 /// # Errors
 /// If the folder for temporary files is missing or not writable.
@@ -41,7 +42,8 @@ pub fn select_moment(outline: &Outline<'_>, moment: Moment) -> LoadOptions {
     outline.select(moment, Files::RECENT_TRANSACTIONS, select_all())
 }
 
-/// Replays the selected files for a command. Blocks, and draws a progress bar if the standard error is a terminal.
+/// Replays the selected files for a command. Blocks, and draws a progress bar if the standard error
+/// is a terminal.
 ///
 /// # Errors
 /// If none of the files can be used, or the temporary folder is full.
@@ -58,7 +60,8 @@ pub fn load(
     DataDirectory::load_moment(listing, moment, options, &mut progress).map(Arc::new)
 }
 
-/// Creates a progress bar, and returns a function that updates it with the finished and the total work. The bar disappears when that function is dropped.
+/// Creates a progress bar, and returns a function that updates it with the finished and the total
+/// work. The bar disappears when that function is dropped.
 pub(crate) fn progress_bar(label: &'static str) -> impl FnMut(u64, u64) {
     let style = ProgressStyle::with_template("{msg} {wide_bar} {percent}%")
         .unwrap_or_else(|_| ProgressStyle::default_bar());

@@ -1,4 +1,5 @@
-//! Reads a data directory in the background while the console already listens. Each stage builds a more complete cluster, which replaces the previous one.
+//! Reads a data directory in the background while the console already listens. Each stage builds a
+//! more complete cluster, which replaces the previous one.
 
 use std::io::Write as _;
 use std::ops::ControlFlow;
@@ -18,7 +19,8 @@ use crate::app::App;
 use crate::clusters::ClusterManager;
 use crate::open;
 
-/// The timelines of the last 1/40 of the transactions are shown first, as a preview. That part is computed twice, because its problems depend on everything that came before.
+/// The timelines of the last 1/40 of the transactions are shown first, as a preview. That part is
+/// computed twice, because its problems depend on everything that came before.
 const PREVIEW_DIVISOR: usize = 40;
 const RECENT: usize = Files::RECENT_TRANSACTIONS as usize;
 const REPORT_INTERVAL: Duration = Duration::from_millis(250);
@@ -46,7 +48,8 @@ struct Stage {
     cluster: Cluster,
 }
 
-/// Reads a data directory, and blocks until all of it is read. Fails only if nothing can be shown; errors in later stages appear on the pages instead.
+/// Reads a data directory, and blocks until all of it is read. Fails only if nothing can be shown;
+/// errors in later stages appear on the pages instead.
 pub(crate) fn read_files(
     app: &App,
     clusters: &ClusterManager,
@@ -147,7 +150,8 @@ impl Stages<'_> {
         })
     }
 
-    /// Builds a cluster with timelines for the given number of transactions at the end of the files.
+    /// Builds a cluster with timelines for the given number of transactions at the end of the
+    /// files.
     fn compute(
         &self,
         directory: &Arc<DataDirectory>,
@@ -190,7 +194,8 @@ impl Stages<'_> {
         });
     }
 
-    /// Returns a function that reports the progress of a stage. It takes the finished and the total work, and returns `Break` if the console is stopping.
+    /// Returns a function that reports the progress of a stage. It takes the finished and the total
+    /// work, and returns `Break` if the console is stopping.
     fn reporter(&self, stage: OpeningStage) -> impl FnMut(u64, u64) -> ControlFlow<()> {
         let stop = self.app.stop.clone();
         let started = Instant::now();
@@ -202,7 +207,8 @@ impl Stages<'_> {
                 let share = done as f64 / total.max(1) as f64;
                 let seconds_left = started.elapsed().as_secs_f64() * (1.0 - share) / share;
 
-                // The reported stage also tells users what the shown cluster lacks, so it changes only when that cluster is replaced.
+                // The reported stage also tells users what the shown cluster lacks, so it changes
+                // only when that cluster is replaced.
                 let mirror = self.shown.lock().mirror().clone();
                 let shown = mirror
                     .current()
@@ -230,7 +236,8 @@ impl Stages<'_> {
     }
 }
 
-/// Prints lines on the standard output, and ignores errors if it is closed. Control characters, which file names can contain, are replaced.
+/// Prints lines on the standard output, and ignores errors if it is closed. Control characters,
+/// which file names can contain, are replaced.
 fn print_lines(lines: impl IntoIterator<Item = impl ToString>) {
     for line in lines {
         writeln!(

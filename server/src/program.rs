@@ -1,6 +1,7 @@
 //! The `zooscope` program.
 //!
-//! Exit codes: 0 success, 1 a failure at run time, 2 wrong usage or configuration, 3 for `problems --fail-on` and `diff`.
+//! Exit codes: 0 success, 1 a failure at run time, 2 wrong usage or configuration, 3 for
+//! `problems --fail-on` and `diff`.
 
 use std::io::IsTerminal as _;
 use std::net::SocketAddr;
@@ -165,15 +166,16 @@ struct VerifyFlags {
     /// Check this archive of old entries instead of the log.
     #[arg(long, value_name = "FILE")]
     archive: Option<PathBuf>,
-    /// An entry that must exist, as this command or the server's log printed it earlier. This detects entries that are missing at the
-    /// end. Can be repeated.
+    /// An entry that must exist, as this command or the server's log printed it earlier. This
+    /// detects entries that are missing at the end. Can be repeated.
     #[arg(long, value_name = "NUMBER:HASH")]
     expect: Vec<ExpectedEntry>,
 }
 
 #[derive(Debug, Args)]
 struct OpenFlags {
-    /// ZooKeeper's `dataDir`, and its `dataLogDir` if that differs. The folders of other members fill gaps. They are only read.
+    /// ZooKeeper's `dataDir`, and its `dataLogDir` if that differs. The folders of other members
+    /// fill gaps. They are only read.
     #[arg(value_name = "DIR", required = true)]
     folders: Vec<PathBuf>,
     /// The address to listen on. Default: 127.0.0.1:9180.
@@ -200,7 +202,8 @@ struct DemoFlags {
     /// The folder for the audit log. Default: a temporary one.
     #[arg(long, value_name = "DIR", env = "ZOOSCOPE_DATA_DIR")]
     data_dir: Option<PathBuf>,
-    /// The file for the log of the clients, `-` for the standard output. Default: `clients.jsonl` in the folder for the audit log.
+    /// The file for the log of the clients, `-` for the standard output. Default: `clients.jsonl`
+    /// in the folder for the audit log.
     #[arg(long, value_name = "FILE", env = "ZOOSCOPE_CLIENT_LOG")]
     client_log: Option<PathBuf>,
     /// A Python that can import kazoo. Default: python3.
@@ -214,7 +217,8 @@ struct DemoFlags {
 
 #[derive(Debug, Clone, Copy, Args)]
 struct PaceFlag {
-    /// Begin with the stuck lock, the hung consumer, the poison item and the deadlock, instead of one after the other.
+    /// Begin with the stuck lock, the hung consumer, the poison item and the deadlock, instead of
+    /// one after the other.
     #[arg(long)]
     fast_forward: bool,
 }
@@ -317,7 +321,8 @@ fn load_config(flags: &config::Flags) -> Result<Config, config::Error> {
     Config::load(flags)
 }
 
-/// Tells the user if the current folder has a configuration file that is not used. Such a file is read only on request, because another user or a cloned repository may have put it there.
+/// Tells the user if the current folder has a configuration file that is not used. Such a file is
+/// read only on request, because another user or a cloned repository may have put it there.
 fn note_unused_file(chosen: Option<&Path>) {
     if chosen.is_none() && Path::new("zooscope.toml").exists() {
         note!(
@@ -336,7 +341,8 @@ fn describe_config_file(config: &Config) -> String {
 }
 
 fn check_config(config: &Config) -> Result<(), Failure> {
-    // Root may be checking the data folder of a service user, and must not be advised to take over that folder.
+    // Root may be checking the data folder of a service user, and must not be advised to take over
+    // that folder.
     if let Err(storage::Error::Foreign(path)) = storage::check_owners(&config.data_dir) {
         note!(
             "`{}` belongs to another user, so only that user can start this console.",
@@ -433,7 +439,8 @@ fn print_settings(config: &Config) -> Result<(), Failure> {
     print(lines.collect::<String>()).map(drop)
 }
 
-/// Formats a setting, with its source as a comment. The comment stands beside the setting, or above it if the setting is long.
+/// Formats a setting, with its source as a comment. The comment stands beside the setting, or above
+/// it if the setting is long.
 fn setting_lines(Setting { key, value, source }: &Setting, columns: usize) -> String {
     const COMMENT_COLUMN: usize = 60;
 
@@ -561,7 +568,8 @@ fn run_open(flags: OpenFlags) -> Result<(), Failure> {
     let options = crate::open::select_all();
     cli::warn_of_shortages(&listing, &options);
 
-    // The temporary folder must outlive all tasks, because a task could create it again after it was deleted.
+    // The temporary folder must outlive all tasks, because a task could create it again after it
+    // was deleted.
     let mut folder = None;
     block_on(serve_files(config, listing, flags.browser, &mut folder))
 }
@@ -592,7 +600,9 @@ async fn serve_files(
     serve_unless_interrupted(&listening, Box::pin(serving)).await
 }
 
-/// Runs the server, and handles interrupts until it listens. The server handles signals itself only from then on, and an earlier signal must not end the process before the temporary folder is removed.
+/// Runs the server, and handles interrupts until it listens. The server handles signals itself only
+/// from then on, and an earlier signal must not end the process before the temporary folder is
+/// removed.
 async fn serve_unless_interrupted(
     listening: &CancellationToken,
     serving: impl Future<Output = Result<(), Failure>>,
@@ -604,9 +614,12 @@ async fn serve_unless_interrupted(
     }
 }
 
-/// Makes mimalloc return free memory to the system. mimalloc 3 does that only while it frees a page, and an idle console frees none, so this task frees one every second.
+/// Makes mimalloc return free memory to the system. mimalloc 3 does that only while it frees a
+/// page, and an idle console frees none, so this task frees one every second.
 ///
-/// Version 3.3.2 can also lose its purge timer, if one thread frees a page while another clears the timer (`mi_arenas_try_purge`). It then returns no memory until a thread ends, so this task also starts a short-lived thread every minute.
+/// Version 3.3.2 can also lose its purge timer, if one thread frees a page while another clears the
+/// timer (`mi_arenas_try_purge`). It then returns no memory until a thread ends, so this task also
+/// starts a short-lived thread every minute.
 async fn purge_free_memory() {
     /// An allocation of this size gets a page of its own.
     const PAGE_BYTES: usize = 1024 * 1024;
@@ -649,7 +662,8 @@ fn announce(app: &App, address: SocketAddr, browser: BrowserFlag) {
     browser.open_own(app, address);
 }
 
-/// Returns the link with the access key for a terminal, and otherwise the command that prints this link. The key stays valid, so it must not end up in a log.
+/// Returns the link with the access key for a terminal, and otherwise the command that prints this
+/// link. The key stays valid, so it must not end up in a log.
 fn describe_access_key(app: &App, url: &str, key: &Secret) -> String {
     if std::io::stdout().is_terminal() {
         return format!("\n  Open {}\n\n", access_key::link(url, key));
@@ -731,7 +745,8 @@ async fn serve_demo(flags: DemoFlags, listening: &CancellationToken) -> Result<(
     note!("Waiting up to {START_TIMEOUT_MINUTES} minutes for three ZooKeeper servers to start.");
     let options = zookeeper::Options {
         home: flags.zookeeper_home,
-        // This is ZooKeeper's default value. It is set so that the console has a limit with which to compare each host's connections.
+        // This is ZooKeeper's default value. It is set so that the console has a limit with which
+        // to compare each host's connections.
         extra: vec!["maxClientCnxns=60".to_owned()],
         start_timeout: Duration::from_secs(START_TIMEOUT_MINUTES * 60),
         ..zookeeper::Options::default()

@@ -45,18 +45,21 @@ impl<K: Clone + Eq + Hash> Quota<K> {
     }
 }
 
-/// Limits expensive requests in total and for each user, so that one user cannot use up the whole quota.
+/// Limits expensive requests in total and for each user, so that one user cannot use up the whole
+/// quota.
 #[derive(Debug, Default, Clone)]
 pub struct SharedQuota(Quota<Option<String>>);
 
-/// The permits that one request holds until they are dropped: one for its user, and one for the total.
+/// The permits that one request holds until they are dropped: one for its user, and one for the
+/// total.
 pub type SharedPermit = [Permit<Option<String>>; 2];
 
 impl SharedQuota {
     const MAX_OPEN: usize = 4;
     const MAX_OPEN_PER_USER: usize = 2;
 
-    /// Returns a permit unless a limit is reached. Without authentication all callers count as one user, so only the total is limited.
+    /// Returns a permit unless a limit is reached. Without authentication all callers count as one
+    /// user, so only the total is limited.
     pub fn acquire(&self, principal: &Principal) -> Option<SharedPermit> {
         let is_signed_in = principal.mode != AuthMode::None;
         let user = is_signed_in.then(|| Some(principal.subject.clone()));

@@ -1,4 +1,5 @@
-//! The settings of paths. They come from the configuration, or were saved in the console. The saved ones are in `recipes.toml` in the data folder.
+//! The settings of paths. They come from the configuration, or were saved in the console. The saved
+//! ones are in `recipes.toml` in the data folder.
 
 use std::collections::{BTreeMap, HashMap};
 use std::path::{Path, PathBuf};
@@ -13,7 +14,8 @@ use zooscope_model::{DeclarationError, Declarations, DeclaredRecipe};
 use zooscope_protocol::Declaration;
 use zooscope_protocol::api::settings::Author;
 
-/// The schema of `recipes.toml`, whose key `version` holds the version. Version 1 differs only in that it lacks some optional fields.
+/// The schema of `recipes.toml`, whose key `version` holds the version. Version 1 differs only in
+/// that it lacks some optional fields.
 const SCHEMA: DocumentSchema = DocumentSchema {
     steps: &[std::convert::identity],
 };
@@ -25,7 +27,8 @@ pub struct Recipes {
     /// The mirrors that recognise the recipes, by cluster.
     mirrors: Mutex<HashMap<String, Mirror>>,
     active: Mutex<Active>,
-    /// This mutex is held from reading a setting until its change is saved, so that concurrent changes don't overwrite each other.
+    /// This mutex is held from reading a setting until its change is saved, so that concurrent
+    /// changes don't overwrite each other.
     pub changing: tokio::sync::Mutex<()>,
 }
 
@@ -132,7 +135,9 @@ impl Recipes {
         }
     }
 
-    /// Copies the saved settings into the data folder of a console that shows a data directory. The copies apply to any cluster, because it is unknown which cluster wrote the directory. A failure is only logged.
+    /// Copies the saved settings into the data folder of a console that shows a data directory. The
+    /// copies apply to any cluster, because it is unknown which cluster wrote the directory. A
+    /// failure is only logged.
     pub fn copy_saved(from: &Path, to: &Path) {
         let copied = read_file(&from.join(Self::FILE)).and_then(|mut file| {
             file.recipe
@@ -195,7 +200,8 @@ impl Recipes {
         self.saved(&self.active.lock()).find(is_same).cloned()
     }
 
-    /// Removes a saved setting, adds one, or both, and publishes the result to the mirrors. This call blocks. After an error, nothing has changed.
+    /// Removes a saved setting, adds one, or both, and publishes the result to the mirrors. This
+    /// call blocks. After an error, nothing has changed.
     pub fn change(
         &self,
         removed: Option<&str>,
@@ -209,7 +215,8 @@ impl Recipes {
             changed.authors.remove(name);
         }
         if let Some((mut recipe, author)) = added {
-            // A path must not get a second setting. The counts are compared, because an earlier version may already have saved two settings for one path.
+            // A path must not get a second setting. The counts are compared, because an earlier
+            // version may already have saved two settings for one path.
             let count = |all: &Active| {
                 self.saved(all)
                     .filter(|other| {
@@ -221,7 +228,8 @@ impl Recipes {
                 return Err(DeclarationError::NameTaken.into());
             }
 
-            // The default name may be taken by a configured setting for the same path, so a free name is chosen.
+            // The default name may be taken by a configured setting for the same path, so a free
+            // name is chosen.
             if recipe.name.is_empty() {
                 let stem = DeclaredRecipe::new(recipe.clone())?
                     .declaration()

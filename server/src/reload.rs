@@ -1,4 +1,5 @@
-//! Reloads the configuration on `SIGHUP`. Clusters, users, tokens, roles and rules take effect; all other settings require a restart.
+//! Reloads the configuration on `SIGHUP`. Clusters, users, tokens, roles and rules take effect; all
+//! other settings require a restart.
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr};
@@ -16,7 +17,8 @@ use crate::clusters::ClusterManager;
 use crate::config::Config;
 use crate::instance;
 
-/// Returns a future that reloads the configuration on each `SIGHUP`. The handler is installed by this call, not by the first poll, because an unhandled `SIGHUP` ends the process.
+/// Returns a future that reloads the configuration on each `SIGHUP`. The handler is installed by
+/// this call, not by the first poll, because an unhandled `SIGHUP` ends the process.
 pub fn reload_on_sighup(app: App, clusters: Arc<ClusterManager>) -> impl Future<Output = ()> {
     reload_on(ReloadRequests::listen(), app, clusters)
 }
@@ -46,7 +48,8 @@ async fn reload_on(hangups: io::Result<ReloadRequests>, app: App, clusters: Arc<
     }
 }
 
-/// Returns the number of ended sessions, and the changed settings that require a restart. After an error, nothing has changed.
+/// Returns the number of ended sessions, and the changed settings that require a restart. After an
+/// error, nothing has changed.
 async fn reload(
     app: &App,
     clusters: &ClusterManager,
@@ -69,7 +72,8 @@ async fn reload(
 
     let needs_restart = settings_needing_restart(&app.config, &config);
     if config.read_only && !app.config.read_only {
-        // The new configuration is read-only, so it has not loaded the credentials for actions. The clusters therefore become read-only now, without waiting for the restart.
+        // The new configuration is read-only, so it has not loaded the credentials for actions. The
+        // clusters therefore become read-only now, without waiting for the restart.
         config
             .clusters
             .iter_mut()

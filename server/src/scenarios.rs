@@ -1,4 +1,5 @@
-//! Runs the files in `tests/scenarios` through the model, the incidents and the alerts, with a simulated clock. The README in that folder describes their syntax.
+//! Runs the files in `tests/scenarios` through the model, the incidents and the alerts, with a
+//! simulated clock. The README in that folder describes their syntax.
 
 mod clients;
 mod receivers;
@@ -41,7 +42,8 @@ mod heavy {
     }
 }
 
-/// Runs the scenarios in a folder. If the variable `SCENARIO` is set, only the files whose path contains its value are run.
+/// Runs the scenarios in a folder. If the variable `SCENARIO` is set, only the files whose path
+/// contains its value are run.
 fn run_folder(name: &str) {
     let folder = format!("{}/../tests/scenarios/{name}", env!("CARGO_MANIFEST_DIR"));
     assert!(std::fs::read_dir(&folder).unwrap().next().is_some());
@@ -64,7 +66,8 @@ fn run_folder(name: &str) {
     datadriven::walk_exclusive(&folder, run_file, |file| !file.filename.contains(&wanted));
 }
 
-/// Runs four variations of a script. Three add a restart, a lost connection or a mute soon after the first alert. The fourth repeats the script, so that its problem flaps.
+/// Runs four variations of a script. Three add a restart, a lost connection or a mute soon after
+/// the first alert. The fourth repeats the script, so that its problem flaps.
 fn variations(script: &Script, plain: &Run) -> [String; 4] {
     let at = plain
         .first_alert()

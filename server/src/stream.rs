@@ -1,6 +1,7 @@
 //! The WebSocket stream: browsers subscribe to views and get the changes.
 //!
-//! There is no queue per browser. The server diffs against the last sent content, so a slow browser gets fewer and larger deltas.
+//! There is no queue per browser. The server diffs against the last sent content, so a slow browser
+//! gets fewer and larger deltas.
 
 mod connection;
 mod flow_control;
@@ -57,7 +58,8 @@ impl Streams {
     }
 }
 
-/// Counts a new stream against the user's limit. Returns `None` if the user has too many streams. Without authentication there is no limit.
+/// Counts a new stream against the user's limit. Returns `None` if the user has too many streams.
+/// Without authentication there is no limit.
 fn acquire_stream(
     open: &Quota<String>,
     principal: &Principal,

@@ -1,6 +1,8 @@
-//! Exports of subtrees. The console writes the format `zooscope.tree.1`, and also reads the formats of ZooNavigator, zkui and zk-shell.
+//! Exports of subtrees. The console writes the format `zooscope.tree.1`, and also reads the formats
+//! of ZooNavigator, zkui and zk-shell.
 //!
-//! A file consists of gzip-compressed JSON lines: a header, one line for each znode with parents first, and a trailer with a checksum.
+//! A file consists of gzip-compressed JSON lines: a header, one line for each znode with parents
+//! first, and a trailer with a checksum.
 
 mod format;
 mod reader;
@@ -22,7 +24,8 @@ pub use reader::{MAX_FILE_BYTES, read};
 pub struct TreeFile {
     /// The znodes at their original paths. A znode whose data is not in the file is not `readable`.
     ///
-    /// In each stat, only `data_length`, `ephemeral_owner` and `children_created()` have the values of the original znode.
+    /// In each stat, only `data_length`, `ephemeral_owner` and `children_created()` have the values
+    /// of the original znode.
     pub tree: Tree,
     pub top: ZnodePath,
     /// The cluster that was exported, or `None` for a file of another tool.
@@ -35,13 +38,16 @@ pub struct TreeFile {
     pub certainty: Option<Certainty>,
     /// Whether the file's format shows ephemeral znodes as persistent.
     pub may_have_ephemerals: bool,
-    /// The members of locks that were found in a file of another tool, if there are any. They are ephemeral in `tree`.
+    /// The members of locks that were found in a file of another tool, if there are any. They are
+    /// ephemeral in `tree`.
     pub lock_members: Option<LockMembers>,
     /// The data that is too long for the tree, by `czxid`.
     long_data: HashMap<Zxid, Arc<[u8]>>,
-    /// One entry for each znode, in the order of the file. The `czxid` of a znode in `tree` is its position in this list, counted from 1.
+    /// One entry for each znode, in the order of the file. The `czxid` of a znode in `tree` is its
+    /// position in this list, counted from 1.
     entries: Vec<Entry>,
-    /// The file's share of the memory for uploads. It stays reserved for as long as a plan refers to the file.
+    /// The file's share of the memory for uploads. It stays reserved for as long as a plan refers
+    /// to the file.
     pub(crate) memory: Option<OwnedSemaphorePermit>,
 }
 
@@ -60,17 +66,20 @@ impl TreeFile {
         (!znode.is_null()).then(|| long_data.unwrap_or_else(|| znode.data().into()))
     }
 
-    /// Returns the ACL of a znode, or `None` if the file has no ACL for it. Password hashes are redacted unless an administrator made the export.
+    /// Returns the ACL of a znode, or `None` if the file has no ACL for it. Password hashes are
+    /// redacted unless an administrator made the export.
     pub fn acl(&self, znode: &Znode) -> Option<Arc<[AclEntry]>> {
         self.entry(znode)?.acl.clone()
     }
 
-    /// Returns whether the file has the znode only as a parent or for its ACL. The data of such a znode is empty, and a comparison treats it as equal to any data.
+    /// Returns whether the file has the znode only as a parent or for its ACL. The data of such a
+    /// znode is empty, and a comparison treats it as equal to any data.
     pub fn is_placeholder(&self, znode: &Znode) -> bool {
         self.entry(znode).is_none_or(|entry| entry.is_placeholder)
     }
 
-    /// Returns the entry of a znode. The ancestors of the top znode have none, because they are in the tree but not in the file.
+    /// Returns the entry of a znode. The ancestors of the top znode have none, because they are in
+    /// the tree but not in the file.
     fn entry(&self, znode: &Znode) -> Option<&Entry> {
         let index = usize::try_from(znode.stat().czxid.0 - 1).ok()?;
         self.entries.get(index)

@@ -1,4 +1,5 @@
-//! Keeps uploaded exports in memory, within `[limits] upload_mib`. A file is dropped when it has not been used for a while.
+//! Keeps uploaded exports in memory, within `[limits] upload_mib`. A file is dropped when it has
+//! not been used for a while.
 
 use std::collections::HashMap;
 use std::io::{self, BufReader, Read};
@@ -23,12 +24,14 @@ const ID_BYTES: usize = 16;
 
 #[derive(Debug)]
 pub struct Uploads {
-    /// The memory budget of the console, which keeps an upload from taking memory that a mirror needs.
+    /// The memory budget of the console, which keeps an upload from taking memory that a mirror
+    /// needs.
     budget: Arc<MemoryBudget>,
     /// A semaphore with one permit for each free block of memory.
     memory: Arc<Semaphore>,
     files: Mutex<HashMap<String, StoredFile>>,
-    /// A random text that goes into each file's ID, so that an ID cannot be used to guess the data in its file.
+    /// A random text that goes into each file's ID, so that an ID cannot be used to guess the data
+    /// in its file.
     salt: String,
 }
 
@@ -55,9 +58,11 @@ impl Uploads {
         }
     }
 
-    /// Reads and stores a file. If memory is short, earlier files of the same owner are dropped. This call blocks.
+    /// Reads and stores a file. If memory is short, earlier files of the same owner are dropped.
+    /// This call blocks.
     ///
-    /// The same file from the same owner gets the same ID, so that a repeated command finds its approved plan.
+    /// The same file from the same owner gets the same ID, so that a repeated command finds its
+    /// approved plan.
     pub fn add(&self, owner: &str, input: impl Read) -> Result<Upload, FileRefusal> {
         let mut memory = self
             .reserve_block(owner)
@@ -101,7 +106,8 @@ impl Uploads {
         Ok(upload)
     }
 
-    /// Returns an uploaded file, and extends its lifetime. If `owner` is `None`, the file may belong to any user.
+    /// Returns an uploaded file, and extends its lifetime. If `owner` is `None`, the file may
+    /// belong to any user.
     pub fn get(&self, id: &str, owner: Option<&str>) -> Result<Arc<TreeFile>, FileRefusal> {
         let mut files = self.files.lock();
         let stored = files
@@ -135,7 +141,8 @@ impl Uploads {
         }
     }
 
-    /// Removes the oldest file of an owner. Files that a plan or a comparison is using are skipped, because removing them would free no memory.
+    /// Removes the oldest file of an owner. Files that a plan or a comparison is using are skipped,
+    /// because removing them would free no memory.
     fn remove_oldest(&self, owner: &str) -> Option<StoredFile> {
         let mut files = self.files.lock();
         let (oldest, _) = files

@@ -239,7 +239,8 @@ async fn acls_of_subtree_are_replaced_and_restored() {
 
     assert_lockout_is_refused(console).await;
 
-    // Another client replaces one ACL after the plan, and one at the last moment. The job is stopped in its first batch.
+    // Another client replaces one ACL after the plan, and one at the last moment. The job is
+    // stopped in its first batch.
     let other_acl = [
         Acl::new(Permission::ALL, AuthId::anyone()),
         Acl::new(Permission::READ, AuthId::new("ip", "10.0.0.7")),
@@ -346,7 +347,8 @@ async fn assert_lockout_is_refused(console: &Console) {
     );
 }
 
-/// A change of an ACL writes no commit marker, so the console derives its outcome from the version of the ACL.
+/// A change of an ACL writes no commit marker, so the console derives its outcome from the version
+/// of the ACL.
 #[tokio::test]
 async fn interrupted_change_gets_an_outcome() {
     let mut fixture = Fixture::start().await;

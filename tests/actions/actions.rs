@@ -113,7 +113,8 @@ async fn repeated_execution_returns_first_outcome() {
         kazoo.start_acquiring(name).await;
     }
 
-    // Wait until the addresses of all waiters are known. The execution makes the plan again for the audit log, and that plan would differ if an address became known in between.
+    // Wait until the addresses of all waiters are known. The execution makes the plan again for the
+    // audit log, and that plan would differ if an address became known in between.
     let is_complete = |lock: &Lock| {
         lock.waiter_count == 2 && lock.waiters.iter().all(|waiter| waiter.client.is_some())
     };
@@ -246,7 +247,8 @@ async fn item_taken_after_planning_is_not_moved() {
     let plan = console.plan(&requeue_action(&items[0])).await.unwrap();
     assert_eq!(kazoo.take("lq").await, "only");
 
-    // The item is now taken. Either the mirror already shows that and the request is rejected, or the transaction fails.
+    // The item is now taken. Either the mirror already shows that and the request is rejected, or
+    // the transaction fails.
     let taken = match console.execute_plan(&plan, "race").await {
         Ok(executed) => {
             assert_eq!(executed.outcome, Outcome::Refused);
@@ -385,7 +387,8 @@ async fn two_releases_of_one_holder_spare_its_successor() {
         bob.wait_for_plan(&release).await,
     ];
 
-    // Ada's request has verified the holder, and is then delayed for long enough that Bob's could overtake it.
+    // Ada's request has verified the holder, and is then delayed for long enough that Bob's could
+    // overtake it.
     console.arm_failpoint("read_again", 1);
     let overtake = async {
         console.wait_for_failpoint().await;

@@ -205,7 +205,8 @@ async fn open_intents_are_resolved_after_crash() {
         let body = confirmation(&plan.confirm.expected, &format!("killed-{round}"));
         let request = fixture.console.execution_request(&plan.digest, &body);
 
-        // Cut the connection either before the transaction is sent, or after it was committed and before its reply.
+        // Cut the connection either before the transaction is sent, or after it was committed and
+        // before its reply.
         let committed = round % 2 == 1;
         proxy.delay(Duration::from_millis(if committed { 100 } else { 15 }));
 

@@ -1,4 +1,5 @@
-//! Tests that `export`, `import`, `copy`, `diff` and `undo` report anything that they leave out, and accept the same input as ZooKeeper and other tools.
+//! Tests that `export`, `import`, `copy`, `diff` and `undo` report anything that they leave out,
+//! and accept the same input as ZooKeeper and other tools.
 
 use std::path::Path;
 
@@ -15,7 +16,8 @@ use zooscope_protocol::{Action, Bytes, RefusalCode, Zxid};
 
 use crate::moves::{put_all, values};
 
-/// Runs a command, checks its exit code and that its output contains `text`, and returns the output.
+/// Runs a command, checks its exit code and that its output contains `text`, and returns the
+/// output.
 pub(crate) async fn expect(console: &Console, command: &str, code: i32, text: &str) -> String {
     let arguments: Vec<&str> = command.split(' ').collect();
     let (actual, output) =
@@ -97,7 +99,8 @@ async fn incomplete_result_has_its_own_exit_code() {
         .unwrap();
     assert!(format!("{:?}", download.headers()).contains("-incomplete.jsonl.gz"));
 
-    // The move leaves out a znode that has other data in the target, and its undo keeps a znode that was edited afterwards.
+    // The move leaves out a znode that has other data in the target, and its undo keeps a znode
+    // that was edited afterwards.
     put_all(
         &trees.client,
         "",
@@ -144,7 +147,8 @@ async fn incomplete_result_has_its_own_exit_code() {
     )
     .await;
 
-    // The copy cannot write into the held lock in the target. Leaving out a znode that is not a contender makes the copy incomplete.
+    // The copy cannot write into the held lock in the target. Leaving out a znode that is not a
+    // contender makes the copy incomplete.
     let kazoo = fixture.kazoo().await;
     kazoo.hold_lock("holder", "/used/job").await;
     put_all(

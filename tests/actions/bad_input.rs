@@ -199,7 +199,8 @@ async fn invalid_urls_are_refused_with_codes() {
 
     for &(path, status, code) in INVALID_URLS {
         let reply = console.get(path).await;
-        // Invalid UTF-8 is replaced while the query is decoded, and the replacement character is invalid in a path.
+        // Invalid UTF-8 is replaced while the query is decoded, and the replacement character is
+        // invalid in a path.
         assert_eq!(
             (reply.status, reply.error_response().code),
             (status, code),
@@ -482,7 +483,8 @@ fn sample<S: Strategy>(runner: &mut TestRunner, strategy: &S) -> S::Value {
 
 #[tokio::test]
 async fn invalid_parameters_are_refused() {
-    // This test has its own console, because the large request bodies of other tests would add to the memory of a shared one.
+    // This test has its own console, because the large request bodies of other tests would add to
+    // the memory of a shared one.
     let Fixture { console, .. } = &Fixture::start().await;
     let mut runner = TestRunner::deterministic();
     let before = console.resident_kib();

@@ -112,7 +112,8 @@ async fn subtrees_and_files_are_compared_within_rules() {
     let page = "source=/a&path=/b&acl=false&after=1&limit=2";
     assert_eq!(differences(&bob, page).await, for_admin[2..4]);
 
-    // An operator who uploads a file with the correct masked data must not learn from the comparison that it is correct.
+    // An operator who uploads a file with the correct masked data must not learn from the
+    // comparison that it is correct.
     let file = download(&bob, "export?path=/a").await;
     let of_ann = upload(&ann, &file).await.unwrap().id;
     let query = format!("upload={of_ann}&path=/b");

@@ -98,7 +98,8 @@ async fn role_change_ends_session() {
     );
 }
 
-/// Returns the configuration with ann as a viewer. It relies on ann being the first operator in the file.
+/// Returns the configuration with ann as a viewer. It relies on ann being the first operator in the
+/// file.
 fn config_with_ann_as_viewer(before: &str) -> String {
     let viewer = before.replacen("role = 'operator'", "role = 'viewer'", 1);
     assert_ne!(viewer, before);

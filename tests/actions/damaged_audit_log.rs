@@ -139,7 +139,8 @@ async fn log_that_is_deleted_during_a_run_stops_the_actions() {
 async fn log_with_a_damaged_header_can_be_set_aside() {
     let mut console = Console::start(NO_ZOOKEEPER).await;
 
-    // Damage two bytes of SQLite's header in turn: the file format's write version, and the last byte of `user_version`.
+    // Damage two bytes of SQLite's header in turn: the file format's write version, and the last
+    // byte of `user_version`.
     for (offset, byte) in [(18, 9), (63, 0)] {
         add_entries(&console).await;
         console.stop().await;

@@ -98,7 +98,8 @@ async fn create_app(client: &Client) {
         client.delete(&path, None).await.unwrap();
     }
 
-    // This child is created last. Once the mirror shows all children of `/app`, it therefore has the earlier changes too.
+    // This child is created last. Once the mirror shows all children of `/app`, it therefore has
+    // the earlier changes too.
     client
         .create("/app/ephemeral", b"", &EPHEMERAL)
         .await
@@ -359,7 +360,8 @@ async fn export_and_opened_znode_see_hidden_changes_of_leaves() {
     zookeeper::create_children(&owner, "/large", "n", LEAVES, b"").await;
     let console = harness::Console::start_live(&server.connect()).await;
 
-    // The console's background search for hidden changes needs 100 seconds to reach these two leaves.
+    // The console's background search for hidden changes needs 100 seconds to reach these two
+    // leaves.
     let [opened, exported] = [1, 2].map(|back| format!("/large/n{:06}", LEAVES - back));
     let private = harness::private::options(CreateMode::Persistent);
     for leaf in [&opened, &exported] {

@@ -107,7 +107,8 @@ async fn taken_item_is_returned_by_force() {
         "kazoo reports a missing znode: {error}"
     );
 
-    // kazoo's queue object stays stuck on this item. Only a new queue object continues with the next one.
+    // kazoo's queue object stays stuck on this item. Only a new queue object continues with the
+    // next one.
     let release = json!({"do": "give_back", "object": "new"});
     assert!(kazoo.try_command(release).await.is_err());
     assert_eq!(kazoo.take("new").await, "first");
@@ -276,7 +277,8 @@ async fn item_with_partly_visible_acl_is_not_moved() {
     kazoo.put("q", "two").await;
 
     let item = console.wait_for_items("/owned/queue", 2).await.remove(0);
-    // ZooKeeper shows the id of `app` as `digest:app:x`, because the console may not administer the znode.
+    // ZooKeeper shows the id of `app` as `digest:app:x`, because the console may not administer the
+    // znode.
     let acl = [
         Acl::new(
             Permission::ALL,

@@ -106,7 +106,8 @@ async fn approved_job_runs_once_with_its_reason_and_ticket() {
     assert_eq!(eve.wait_for_job_end(&request.id, TIMEOUT).await.done, 60);
     assert!(count_items(&client, &["/two/queue"]).await.is_empty());
 
-    // A request with the same idempotency key returns the same job. Another key would need a new approval.
+    // A request with the same idempotency key returns the same job. Another key would need a new
+    // approval.
     let repeated = eve.start_job(&plan.digest, &body).await.unwrap();
     assert_eq!(
         (repeated.began, repeated.state),

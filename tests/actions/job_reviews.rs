@@ -1,4 +1,5 @@
-//! Tests that the plan of a transfer shows what will be written and what can be undone, and shows each user only what the policy allows.
+//! Tests that the plan of a transfer shows what will be written and what can be undone, and shows
+//! each user only what the policy allows.
 
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
@@ -20,7 +21,8 @@ const RULES: &str = "[[policy]]\npath = '/**'\nallow = { operator = ['create', '
                      [[policy]]\npath = '/two/t/private/**'\ndeny = { operator = ['view'], viewer = ['view'] }\n\
                      [[mask]]\npath = '/*/t/pin*'\nunless = 'admin'\n";
 
-/// Returns the data that the job will write to `path`, as this user may see it, and whether that change is outdated.
+/// Returns the data that the job will write to `path`, as this user may see it, and whether that
+/// change is outdated.
 async fn reviewed(user: &ApiClient, id: &str, path: &str) -> (Option<String>, bool) {
     let url = format!("/clusters/test/plans/{id}");
     let changes: PlannedChanges = user.get_json(&format!("{url}/changes")).await;
@@ -92,7 +94,8 @@ async fn approver_sees_the_data_that_the_job_holds() {
         ["/limit=10", "/name=shop"]
     );
 
-    // The data of an import comes from a file that another user has uploaded. The data of an undo comes from the audit log.
+    // The data of an import comes from a file that another user has uploaded. The data of an undo
+    // comes from the audit log.
     let upload = ann.upload(ann.export("test", "/team/draft").await).await;
     let review = ann
         .review(&import(
@@ -354,7 +357,8 @@ async fn one_user_cannot_use_up_comparisons_or_exports() {
     zookeeper::create_children(&client, "/wide", "n", 10_000, b"").await;
     put(&client, "/small", b"").await;
 
-    // A page of a comparison keeps only the paths on that page in memory, whereas a plan would keep all paths.
+    // A page of a comparison keeps only the paths on that page in memory, whereas a plan would keep
+    // all paths.
     let long = format!("/{}", "a".repeat(4_000));
     let compare = async |path: &str| {
         let url = format!("/clusters/test/compare?source=/wide&path={path}");

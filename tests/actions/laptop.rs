@@ -1,4 +1,5 @@
-//! Tests of starting the console in a terminal: opening the browser, the default data folder, SSH sessions, and a second start.
+//! Tests of starting the console in a terminal: opening the browser, the default data folder, SSH
+//! sessions, and a second start.
 
 use std::fs;
 use std::net::TcpListener;
@@ -125,7 +126,8 @@ async fn service_opens_nothing_and_fails_the_second_time() {
 
 #[tokio::test]
 async fn key_reaches_the_browser_in_a_private_file() {
-    // Under WSL, as on macOS and Windows, even the user who started the console needs the one-time key.
+    // Under WSL, as on macOS and Windows, even the user who started the console needs the one-time
+    // key.
     for (name, value) in [
         ("ZOOSCOPE__AUTH__MODE", "key"),
         ("WSL_DISTRO_NAME", "Debian"),
@@ -229,7 +231,8 @@ async fn second_start_opens_only_the_same_console() {
         "{output}"
     );
 
-    // The second start has the same settings, so it finds the running console. It does not matter where a value comes from, or whether a default is written out.
+    // The second start has the same settings, so it finds the running console. It does not matter
+    // where a value comes from, or whether a default is written out.
     let second = laptop.start_with("--listen 127.0.0.1:0", |command| {
         command
             .env("ZOOSCOPE_ZOOKEEPER", "test=127.0.0.1:1")
@@ -291,7 +294,8 @@ async fn second_start_compares_with_the_settings_in_force() {
     console.wait_for_log("configuration reloaded", 1).await;
     assert_found(start(), &console.url("")).await;
 
-    // This change takes effect only after a restart, so the running console still differs from the file.
+    // This change takes effect only after a restart, so the running console still differs from the
+    // file.
     console.reload_config(&config(4));
     console.wait_for_log("configuration reloaded", 2).await;
     assert_refused(start(), "(`history.keep_days`)").await;

@@ -88,7 +88,8 @@ async fn check_commands(console: &Console, client: &Client, file: &Path) {
     .await;
     assert!(!output.contains("/logs/2"), "{output}");
 
-    // The znodes below `logs` are not treated as surplus in the target, whether the source is a file or a cluster.
+    // The znodes below `logs` are not treated as surplus in the target, whether the source is a
+    // file or a cluster.
     for source in [format!("import {file}"), "copy /shop/a".to_owned()] {
         put_all(client, "/full", &["/surplus=old"]).await;
         let command = format!("{source} /full --delete-surplus --reason test --confirm full");
@@ -111,7 +112,8 @@ async fn check_refusals(console: &Console) {
         transfer("move", "/shop/a", "/moved", json!({})),
         transfer("copy", "/shop/a/logs/1", "/copied", json!({})),
         transfer("copy", "/full", "/shop/a/logs/1", json!({})),
-        // This copy has nothing to write. It is still refused, because the target would not match the source.
+        // This copy has nothing to write. It is still refused, because the target would not match
+        // the source.
         transfer("copy", "/shop/a", "/full", json!({})),
     ] {
         let code = refusal(console, &request).await;
@@ -123,7 +125,8 @@ async fn check_refusals(console: &Console) {
     assert_eq!(code, RefusalCode::LeftOut);
 }
 
-/// Checks moves whose target contains the root of a left-out subtree. The children of `logs` stay at the source, whether or not that root already exists in the target.
+/// Checks moves whose target contains the root of a left-out subtree. The children of `logs` stay
+/// at the source, whether or not that root already exists in the target.
 async fn check_moves_into_a_top(console: &Console, client: &Client) {
     for target in ["/shop/a", "/shop/new"] {
         put_all(client, "/full", &["/config=1"]).await;
@@ -140,7 +143,8 @@ async fn check_moves_into_a_top(console: &Console, client: &Client) {
     }
 }
 
-/// Checks a subtree that can be recognised as Kafka's only by `brokers/ids`, which the console leaves out.
+/// Checks a subtree that can be recognised as Kafka's only by `brokers/ids`, which the console
+/// leaves out.
 async fn check_kafka(connect: &str) {
     let config = users_config(&USERS) + &config(connect, PATTERNS);
     let console = Console::start_configured(&config).await;

@@ -1,4 +1,5 @@
-//! `make test-actions`: plans, approvals, jobs, undo, the audit log and the command line, with one ZooKeeper server and kazoo.
+//! `make test-actions`: plans, approvals, jobs, undo, the audit log and the command line, with one
+//! ZooKeeper server and kazoo.
 
 mod acls;
 mod actions;

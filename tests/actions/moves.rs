@@ -1,4 +1,5 @@
-//! Tests that a copy or a move does not rely on its plan alone. While it runs, it checks its sources, the ensemble, and that each znode has a copy before it is deleted.
+//! Tests that a copy or a move does not rely on its plan alone. While it runs, it checks its
+//! sources, the ensemble, and that each znode has a copy before it is deleted.
 
 use harness::console::CLUSTER;
 use harness::operation::{Review, assert_copies_see_writes, transfer, transfer_from_other};
@@ -233,7 +234,8 @@ async fn move_between_clusters_reports_what_clients_did() {
     }
     assert!(reason(&progress, "/app/unwanted").contains("its copy was changed or deleted"));
 
-    // A move that only deletes its source is listed in the cluster of its target, and is undone there.
+    // A move that only deletes its source is listed in the cluster of its target, and is undone
+    // there.
     put_all(source, "/twice", &["/a=1"]).await;
     console
         .perform(&transfer_from_other("copy", "/twice", "/twice"))
@@ -270,7 +272,8 @@ async fn deletion_checks_its_copy_in_the_transaction() {
         .await;
     put_all(&client, "/to", &["/acl=edited"]).await;
 
-    // Pause the job in its second transaction, after it has read the copies of the znodes that it will delete.
+    // Pause the job in its second transaction, after it has read the copies of the znodes that it
+    // will delete.
     console.arm_failpoint("read_again", 2);
     start(console, &review).await;
     console.wait_for_failpoint().await;
@@ -337,7 +340,8 @@ async fn second_name_of_an_ensemble_is_recognized() {
         ["/zookeeper=zk1:2181", "/zookeeper/child=2"]
     );
 
-    // While a job runs, no other job may start on its znodes, even through the other cluster name of the same ensemble.
+    // While a job runs, no other job may start on its znodes, even through the other cluster name
+    // of the same ensemble.
     put_all(&client, "/jail", &["/a/x=1", "/b/x=1", "/c/x=1"]).await;
     let running = console
         .review(&transfer("move", "/a", "/b", json!({})))
@@ -360,7 +364,8 @@ async fn second_name_of_an_ensemble_is_recognized() {
     console.run(&elsewhere).await;
     console.disarm_failpoint();
 
-    // Once the first job has ended, the second one may start. It finds no copy, so it changes nothing.
+    // Once the first job has ended, the second one may start. It finds no copy, so it changes
+    // nothing.
     console.wait_for_job(&running.digest).await;
     assert_eq!(finish(&console, &back).await.done, 0);
     assert_eq!(values(&client, "/jail/b").await, ["/x=1"]);
@@ -447,7 +452,8 @@ async fn undo_does_not_destroy_the_last_copy_unannounced() {
             .has_warning(WarningCode::OriginalsGone)
     );
 
-    // The held lock stays at the source. An undo never creates znodes inside such a lock, so none is promised if the move takes a znode out of it.
+    // The held lock stays at the source. An undo never creates znodes inside such a lock, so none
+    // is promised if the move takes a znode out of it.
     let kazoo = fixture.kazoo().await;
     kazoo.hold_lock("holder", "/app/job").await;
     put_all(&client, "/app", &["/other=1"]).await;

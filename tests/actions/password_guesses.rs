@@ -1,4 +1,5 @@
-//! Tests that plans cannot be used to try out more than a few guesses of the console's ZooKeeper password.
+//! Tests that plans cannot be used to try out more than a few guesses of the console's ZooKeeper
+//! password.
 
 use harness::exact_tree::{ALL, ExactZnode, TreeClient, anyone, digest_entry, exact_tree};
 use harness::operation::{import, transfer};

@@ -95,7 +95,8 @@ async fn plan_is_bound_to_user_and_executed_once() {
     let again = ann.execute_plan(&plan, "ticket-2").await.unwrap();
     assert_eq!(again.audit_id, done.audit_id);
 
-    // Another user cannot get the outcome by repeating the idempotency key: for that user the plan is unknown.
+    // Another user cannot get the outcome by repeating the idempotency key: for that user the plan
+    // is unknown.
     assert_eq!(
         eve.execute_plan(&plan, "ticket-2").await.unwrap_err().code,
         RefusalCode::UnknownPlan
@@ -245,7 +246,8 @@ async fn item_changed_before_transaction_is_kept() {
     create_items(&client, "/changed/queue", "item", 5).await;
 
     let items = console.wait_for_items("/changed/queue", 5).await;
-    // Change the znode at three moments of the execution: before it is read, after it is read, and right before the transaction.
+    // Change the znode at three moments of the execution: before it is read, after it is read, and
+    // right before the transaction.
     let changes = [
         ("intent", true),
         ("intent", false),

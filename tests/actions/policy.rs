@@ -516,7 +516,8 @@ async fn restore_can_require_approval() {
         .execute_action(&Action::Delete(Target::from(&items[0])))
         .await;
 
-    // The policy of the deleted paths allows the restore, although the action `restore` itself names no path.
+    // The policy of the deleted paths allows the restore, although the action `restore` itself
+    // names no path.
     let restore = Action::Restore(Restore {
         audit_id: deleted.audit_id,
     });

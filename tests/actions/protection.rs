@@ -1,4 +1,5 @@
-//! The refusal for a protected znode suggests a configuration that lifts the protection. Tests that this advice works, and lifts no other protection.
+//! The refusal for a protected znode suggests a configuration that lifts the protection. Tests that
+//! this advice works, and lifts no other protection.
 
 use harness::operation::transfer;
 use harness::zookeeper::{self, options, put};
@@ -100,7 +101,8 @@ async fn advised_rules_allow_the_action_and_no_other() {
         console.run(&review).await;
     }
 
-    // After the copy, an application starts to use the parent of the copied znode. The undo is then refused until the advice is followed.
+    // After the copy, an application starts to use the parent of the copied znode. The undo is then
+    // refused until the advice is followed.
     put(&client, "/late", b"").await;
     let copy = transfer("copy", "/live/kept/config", "/late/copy", json!({}));
     let undo = console.perform(&copy).await;

@@ -52,7 +52,8 @@ async fn selection_follows_the_rules_of_each_path() {
         put(&client, path, b"canary").await;
     }
 
-    // The file contains each selected znode once. It contains neither their siblings nor masked data.
+    // The file contains each selected znode once. It contains neither their siblings nor masked
+    // data.
     let file = export(&ann, &["/jobs/b", "/app/a/child", "/app/a", "/app/masked"]).await;
     let lines = znode_lines(&file);
     let path = |line: &String| serde_json::from_str::<Value>(line).unwrap()["path"].clone();

@@ -267,7 +267,8 @@ async fn masked_and_hidden_znodes_are_never_exposed() {
         assert!(ann.try_review(&request).await.is_err(), "{source}");
     }
 
-    // An operator cannot replace or delete the masked and hidden znodes by copying over them either.
+    // An operator cannot replace or delete the masked and hidden znodes by copying over them
+    // either.
     let other = exact_tree([
         ("", ExactZnode::null()),
         ("/masked", ExactZnode::new("guess")),

@@ -1,4 +1,5 @@
-//! Tests that a plan promises an undo only if one is possible, and that the undo restores the earlier state.
+//! Tests that a plan promises an undo only if one is possible, and that the undo restores the
+//! earlier state.
 
 use harness::exact_tree::{
     ALL, ExactTree, ExactZnode, OWNER, TreeClient, anyone, assert_continues, assert_identical,

@@ -57,7 +57,8 @@ async fn only_an_admin_deletes_the_planned_unreadable_leaf() {
     let masked = operator.plan(&delete("/app/masked").await).await.unwrap();
     assert!(masked.work.unreadable_znode().is_none() && !masked.rules_out_undo());
 
-    // The znode is recreated after the review, and then after the console has planned again for the execution.
+    // The znode is recreated after the review, and then after the console has planned again for the
+    // execution.
     let leaf = delete("/app/leaf").await;
     let recreate = async || {
         let options = private::options(CreateMode::Persistent);

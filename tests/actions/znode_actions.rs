@@ -252,7 +252,8 @@ async fn check_undo_of_creations(fixture: &Fixture) {
         assert_eq!(code, RefusalCode::Changed, "{changed:?}");
     }
 
-    // The znode is created first, and Kafka takes over the subtree afterwards. From then on the undo is refused.
+    // The znode is created first, and Kafka takes over the subtree afterwards. From then on the
+    // undo is refused.
     let protected = execute("/kafka/brokers/topics/orders", CreateMode::Persistent).await;
     assert!(console.plan(&restore(&protected)).await.is_ok());
     zookeeper::put(&client, "/kafka/controller_epoch", b"1").await;

@@ -25,7 +25,8 @@ struct Shell {
 }
 
 impl Shell {
-    /// Builds the command that runs a shell line. The line runs as an administrator, unless it sets another `ZOOSCOPE_TOKEN`.
+    /// Builds the command that runs a shell line. The line runs as an administrator, unless it sets
+    /// another `ZOOSCOPE_TOKEN`.
     fn command(&self, program: &str, option: &str, line: &str) -> Command {
         let line = line.replace("zooscope ", &format!("'{}' ", binary().display()));
 
@@ -39,7 +40,8 @@ impl Shell {
         command
     }
 
-    /// Runs a shell line, checks its exit code and that its output contains `text`, and returns the output.
+    /// Runs a shell line, checks its exit code and that its output contains `text`, and returns the
+    /// output.
     async fn expect(&self, line: &str, code: i32, text: &str) -> String {
         let mut command = self.command("sh", "-c", line);
         let output = timeout(TIMEOUT, command.stdin(Stdio::null()).output()).await;
@@ -54,7 +56,8 @@ impl Shell {
         printed
     }
 
-    /// Runs the line in a terminal, and awaits `meanwhile` before it answers. Returns the exit code and the screen up to the question.
+    /// Runs the line in a terminal, and awaits `meanwhile` before it answers. Returns the exit code
+    /// and the screen up to the question.
     async fn answer(
         &self,
         line: &str,

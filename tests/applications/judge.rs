@@ -1,4 +1,5 @@
-//! Samples the console's problems and findings, and scores them against the real state of an application.
+//! Samples the console's problems and findings, and scores them against the real state of an
+//! application.
 //!
 //! The samples are read as plain JSON, as a monitoring system would read them.
 
@@ -17,7 +18,8 @@ use tokio_util::task::AbortOnDropHandle;
 use crate::score::Score;
 
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(500);
-/// How long to wait for the problem of a fault. This is more than twice the longest threshold of any fault.
+/// How long to wait for the problem of a fault. This is more than twice the longest threshold of
+/// any fault.
 const VERDICT_TIMEOUT: Duration = Duration::from_secs(70);
 
 /// Scores one application. A trial is about the znodes whose paths contain its `scope`.
@@ -69,7 +71,8 @@ impl Judge {
         }
     }
 
-    /// Waits until the console was sampled for `duration`. Time in which the console is not live does not count, because its samples prove nothing.
+    /// Waits until the console was sampled for `duration`. Time in which the console is not live
+    /// does not count, because its samples prove nothing.
     pub(crate) async fn observe(&self, duration: Duration) {
         let mut samples = self.new_samples();
         for _ in 0..duration.as_millis() / SAMPLE_INTERVAL.as_millis() {
@@ -78,7 +81,8 @@ impl Judge {
         }
     }
 
-    /// Runs `work`, and scores every alarm during it as a false alarm. `work` must assert that the application is healthy.
+    /// Runs `work`, and scores every alarm during it as a false alarm. `work` must assert that the
+    /// application is healthy.
     pub(crate) async fn expect_silence(&self, trial: &str, scope: &str, work: impl Future) {
         self.expect_at_most(trial, scope, &[], work).await;
     }
@@ -116,7 +120,8 @@ impl Judge {
         self.record_healthy(trial, &remaining.unwrap_or_default());
     }
 
-    /// Waits for the problem that `verdict` describes, and scores the result. The caller must have asserted that the application really has the fault.
+    /// Waits for the problem that `verdict` describes, and scores the result. The caller must have
+    /// asserted that the application really has the fault.
     pub(crate) async fn expect_problem(&self, trial: &str, scope: &str, verdict: Verdict) {
         let has_verdict = |alarms: &[Alarm]| alarms.iter().any(|alarm| alarm.matches(verdict));
         let result = self.wait_for(scope, has_verdict).await;
@@ -136,7 +141,8 @@ impl Judge {
         assert!(score.is_perfect(), "{score}");
     }
 
-    /// Waits until the alarms in `scope` pass `check`. On a timeout, the error lists the alarms of the last sample.
+    /// Waits until the alarms in `scope` pass `check`. On a timeout, the error lists the alarms of
+    /// the last sample.
     async fn wait_for(
         &self,
         scope: &str,

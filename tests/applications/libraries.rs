@@ -1,4 +1,5 @@
-//! The locks and elections of kazoo, Curator and Spring Integration. All trials of a library run at the same time.
+//! The locks and elections of kazoo, Curator and Spring Integration. All trials of a library run at
+//! the same time.
 
 use std::time::Duration;
 
@@ -20,7 +21,8 @@ const LONG_HOLD: Duration = Duration::from_secs(4);
 const SHORT_HOLD_COUNT: usize = 12;
 const FLAPPING_TERM_COUNT: usize = 14;
 
-/// The verdict that is correct for both a stuck lock and a healthy election, if the console has no evidence to tell them apart.
+/// The verdict that is correct for both a stuck lock and a healthy election, if the console has no
+/// evidence to tell them apart.
 const UNDECIDED: Verdict = Verdict {
     code: "held_long_or_election",
     severity: Some("warn"),
@@ -36,7 +38,8 @@ const DEADLOCK: Verdict = Verdict {
     ..Verdict::of("deadlock")
 };
 
-/// A client library under test. The `…_kind` fields name recipes as the library's peer process knows them.
+/// A client library under test. The `…_kind` fields name recipes as the library's peer process
+/// knows them.
 struct Library {
     name: &'static str,
     lock_kind: &'static str,
@@ -191,7 +194,8 @@ impl Trials {
             self.assert_holds(&leader, &[&standby]).await;
         };
 
-        // The finding `waiting_long` is accepted too, because it is only a detail of the same problem.
+        // The finding `waiting_long` is accepted too, because it is only a detail of the same
+        // problem.
         let warnings = [UNDECIDED.code, "waiting_long"];
         self.judge
             .expect_at_most("election without evidence", path, &warnings, work)
@@ -374,7 +378,8 @@ impl Trials {
         self.judge.expect_all_clear(&trial, &path).await;
     }
 
-    /// Starts a holder that never releases the lock, and one client that waits for it. Returns the holder.
+    /// Starts a holder that never releases the lock, and one client that waits for it. Returns the
+    /// holder.
     async fn hang(&self, trial: &str, path: &str, verdict: Verdict) -> String {
         let [holder, waiter] = self.line_up(self.library.lock_kind, path).await;
 
@@ -440,7 +445,8 @@ impl Trials {
         line
     }
 
-    /// Two new clients each hold one path and wait for the other. Returns the holder and the waiter of each path.
+    /// Two new clients each hold one path and wait for the other. Returns the holder and the waiter
+    /// of each path.
     async fn cross(&self, kind: &str, prefix: &str) -> [[String; 2]; 2] {
         let [first, second] = self.connect(prefix).await;
         let east = format!("{prefix}-east");

@@ -1,5 +1,6 @@
-//! `make test-applications`: real applications run beside the console, healthy and with faults. Their own answers are the truth, and each
-//! test prints the console's false alarms and missed faults.
+//! `make test-applications`: real applications run beside the console, healthy and with faults.
+//! Their own answers are the truth, and each test prints the console's false alarms and missed
+//! faults.
 
 mod judge;
 mod libraries;

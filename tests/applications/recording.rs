@@ -1,6 +1,7 @@
 //! Reads the recordings that `runs/lab.py` writes, and replays them through the model.
 //!
-//! A recording has one JSON object per line: a header, then the changes of each second, and each trial when it has ended.
+//! A recording has one JSON object per line: a header, then the changes of each second, and each
+//! trial when it has ended.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -45,7 +46,8 @@ struct ShortThresholds {
     abandoned_s: u64,
 }
 
-/// One trial of a run: its period, in milliseconds since 1970, and the state that the application itself reported at the end of it.
+/// One trial of a run: its period, in milliseconds since 1970, and the state that the application
+/// itself reported at the end of it.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Trial {
@@ -53,7 +55,8 @@ pub(crate) struct Trial {
     pub(crate) name: String,
     pub(crate) from: i64,
     pub(crate) to: i64,
-    /// The code of the problem that the trial's fault must open. `None` if the application is healthy.
+    /// The code of the problem that the trial's fault must open. `None` if the application is
+    /// healthy.
     pub(crate) problem: Option<String>,
     /// A text that the problem must mention.
     pub(crate) names: Option<String>,
@@ -137,7 +140,8 @@ impl Recording {
         self.header.thresholds.parse()
     }
 
-    /// Replays the recording. Calls `visit` with the revision of each second, and with the revision at the end of each trial.
+    /// Replays the recording. Calls `visit` with the revision of each second, and with the revision
+    /// at the end of each trial.
     pub(crate) fn replay(&self, visit: impl FnMut(&Revision)) {
         let end = self.trials.iter().map(|trial| trial.to).max().unwrap();
         self.replay_period(self.frames[0].at..=end, visit);
@@ -225,7 +229,8 @@ impl Frame {
 }
 
 impl ServerAnswers {
-    /// Builds a session report with the watches of all locks. A real console asks for the watches of a lock only when it has a reason to.
+    /// Builds a session report with the watches of all locks. A real console asks for the watches
+    /// of a lock only when it has a reason to.
     fn report(&self, revision: &Revision, at: Timestamp) -> SessionReport {
         let reported = self
             .clients

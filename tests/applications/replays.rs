@@ -36,7 +36,8 @@ fn problems(revision: &Revision) -> Vec<Finding> {
         .collect()
 }
 
-/// Returns the revision of a console with default thresholds that has watched only this unchanging tree for `seconds`.
+/// Returns the revision of a console with default thresholds that has watched only this unchanging
+/// tree for `seconds`.
 fn watched(tree: Tree, since: i64, seconds: i64) -> Revision {
     let first = live_revision(tree, Timestamp(since), Thresholds::default());
     let times = [since, since + seconds * 1_000].map(Timestamp);
@@ -49,7 +50,8 @@ fn at_end_of(recording: &Recording, trial: &Trial) -> Revision {
     watched(recording.tree_after(trial), trial.to, 1)
 }
 
-/// Copies the znodes below `from` to below `to`. `session_offset` keeps the sessions of different servers apart.
+/// Copies the znodes below `from` to below `to`. `session_offset` keeps the sessions of different
+/// servers apart.
 fn copy(source: &Tree, from: &ZnodePath, target: &mut Tree, to: &ZnodePath, session_offset: i64) {
     for (path, znode) in source.subtree(from).skip(1) {
         let mut names = path.segments().skip(from.depth());
@@ -93,7 +95,8 @@ fn scores(answers_to: impl Fn(&Recording) -> Vec<Answer>) -> Vec<(String, Score)
     scores
 }
 
-/// Asserts that there is no false alarm, and that exactly these trials are missed, each as `recording: trial`.
+/// Asserts that there is no false alarm, and that exactly these trials are missed, each as
+/// `recording: trial`.
 fn assert_misses(scores: &[(String, Score)], expected: &[&str]) {
     let mut missed = Vec::new();
     for (name, score) in scores {
@@ -129,12 +132,14 @@ fn recordings_have_a_perfect_score() {
 /// Each trial gets a console of its own, which starts when the fault is already there.
 #[test]
 fn late_console_finds_the_faults_that_go_on() {
-    /// How long each console watches its fault. A run waits at least 30 seconds after it has caused a fault.
+    /// How long each console watches its fault. A run waits at least 30 seconds after it has caused
+    /// a fault.
     const WATCHED_MS: i64 = 25_000;
     const MISSED: &[&str] = &[
         // The console has seen fewer than ten terms of leadership.
         "hdfs: lock deleted again and again",
-        // ZooKeeper has removed the containers of the earlier holds, so the problem stays a mere warning.
+        // ZooKeeper has removed the containers of the earlier holds, so the problem stays a mere
+        // warning.
         "spring-integration: stuck lock",
     ];
 
@@ -152,7 +157,8 @@ fn late_console_finds_the_faults_that_go_on() {
     assert_misses(&scores, MISSED);
 }
 
-/// Each answer comes from a new console that has only scanned the tree, as in `zooscope problems` without a console.
+/// Each answer comes from a new console that has only scanned the tree, as in `zooscope problems`
+/// without a console.
 #[test]
 fn first_look_finds_the_faults_that_the_tree_dates() {
     const MISSED: &[&str] = &[
@@ -163,10 +169,12 @@ fn first_look_finds_the_faults_that_the_tree_dates() {
         "hbase: all masters killed",
         "patroni: the only replica lags too far",
         "solr: only replica killed",
-        // Each later write replaces the one before it, so the tree has no write that is old enough to date the fault.
+        // Each later write replaces the one before it, so the tree has no write that is old enough
+        // to date the fault.
         "elasticjob: shard of a dead instance",
         "storm: no Nimbus left",
-        // The console's clock may be ahead, so it must see for itself that the controller has stopped writing.
+        // The console's clock may be ahead, so it must see for itself that the controller has
+        // stopped writing.
         "kafka-migration: controller killed",
         // The tree shows only the last attempt or term.
         "hdfs: fencing fails",
@@ -174,7 +182,8 @@ fn first_look_finds_the_faults_that_the_tree_dates() {
         "patroni: the replica cannot start",
         // The two leaders keep replacing each other's znodes.
         "flink: leader's latch deleted",
-        // ZooKeeper has removed the containers of the earlier holds, so the problem stays a mere warning.
+        // ZooKeeper has removed the containers of the earlier holds, so the problem stays a mere
+        // warning.
         "spring-integration: stuck lock",
     ];
 

@@ -1,4 +1,5 @@
-//! Runs each script of `runs/` beside a live console. With `ZOOSCOPE_RECORD=1`, the run replaces the script's recording.
+//! Runs each script of `runs/` beside a live console. With `ZOOSCOPE_RECORD=1`, the run replaces
+//! the script's recording.
 
 use std::fs;
 use std::path::Path;

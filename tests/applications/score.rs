@@ -1,4 +1,5 @@
-//! Scores the console's answers against the trials of a run. The answers are those of a live console, or those of a replay.
+//! Scores the console's answers against the trials of a run. The answers are those of a live
+//! console, or those of a replay.
 
 use std::fmt::{self, Display};
 
@@ -24,7 +25,8 @@ pub(crate) struct Score {
     pub(crate) faulty_trials: usize,
     pub(crate) false_alarms: Vec<String>,
     pub(crate) missed_faults: Vec<String>,
-    /// The leaders, members and holders that the application reported, but the console did not show.
+    /// The leaders, members and holders that the application reported, but the console did not
+    /// show.
     pub(crate) wrong_names: Vec<String>,
 }
 
@@ -66,7 +68,8 @@ impl Score {
             .extend(first.map(|problem| describe(trial, problem)));
     }
 
-    /// Scores a trial with a fault. Exactly one problem is expected: a second problem for the same fault counts as a false alarm.
+    /// Scores a trial with a fault. Exactly one problem is expected: a second problem for the same
+    /// fault counts as a false alarm.
     fn add_fault(&mut self, trial: &Trial, code: &str, answer: &Answer) {
         self.faulty_trials += 1;
 

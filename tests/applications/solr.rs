@@ -1,4 +1,5 @@
-//! Runs two SolrCloud nodes beside a console with default thresholds, and compares the console with Solr's Collections API.
+//! Runs two SolrCloud nodes beside a console with default thresholds, and compares the console with
+//! Solr's Collections API.
 
 use std::time::Duration;
 
@@ -17,7 +18,8 @@ const SHARDS: [&str; 2] = ["shard1", "shard2"];
 
 /// Solr is slow to start and to recover on a busy machine.
 const SOLR_TIMEOUT: Duration = Duration::from_secs(120);
-/// How long a healthy state is observed. This is longer than the console waits before it reports a standby or a published leader.
+/// How long a healthy state is observed. This is longer than the console waits before it reports a
+/// standby or a published leader.
 const OBSERVATION: Duration = Duration::from_secs(35);
 
 #[tokio::test]
@@ -179,7 +181,8 @@ impl Solr {
         self.peer.command(json!({"do": verb, "port": port})).await;
     }
 
-    /// Waits until Solr reports the health as green: each shard has a leader, and all its replicas are active.
+    /// Waits until Solr reports the health as green: each shard has a leader, and all its replicas
+    /// are active.
     async fn wait_until_healthy(&self) {
         for node in self.nodes {
             eventually("Solr reports green", SOLR_TIMEOUT, async || {
@@ -202,7 +205,8 @@ impl Node {
         format!("127.0.0.1:{}_solr", self.0)
     }
 
-    /// Calls the Collections API. `action` is the name of the action, followed by its query parameters. The error contains Solr's response.
+    /// Calls the Collections API. `action` is the name of the action, followed by its query
+    /// parameters. The error contains Solr's response.
     async fn admin(self, action: &str) -> Result<Value, String> {
         let url = format!(
             "http://127.0.0.1:{}/solr/admin/collections?action={action}",

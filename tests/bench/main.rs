@@ -1,4 +1,5 @@
-//! `make bench`: measures the console and compares each figure with a reference from the same run. See README.md.
+//! `make bench`: measures the console and compares each figure with a reference from the same run.
+//! See README.md.
 
 mod rows;
 mod table;

@@ -58,7 +58,8 @@ pub(crate) const ROWS: &[&str] = &[
     "impact",
     "memory",
 ];
-/// The argument that makes this program only read a tree and exit. That run is the reference for the console's scan.
+/// The argument that makes this program only read a tree and exit. That run is the reference for
+/// the console's scan.
 pub(crate) const WALK_COMMAND: &str = "walk-a-tree";
 
 const NO_MEMORY_REPORT: &str = "the operating system does not report memory";
@@ -97,7 +98,8 @@ pub(crate) async fn measure(selected: &[String]) -> Vec<Row> {
     ];
     measurements.retain(|(name, _)| is_selected(name));
 
-    // These rows share one large tree. If it cannot be created, the failure is reported under the first selected row.
+    // These rows share one large tree. If it cannot be created, the failure is reported under the
+    // first selected row.
     let tree_rows = ["scan", "rescan", "search", "compare", "impact", "memory"];
     if let Some(first) = tree_rows.into_iter().find(|&name| is_selected(name)) {
         measurements.push((first, tree::large_tree(is_selected).boxed_local()));
@@ -115,7 +117,8 @@ pub(crate) async fn measure(selected: &[String]) -> Vec<Row> {
     rows
 }
 
-/// Runs one measurement. An error or a panic becomes a row that has missed its target, so that the other measurements still run.
+/// Runs one measurement. An error or a panic becomes a row that has missed its target, so that the
+/// other measurements still run.
 async fn rows_or_failure(
     name: &'static str,
     measurement: impl Future<Output = Outcome>,

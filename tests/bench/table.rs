@@ -141,7 +141,9 @@ impl Tables {
         }
     }
 
-    /// Keeps the rows that this run did not measure. `earlier` is the output of an earlier [`Self::markdown`], and its lines are added unless their argument is `selected`. `order` lists all arguments in the order of the table.
+    /// Keeps the rows that this run did not measure. `earlier` is the output of an earlier
+    /// [`Self::markdown`], and its lines are added unless their argument is `selected`. `order`
+    /// lists all arguments in the order of the table.
     pub(crate) fn merge(&mut self, earlier: &str, selected: &[String], order: &[&str]) {
         let (introduction, tables) = earlier.split_once(GOALS_HEADING).unwrap_or_default();
         let (goals, limits) = tables.split_once(LIMITS_HEADING).unwrap_or_default();
@@ -208,7 +210,8 @@ pub(crate) fn plain(rows: &[Row]) -> String {
     })
 }
 
-/// Replaces the text between the [`MARKERS`] of a file. `replace` gets the current text, and returns the new one.
+/// Replaces the text between the [`MARKERS`] of a file. `replace` gets the current text, and
+/// returns the new one.
 pub(crate) fn replace_between_markers(
     file: &Path,
     replace: impl FnOnce(&str) -> String,

@@ -31,7 +31,8 @@ const FIND_CLIPPED: &str = "
             && style.textOverflow !== 'ellipsis';
     }).map(element => element.outerHTML.slice(0, 200));";
 
-/// A script that finds texts and tooltips with unrendered backticks, also inside closed `details` elements. It skips data and code, which may contain backticks.
+/// A script that finds texts and tooltips with unrendered backticks, also inside closed `details`
+/// elements. It skips data and code, which may contain backticks.
 const FIND_BACKTICKS: &str = "
     const texts = element => [
         ...[...element.childNodes].filter(node => node.nodeType === Node.TEXT_NODE).map(node => node.data),
@@ -129,7 +130,8 @@ async fn every_screen_fits_and_is_accessible() {
     browser.close().await;
 }
 
-/// Checks the current page in every width and colour scheme. Defects fail the test when it closes the browser.
+/// Checks the current page in every width and colour scheme. Defects fail the test when it closes
+/// the browser.
 pub(crate) async fn check_appearance(browser: &Browser, name: &str) {
     for width in SCREEN_WIDTHS {
         let report = |defect: &str, found: Vec<String>| {
@@ -177,7 +179,8 @@ pub(crate) async fn check_appearance(browser: &Browser, name: &str) {
     browser.set_width(SCREEN_WIDTHS[0]).await;
 }
 
-/// Shows that the check can fail: a narrow element breaks a word and a duration, a wide one does not.
+/// Shows that the check can fail: a narrow element breaks a word and a duration, a wide one does
+/// not.
 async fn check_search_for_broken_words(browser: &Browser) {
     const ADD: &str =
         "const sample = document.querySelector('main').appendChild(document.createElement('p'));

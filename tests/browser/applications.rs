@@ -1,4 +1,5 @@
-//! Tests of the Applications page, and of the overview of a ZooKeeper that only known applications use.
+//! Tests of the Applications page, and of the overview of a ZooKeeper that only known applications
+//! use.
 
 use harness::Fixture;
 use harness::browser::Browser;

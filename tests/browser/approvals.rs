@@ -25,7 +25,8 @@ const PROGRESS: &str = "[data-testid=job-progress]";
 async fn open_two_browsers(console: &Console, approver: &str) -> (Browser, Browser) {
     let ann = Browser::start().await;
     let other = Browser::start().await;
-    // An approval card reloads its plan when the znodes change. If the execution caused that change, the plan no longer exists and the request fails.
+    // An approval card reloads its plan when the znodes change. If the execution caused that
+    // change, the plan no longer exists and the request fails.
     other.ignore_failed_requests("/plans/");
 
     open_as(&ann, console, "ann", "lock?path=/two/lock").await;
@@ -38,7 +39,8 @@ async fn request_approval(browser: &Browser, reason: &str) -> String {
     browser.click_selector(RELEASE_BUTTON).await;
     browser.wait_for_text(PLAN_DIALOG, "second person").await;
 
-    // The note about commit markers is in the folded details, so it is not part of the visible text.
+    // The note about commit markers is in the folded details, so it is not part of the visible
+    // text.
     let has_note =
         format!("return document.querySelector({PLAN_DIALOG:?}).textContent.includes({MARKERS:?})");
     browser.wait_for_script(&has_note, true.into()).await;
@@ -171,12 +173,14 @@ async fn rejection_shows_person_and_reason() {
 
     ann.screenshot("sheet-rejected").await;
 
-    // A different reason creates a new request. It is listed for its requester, who cannot approve it.
+    // A different reason creates a new request. It is listed for its requester, who cannot approve
+    // it.
     ann.fill("plan-reason", "the team agreed").await;
     ann.click("plan-execute").await;
     ann.wait_for_attribute(REQUEST, "data-state", "waiting")
         .await;
-    // The stream can deliver the approval request before the HTTP response arrives. Escape does nothing until the response is there.
+    // The stream can deliver the approval request before the HTTP response arrives. Escape does
+    // nothing until the response is there.
     ann.wait_for_text(EXECUTE, "Ask for approval").await;
     ann.press_key(Key::Escape).await;
     ann.wait_until_gone(PLAN_DIALOG).await;

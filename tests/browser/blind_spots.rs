@@ -1,4 +1,5 @@
-//! Tests that the frontend and the commands point out the console's blind spots: private znodes, changes between scans, and lost transactions.
+//! Tests that the frontend and the commands point out the console's blind spots: private znodes,
+//! changes between scans, and lost transactions.
 
 use harness::browser::Browser;
 use harness::console::run_command;
@@ -12,7 +13,8 @@ use crate::helpers::{open_screen, row_selector};
 
 #[tokio::test]
 async fn private_znodes_are_locked_without_invented_values() {
-    // Without the four-letter word `dump`, the console cannot learn which sessions own private znodes.
+    // Without the four-letter word `dump`, the console cannot learn which sessions own private
+    // znodes.
     let extra = vec!["4lw.commands.whitelist=srvr".to_owned()];
     let fixture = Fixture::start_with(
         Options {

@@ -1,4 +1,5 @@
-//! Tests that lists stay readable while their rows change all the time. These tests pause the clock of the page.
+//! Tests that lists stay readable while their rows change all the time. These tests pause the clock
+//! of the page.
 
 use futures::future::join_all;
 use harness::Fixture;
@@ -13,12 +14,14 @@ use crate::helpers::{open_screen, row_selector};
 const LOCKS: usize = 60;
 const MAX_NEW_ROWS_PER_FRAME: u64 = 4;
 
-/// A script that pauses the page's clock. The frontend reads the time only from `Date.now`, and its timers and animation frames keep running.
+/// A script that pauses the page's clock. The frontend reads the time only from `Date.now`, and its
+/// timers and animation frames keep running.
 const PAUSE_CLOCK: &str = "
     window.pausedClock = { now: Date.now(), realNow: Date.now };
     Date.now = () => window.pausedClock.now;";
 
-/// A script that resumes the page's clock where it was paused. If the clock jumped ahead, the page would conclude that the stream had gone silent.
+/// A script that resumes the page's clock where it was paused. If the clock jumped ahead, the page
+/// would conclude that the stream had gone silent.
 const RESUME_CLOCK: &str = "
     const { now, realNow } = window.pausedClock;
     const lag = realNow() - now;
@@ -62,7 +65,8 @@ const COUNT_HIGHLIGHTS: &str = "
         if (event.animationName.startsWith('highlight')) window.highlights += 1;
     });";
 
-/// A script that returns the number of highlights. It waits two frames first, because an animation can report its start that long after the change.
+/// A script that returns the number of highlights. It waits two frames first, because an animation
+/// can report its start that long after the change.
 const READ_HIGHLIGHTS: &str =
     "requestAnimationFrame(() => requestAnimationFrame(() => done(window.highlights)))";
 
@@ -131,7 +135,8 @@ async fn only_change_after_pause_is_highlighted() {
 
 #[tokio::test]
 async fn busy_list_is_reordered_once_a_second() {
-    // High thresholds keep the locks from becoming problems, so that their order does not depend on how long the test takes.
+    // High thresholds keep the locks from becoming problems, so that their order does not depend on
+    // how long the test takes.
     let thresholds = "[thresholds]\nheld_s = [3600, 3600, 3600]\nwaiting_s = [3600, 3600, 3600]\n";
     let fixture = Fixture::start_with(zookeeper::options(), thresholds).await;
     let browser = start_animated_browser().await;
@@ -196,7 +201,8 @@ async fn busy_list_is_reordered_once_a_second() {
         .wait_for("locks with waiters are first", async || {
             let numbers: Vec<u64> = browser.script_as(READ_WAITERS).await;
             let first = numbers.iter().take_while(|waiters| **waiters > 0).count();
-            // Only the visible rows are drawn. Their number varies, because a chart appears once the waits are recorded and takes some of the space.
+            // Only the visible rows are drawn. Their number varies, because a chart appears once
+            // the waits are recorded and takes some of the space.
             let expected = numbers.len().clamp(10, LOCKS / 3);
             if first == expected && numbers[first..].iter().all(|waiters| *waiters == 0) {
                 Ok(())

@@ -40,7 +40,8 @@ async fn charts_share_a_cursor_zoom_and_rewind() {
     let [busy, calm] = ["/busy", "/calm"].map(map_row);
     browser.find(&format!("{calm} path")).await;
 
-    // The newest column covers only a part of its interval. The missing part must not lower its value.
+    // The newest column covers only a part of its interval. The missing part must not lower its
+    // value.
     browser
         .script(&format!("document.querySelector({busy:?}).focus()"))
         .await;
@@ -170,7 +171,8 @@ async fn ensemble_shows_its_load_its_clients_and_its_past() {
     browser.close().await;
 }
 
-/// Asserts that the main facts of the page are visible without scrolling. It expects the health check of the connection limit to be failing.
+/// Asserts that the main facts of the page are visible without scrolling. It expects the health
+/// check of the connection limit to be failing.
 async fn assert_answers_are_above_the_fold(browser: &Browser) {
     browser.wait_for_text(CHART, "Requests").await;
     browser

@@ -39,14 +39,17 @@ async fn editor_takes_any_text_by_keyboard_alone() {
     browser.compose(&["n", "ni", "ni hao"], "你好").await;
     browser.press_key(Key::End).await;
 
-    // When the cursor's line is scrolled out of view, its invisible characters are not marked. CodeMirror scrolls back to the cursor in the frame after a key press, which can undo the first attempt to scroll away.
+    // When the cursor's line is scrolled out of view, its invisible characters are not marked.
+    // CodeMirror scrolls back to the cursor in the frame after a key press, which can undo the
+    // first attempt to scroll away.
     let scroll_away = format!(
         "{SHADOW_ROOT}.querySelector('.cm-scroller').scrollTop = 1e6;
         return !{SHADOW_ROOT}.querySelector('.invisible')"
     );
     browser.wait_for_script(&scroll_away, json!(true)).await;
 
-    // Outside of the editor these keys are shortcuts, and other editors would add a closing bracket.
+    // Outside of the editor these keys are shortcuts, and other editors would add a closing
+    // bracket.
     browser.type_keys("t?[gl").await;
     browser.press_key(Key::Escape).await;
     let edited = format!("a\u{fe0f}你好 b\u{200d}t?[gl\n{lines}");

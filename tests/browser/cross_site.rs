@@ -117,7 +117,8 @@ async fn dns_rebinding_is_refused() {
             );
         }
 
-        // The browser treats these requests as same-origin, so only the console's check of the host name stops them.
+        // The browser treats these requests as same-origin, so only the console's check of the host
+        // name stops them.
         assert_eq!(
             browser.async_script(SAME_ORIGIN_REQUESTS).await,
             json!([421, 421, "refused"]),
@@ -156,7 +157,8 @@ async fn malicious_page_cannot_use_operator_session() {
     let [bob, eve] = console.sign_in_each(["bob", "eve"]).await;
     let port = console.address().rsplit_once(':').unwrap().1.to_owned();
 
-    // A subdomain gets the cookies of its siblings, and another port gets those of the same address.
+    // A subdomain gets the cookies of its siblings, and another port gets those of the same
+    // address.
     for (host, pages) in [
         (
             "console.example.test",

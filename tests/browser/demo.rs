@@ -34,7 +34,8 @@ const FIND_CLIPPED: &str = "
         .map(element => `${element.parentElement.className} > ${element.className}: `
             + `${element.textContent.slice(0, 80)} (${element.scrollWidth} px in ${element.clientWidth} px)`);";
 
-/// The screens of the demo, each with the selector of an element that appears once the screen has loaded.
+/// The screens of the demo, each with the selector of an element that appears once the screen has
+/// loaded.
 const SCREENS: [(&str, &str); 26] = [
     ("overview", ".summary .path"),
     ("problems", "[data-testid=problem-row]"),
@@ -76,7 +77,8 @@ const SCREENS: [(&str, &str); 26] = [
     ("ensemble", "[data-testid=server]"),
     ("settings", ".catalogue"),
     ("audit", "[data-testid=export-csv]"),
-    // This screen comes last, because the locks of the orders become a family only after some seconds.
+    // This screen comes last, because the locks of the orders become a family only after some
+    // seconds.
     ("family?pattern=/locks/order-*", "[data-testid=lock-row]"),
 ];
 
@@ -115,7 +117,8 @@ async fn demo_has_no_clipped_text() {
     browser.close().await;
 }
 
-/// Asserts that the queues and the servers are visible without scrolling, although the hints and the problems are above them.
+/// Asserts that the queues and the servers are visible without scrolling, although the hints and
+/// the problems are above them.
 async fn assert_overview_is_above_the_fold(browser: &Browser, console: &Console) {
     browser.set_width(1440).await;
     browser.open(&console.url("/c/demo/overview")).await;

@@ -15,7 +15,9 @@ const CHANGES: &str = "[data-testid=event-row][data-path]";
 const NEW_EVENTS: &str = "[data-testid=new-events]";
 const SKIPPED: &str = "[data-testid=events-skipped]";
 
-/// A script that returns the event rows as `KIND PATH: SUMMARY (DETAIL)`, the newest first. It removes the parts that vary between runs: durations, kazoo's UUIDs, and the note on how a session ended.
+/// A script that returns the event rows as `KIND PATH: SUMMARY (DETAIL)`, the newest first. It
+/// removes the parts that vary between runs: durations, kazoo's UUIDs, and the note on how a
+/// session ended.
 const READ_CHANGES: &str = r"
     return [...document.querySelectorAll('[data-testid=event-row][data-path]')].map(row => {
         const [kind, path, summary, detail] = ['.event-kind', '.c-path', '.event-summary', '.event-detail']
@@ -38,7 +40,8 @@ struct ShopPage<'a> {
 }
 
 impl ShopPage<'_> {
-    /// Waits until exactly these rows were added to the list. `added` has the oldest row first. When this returns, the mirror has read the znodes of the rows.
+    /// Waits until exactly these rows were added to the list. `added` has the oldest row first.
+    /// When this returns, the mirror has read the znodes of the rows.
     async fn expect_rows(&mut self, added: &[&'static str]) {
         // The list renders only the rows that are in view.
         const COMPARED_ROWS: usize = 8;
@@ -56,7 +59,8 @@ impl ShopPage<'_> {
             .await;
     }
 
-    /// Waits until a directory and its children have the expected marks, given from top to bottom as `NAME: MARK`.
+    /// Waits until a directory and its children have the expected marks, given from top to bottom
+    /// as `NAME: MARK`.
     async fn expect_marks(&self, directory: &str, expected: &[&str]) {
         let read = async || {
             let rows: Vec<(String, String)> = self.browser.script_as(READ_MARKS).await;
@@ -170,7 +174,8 @@ async fn pass_lock(page: &mut ShopPage<'_>, client: &Client, kazoo: &Peer) {
     page.expect_marks(LOCK, &marks).await;
 }
 
-/// Passes items through a queue. kazoo's claims carry no client name, so the console names each consumer after the lock contender of the same session.
+/// Passes items through a queue. kazoo's claims carry no client name, so the console names each
+/// consumer after the lock contender of the same session.
 async fn pass_items(page: &mut ShopPage<'_>, kazoo: &Peer) {
     const QUEUE: &str = "/shop/jobs";
 
@@ -238,7 +243,8 @@ async fn pass_items(page: &mut ShopPage<'_>, kazoo: &Peer) {
     .await;
 }
 
-/// Ends a session that has znodes in two directories. The console asks the servers how a session ended only if znodes of two directories disappear at once.
+/// Ends a session that has znodes in two directories. The console asks the servers how a session
+/// ended only if znodes of two directories disappear at once.
 async fn end_session(page: &mut ShopPage<'_>, client: &Client, kazoo: &Peer) {
     const LOCK: &str = "/shop/till";
 
@@ -259,7 +265,8 @@ async fn end_session(page: &mut ShopPage<'_>, client: &Client, kazoo: &Peer) {
         "deleted till/__lock__0000000000: worker-c no longer holds the lock (Went with its session; held for N s; the lock is free)",
     ];
 
-    // ZooKeeper deletes the znodes of a session in any order. The console learns the cause of the deletions later, which adds no row.
+    // ZooKeeper deletes the znodes of a session in any order. The console learns the cause of the
+    // deletions later, which adds no row.
     let read_newest = async || {
         let shown: Vec<String> = page.browser.script_as(READ_CHANGES).await;
         match &shown[..] {
@@ -285,7 +292,8 @@ async fn end_session(page: &mut ShopPage<'_>, client: &Client, kazoo: &Peer) {
     page.expect_marks("/shop/stock", &marks).await;
 }
 
-/// Finds the event of a handover by its description, and opens its details. At that handover, `worker-c` was still waiting.
+/// Finds the event of a handover by its description, and opens its details. At that handover,
+/// `worker-c` was still waiting.
 async fn open_handover(browser: &Browser) {
     browser.fill("event-filter", "passes worker-b").await;
     browser.wait_for_count(CHANGES, 1).await;
@@ -313,7 +321,8 @@ async fn open_handover(browser: &Browser) {
 
 #[tokio::test]
 async fn busy_list_is_paused_held_and_filtered() {
-    // This test has its own fixture, because each event about the connection of the shared one would be counted.
+    // This test has its own fixture, because each event about the connection of the shared one
+    // would be counted.
     let fixture = Fixture::start().await;
     let browser = Browser::start().await;
     let client = fixture.client().await;
@@ -510,7 +519,8 @@ async fn wait_for_newest(browser: &Browser, path: &str) {
     browser.wait_for_attribute(CHANGES, "data-path", path).await;
 }
 
-/// Moves the pointer away, because the rows of the tree and of the events stand still while it is over them.
+/// Moves the pointer away, because the rows of the tree and of the events stand still while it is
+/// over them.
 async fn move_pointer_away(browser: &Browser) {
     browser.move_mouse("h1", [0.1, 0.1], false).await;
 }

@@ -12,7 +12,8 @@ use crate::helpers::{CONNECTION_STATE, row_selector};
 
 const LOCK: &str = "/shop/locks/billing";
 const DELETED_ZNODE: &str = "/shop/config/service-1/limits";
-/// The session of the operator who deleted both the lock's holder and the znode that this test follows.
+/// The session of the operator who deleted both the lock's holder and the znode that this test
+/// follows.
 const OPERATOR: &str = "0x01000033e56a0004";
 const CHANGES: &str = "[data-testid=logged-changes]";
 const ZNODE_PANEL: &str = "[data-testid=node-panel]";
@@ -86,7 +87,8 @@ async fn incident_is_explored_in_files() {
     browser.close().await;
 }
 
-/// Follows the links from a deleted znode to its last data, and to the other changes of the session that deleted it.
+/// Follows the links from a deleted znode to its last data, and to the other changes of the session
+/// that deleted it.
 async fn follow_deletion(browser: &Browser, pages: &str) {
     let row = row_selector("tree", DELETED_ZNODE);
 

@@ -67,7 +67,8 @@ pub(crate) async fn plan_text(browser: &Browser) -> String {
         .await
 }
 
-/// Waits until a dialog with input fields shows the plan for the current input, and that plan contains all `parts`.
+/// Waits until a dialog with input fields shows the plan for the current input, and that plan
+/// contains all `parts`.
 pub(crate) async fn wait_for_input_plan(browser: &Browser, parts: &[&str]) -> String {
     browser
         .wait_for_texts("[data-testid=input-plan][aria-busy=false]", parts)
@@ -98,7 +99,8 @@ async fn needs_confirmation(browser: &Browser) -> bool {
     browser.count("[data-testid=plan-confirm]").await > 0
 }
 
-/// Waits until the dialog has closed and a success toast has appeared. Returns the audit id in the toast.
+/// Waits until the dialog has closed and a success toast has appeared. Returns the audit id in the
+/// toast.
 pub(crate) async fn wait_until_done(browser: &Browser) -> String {
     browser.wait_until_gone(PLAN_DIALOG).await;
 
@@ -155,7 +157,8 @@ pub(crate) async fn short_pause() {
     tokio::time::sleep(Duration::from_millis(500)).await;
 }
 
-/// Checks that the focus is inside an element that matches `selector`. The error is the HTML of the element that has the focus instead.
+/// Checks that the focus is inside an element that matches `selector`. The error is the HTML of the
+/// element that has the focus instead.
 pub(crate) async fn has_focus(browser: &Browser, selector: &str) -> Result<(), String> {
     let script = format!(
         "const here = document.activeElement; \
@@ -179,7 +182,8 @@ pub(crate) async fn tab_to(browser: &Browser, selector: &str) {
     press_until_focused(browser, Key::Tab.into(), selector).await;
 }
 
-/// Presses a key until the focus is in `selector`. It gives up after a number of presses, not after a time, because a busy machine needs longer for each press.
+/// Presses a key until the focus is in `selector`. It gives up after a number of presses, not after
+/// a time, because a busy machine needs longer for each press.
 pub(crate) async fn press_until_focused(browser: &Browser, key: char, selector: &str) {
     const MAX_KEYS: usize = 400;
 
@@ -235,7 +239,8 @@ pub(crate) async fn close_plan_by_keyboard(browser: &Browser) {
     browser.wait_until_gone(PLAN_DIALOG).await;
 }
 
-/// Selects the sign-in form. When the form appears, the sign-in page has already received its 401 response, which the browser logs as an error.
+/// Selects the sign-in form. When the form appears, the sign-in page has already received its 401
+/// response, which the browser logs as an error.
 pub(crate) const SIGN_IN_FORM: &str = "[data-testid=sign-in] form";
 
 /// Like [`Fixture::start_with_users`], for a production cluster.

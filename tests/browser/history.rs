@@ -192,7 +192,8 @@ async fn timeline_names_who_released_a_lock() {
     browser.close().await;
 }
 
-/// Marks the recording as thinned out, and checks that the pages then do not claim that a lock was free. At `moment`, worker-1 held the lock.
+/// Marks the recording as thinned out, and checks that the pages then do not claim that a lock was
+/// free. At `moment`, worker-1 held the lock.
 async fn assert_thinned_time_proves_no_absence(
     browser: &Browser,
     console: &mut Console,
@@ -262,7 +263,8 @@ async fn timeline_and_map_show_who_blocked() {
         .await;
     check_appearance(&browser, "timeline").await;
 
-    // When the page shows a past moment, the lanes of the timeline end with the holder and the waiters of that moment.
+    // When the page shows a past moment, the lanes of the timeline end with the holder and the
+    // waiters of that moment.
     browser
         .open(
             &fixture

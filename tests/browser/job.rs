@@ -117,7 +117,8 @@ async fn replay_all_letters(browser: &Browser) {
         .wait_for_attribute("[data-testid=job-plan]", "data-count", "3")
         .await;
     browser.fill("plan-reason", "the worker is fixed").await;
-    // The consumers will process the items again, which cannot be undone, so the dialog asks for a typed confirmation.
+    // The consumers will process the items again, which cannot be undone, so the dialog asks for a
+    // typed confirmation.
     browser.fill("plan-confirm", "3").await;
     browser.click("plan-execute").await;
     wait_until_job_done(browser).await;

@@ -76,7 +76,8 @@ async fn late_answer_for_an_old_key_is_never_shown() {
     search("bee").await;
     wait_for_rows(&browser, "search", &["/bee"]).await;
 
-    // Deliver the late response, and search again. Once the page shows the new results, it has also processed the late response.
+    // Deliver the late response, and search again. Once the page shows the new results, it has also
+    // processed the late response.
     browser.script("window.deliver()").await;
     search("cat").await;
     wait_for_rows(&browser, "search", &["/cat"]).await;
@@ -155,7 +156,8 @@ async fn sign_out_finishes_although_the_stream_ends_first() {
 
 #[tokio::test]
 async fn old_data_does_not_replace_new_data() {
-    // The stream carries only the beginning of data this long, so the page shows the data that it has fetched over HTTP.
+    // The stream carries only the beginning of data this long, so the page shows the data that it
+    // has fetched over HTTP.
     let value = |name: &str| "#\n".repeat(40_000) + name;
 
     let fixture = FIXTURE.get().await;

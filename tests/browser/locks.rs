@@ -222,7 +222,8 @@ async fn reach_last_of_many_waiters(browser: &Browser, console: &Console, client
     // No read can see a znode that one transaction creates and deletes.
     let unseen = format!("{CROWD}/{}", zookeeper::kazoo_contender(2 * WAITERS));
 
-    // After loading a large timeline, the page waits five times as long as the load took before it loads again.
+    // After loading a large timeline, the page waits five times as long as the load took before it
+    // loads again.
     eventually("a quick attempt is drawn", 3 * TIMEOUT, async || {
         let mut writer = client.new_multi_writer();
         writer
@@ -304,13 +305,15 @@ async fn check_new_waiters(browser: &Browser, kazoo: &Peer) {
     }
 }
 
-/// Checks that a family of locks is one row, which expands to its contended locks. Its other locks can be found with the filter and on the family's page.
+/// Checks that a family of locks is one row, which expands to its contended locks. Its other locks
+/// can be found with the filter and on the family's page.
 async fn check_family(browser: &Browser, fixture: &Fixture, kazoo: &Peer) {
     const PATTERN: &str = "/orders/order-*";
     const CONTENDED: &str = "/orders/order-9";
     const HELD: &str = "/orders/order-3";
 
-    // The console has never seen a contender in this directory, so it stands for a lock that the console has forgotten.
+    // The console has never seen a contender in this directory, so it stands for a lock that the
+    // console has forgotten.
     let observer = fixture.client().await;
     zookeeper::put(&observer, "/orders/order-77/old", b"").await;
     observer.delete("/orders/order-77/old", None).await.unwrap();

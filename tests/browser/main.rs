@@ -53,5 +53,6 @@ mod urls;
 mod waits;
 mod znodes;
 
-/// The fixture for tests that only use a directory of their own. Tests that run a job must not use it, because every page that loads meanwhile would show the job's toast.
+/// The fixture for tests that only use a directory of their own. Tests that run a job must not use
+/// it, because every page that loads meanwhile would show the job's toast.
 static FIXTURE: SharedFixture = SharedFixture::new();

@@ -1,4 +1,5 @@
-//! A tree that does not fit into the console's memory: the mirror stops, and an administrator accepts the suggestion.
+//! A tree that does not fit into the console's memory: the mirror stops, and an administrator
+//! accepts the suggestion.
 
 use std::time::Duration;
 
@@ -56,7 +57,8 @@ impl Scene {
         }
     }
 
-    /// Waits for a status of the cluster. Also checks that the console has stayed below its memory limit, and that the other cluster was not affected.
+    /// Waits for a status of the cluster. Also checks that the console has stayed below its memory
+    /// limit, and that the other cluster was not affected.
     async fn wait_for(&self, status: ClusterStatus) {
         wait_for_status(&self.console, status, SCAN_TIMEOUT).await;
 

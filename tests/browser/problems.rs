@@ -341,7 +341,8 @@ async fn hung_holder_is_named_before_and_after_its_release() {
     browser.close().await;
 }
 
-/// At a past moment, the lock and the holder's session link to the logs of the hold up to that moment.
+/// At a past moment, the lock and the holder's session link to the logs of the hold up to that
+/// moment.
 async fn assert_links_show_the_hold(
     browser: &Browser,
     fixture: &Fixture,
@@ -366,7 +367,9 @@ async fn assert_links_show_the_hold(
     }
 }
 
-/// Asserts that at a past moment the page of `/mylockpath` and the list of locks show the same figures, and that no other duration keeps counting. Also asserts that the URL of the lock's problem opens the lock at that moment.
+/// Asserts that at a past moment the page of `/mylockpath` and the list of locks show the same
+/// figures, and that no other duration keeps counting. Also asserts that the URL of the lock's
+/// problem opens the lock at that moment.
 async fn assert_figures_agree(browser: &Browser, fixture: &Fixture, at: Timestamp) {
     const FIGURES: [&str; 4] = ["blocker", "waiter-count", "held-for", "longest-wait"];
     const SCREENS: [&str; 3] = [
@@ -374,7 +377,8 @@ async fn assert_figures_agree(browser: &Browser, fixture: &Fixture, at: Timestam
         "locks?",
         "problem?key=lock:/mylockpath&",
     ];
-    /// A script that collects the durations on the page. It matches them by pattern, because `time` elements also contain times of day.
+    /// A script that collects the durations on the page. It matches them by pattern, because `time`
+    /// elements also contain times of day.
     const DURATIONS: &str = r"
         const sentences = 'main :is(time, .headline, .headline-detail, .finding, [data-testid=lock-headline])';
         return [...document.querySelectorAll(sentences)].flatMap(element =>
@@ -411,7 +415,8 @@ async fn assert_figures_agree(browser: &Browser, fixture: &Fixture, at: Timestam
     assert_eq!(screens[0], screens[2]);
 }
 
-/// Waits until all elements with this `data-testid` show the same text, which is neither empty nor a dash. Returns that text.
+/// Waits until all elements with this `data-testid` show the same text, which is neither empty nor
+/// a dash. Returns that text.
 async fn only_text(browser: &Browser, id: &str) -> String {
     let script = format!(
         "return [...new Set([...document.querySelectorAll('main [data-testid={id}]')].map(element => element.textContent.trim()))]"
@@ -464,7 +469,8 @@ async fn open_problem_of_one_lock_opens_that_lock() {
     assert_is_copied(&browser, "link", &["/incident?id="]).await;
     let permalink: String = browser.script_as("return window.copied").await;
 
-    // The problem badge of the lock and the permanent link both lead to the incident, although it is still open.
+    // The problem badge of the lock and the permanent link both lead to the incident, although it
+    // is still open.
     browser.click("lock-problem").await;
     browser.wait_for_text(STEPS, "Detected").await;
     browser.open(&permalink).await;
@@ -508,7 +514,8 @@ async fn election_without_evidence_is_marked_from_the_banner() {
     browser.close().await;
 }
 
-/// Clicks a copy button, and asserts that the copied text contains all `parts`. `what` is `report` or `link`.
+/// Clicks a copy button, and asserts that the copied text contains all `parts`. `what` is `report`
+/// or `link`.
 async fn assert_is_copied(browser: &Browser, what: &str, parts: &[&str]) {
     browser
         .script("navigator.clipboard.writeText = async text => { window.copied = text }")

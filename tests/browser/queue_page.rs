@@ -1,4 +1,5 @@
-//! Tests of the page of a queue: its consumers, the history of an item, and the queue at a past moment.
+//! Tests of the page of a queue: its consumers, the history of an item, and the queue at a past
+//! moment.
 
 use harness::browser::Browser;
 use harness::console::CLUSTER;
@@ -15,13 +16,15 @@ const THRESHOLDS: &str = "[thresholds]\nwaiting_s = [1, 2, 3]\ntaken_s = 2\n";
 const HEADLINE: &str = "[data-testid=queue-headline]";
 const STUCK_LANE: &str = "[data-testid=consumer].blocks";
 
-/// Opens the page of a queue with three items, where the consumer ann is stuck on the first. Also returns the names of the items.
+/// Opens the page of a queue with three items, where the consumer ann is stuck on the first. Also
+/// returns the names of the items.
 async fn start() -> (Fixture, Peer, Browser, Vec<String>) {
     let fixture = Fixture::start_with(options(), THRESHOLDS).await;
     let kazoo = fixture.kazoo().await;
     let browser = Browser::start().await;
 
-    // kazoo's claims carry no client name. Each consumer also holds a lock, from which the console takes its name.
+    // kazoo's claims carry no client name. Each consumer also holds a lock, from which the console
+    // takes its name.
     for name in ["ann", "bob"] {
         kazoo.hold_lock(name, &format!("/workers/{name}")).await;
         kazoo

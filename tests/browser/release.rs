@@ -38,7 +38,8 @@ async fn released_lock_passes_to_next_waiter() {
     let holder = browser.attribute(HOLDER, "data-path").await.unwrap();
 
     browser.click_selector(RELEASE_BUTTON).await;
-    // The name of the next holder comes from the stream, so it may appear later than the plan, which comes from a request.
+    // The name of the next holder comes from the stream, so it may appear later than the plan,
+    // which comes from a request.
     browser
         .wait_for_exact_text("[data-testid=plan-next] .party-name", "bob")
         .await;
@@ -69,7 +70,8 @@ async fn released_lock_passes_to_next_waiter() {
     assert!(!summary.contains("/zooscope"), "{summary}");
     assert_eq!(browser.count("[data-testid=plan-ticket]").await, 0);
 
-    // A kazoo holder cannot be asked to release, and the console cannot stop its process, so only the forced release can be chosen.
+    // A kazoo holder cannot be asked to release, and the console cannot stop its process, so only
+    // the forced release can be chosen.
     let choices = browser
         .attributes(".release-option input", "data-testid")
         .await;
@@ -131,7 +133,8 @@ async fn released_lock_passes_to_next_waiter() {
     holder_releases_during_review(&browser, &kazoo).await;
     release_from_list(&browser, &connect).await;
 
-    // The toast with the first warning belongs to the page of its lock, so it disappears when that page is left.
+    // The toast with the first warning belongs to the page of its lock, so it disappears when that
+    // page is left.
     browser
         .wait_until_gone(&format!(".toast [data-id={audit:?}]"))
         .await;

@@ -250,7 +250,8 @@ async fn stuck_lock_is_fixed_from_its_finding() {
     let browser = Browser::start().await;
     let lock = "/remedies/readers";
 
-    // kazoo before 2.9 leaves a reader like this: it is first in the queue, and watches the writer behind it.
+    // kazoo before 2.9 leaves a reader like this: it is first in the queue, and watches the writer
+    // behind it.
     let reader = fixture.client().await;
     zookeeper::put(&reader, lock, b"").await;
 

@@ -18,7 +18,8 @@ pub(crate) async fn znode_is_found_by_keyboard_and_link() {
     let browser = Browser::start().await;
     let client = fixture.client().await;
 
-    // The match is at the start of the data. If its highlight were cut off, axe-core could mistake the hidden part for the background of the age beside it.
+    // The match is at the start of the data. If its highlight were cut off, axe-core could mistake
+    // the hidden part for the background of the age beside it.
     zookeeper::put(
         &client,
         "/config/billing",

@@ -15,7 +15,8 @@ use crate::helpers::{
 /// The name and the value of a secret.
 type Secret = (&'static str, String);
 
-/// Searches everything that the browser has stored or sent for the secrets. The only allowed places are a sign-in request for the password, and the session cookie for the session id.
+/// Searches everything that the browser has stored or sent for the secrets. The only allowed places
+/// are a sign-in request for the password, and the session cookie for the session id.
 async fn assert_no_leak(
     browser: &Browser,
     events: &mut Vec<Value>,
@@ -174,7 +175,9 @@ async fn browser_keeps_no_secrets() {
         "no cookies are left"
     );
 
-    // Going back in the browser's history reveals nothing either. The script removes the current form, so that only a form on the next page can match. Signing out reloads the page, so the form may be missing for a moment.
+    // Going back in the browser's history reveals nothing either. The script removes the current
+    // form, so that only a form on the next page can match. Signing out reloads the page, so the
+    // form may be missing for a moment.
     let go_back = "const form = document.querySelector('form'); if (form) { form.remove(); history.back(); } return !!form";
     browser.wait_for_script(go_back, Value::Bool(true)).await;
     browser.find(SIGN_IN_FORM).await;
@@ -220,7 +223,8 @@ async fn oidc_sign_in_leaves_no_code_in_browser() {
     let console = Console::start_with_config(NO_ZOOKEEPER, &toml).await;
     let base = console.url("");
 
-    // Three sign-ins must fail: a user without a role, a forged token, and an unknown `state` parameter.
+    // Three sign-ins must fail: a user without a role, a forged token, and an unknown `state`
+    // parameter.
     let sign_in_with = async |groups: &[&str], signature: TokenSignature| {
         browser
             .open(&format!("{base}/login?back=/c/test/locks"))
@@ -344,7 +348,8 @@ async fn open_forged_sign_in_urls(browser: &Browser, base: &str) {
     );
 }
 
-/// Waits for the redirect to the identity provider, which the browser reports with a delay, and returns its URL.
+/// Waits for the redirect to the identity provider, which the browser reports with a delay, and
+/// returns its URL.
 async fn provider_redirect(browser: &Browser) -> String {
     let last_location = async || {
         let events = browser.network_events().await;

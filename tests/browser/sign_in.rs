@@ -231,7 +231,8 @@ async fn freeze_disables_actions_for_all_users() {
     bob.close().await;
 }
 
-/// A script that holds back the next request for the timeline until a step-up has ended the old session. That request then fails before the response to the step-up arrives.
+/// A script that holds back the next request for the timeline until a step-up has ended the old
+/// session. That request then fails before the response to the step-up arrives.
 const DELAY_TIMELINE: &str = "
     const send = window.fetch;
     window.fetch = async (target, options) => {

@@ -35,7 +35,8 @@ async fn take_turn(client: &Client, lock: &str, name: &str, hold_ms: u64) {
     tokio::time::sleep(Duration::from_millis(hold_ms)).await;
 }
 
-/// Four workers use each of two locks. `slow_hold_ms` is the hold of the slow client at the slow lock.
+/// Four workers use each of two locks. `slow_hold_ms` is the hold of the slow client at the slow
+/// lock.
 async fn start_workers(fixture: &Fixture, slow_hold_ms: &Arc<AtomicU64>) -> JoinSet<()> {
     let first = fixture.client().await;
     for lock in [SLOW, CALM, IDLE] {
@@ -65,7 +66,8 @@ async fn start_workers(fixture: &Fixture, slow_hold_ms: &Arc<AtomicU64>) -> Join
 
 #[tokio::test]
 async fn slow_holder_is_found_from_the_overview() {
-    /// The length of each phase. To explain a slowdown, the console needs 45 seconds of data before the change, and as many after it.
+    /// The length of each phase. To explain a slowdown, the console needs 45 seconds of data before
+    /// the change, and as many after it.
     const PERIOD: Duration = Duration::from_secs(50);
 
     let fixture = Fixture::start().await;

@@ -19,7 +19,8 @@ const CHILDREN: usize = 100_000;
 const ROWS: &str = "[data-testid=tree-row]";
 const MARK: &str = "[data-testid=tree-mark]";
 const PANEL: &str = "[data-testid=node-panel]";
-/// Sends the frames of the page 150 ms apart, so that each reply is rendered before the next one arrives.
+/// Sends the frames of the page 150 ms apart, so that each reply is rendered before the next one
+/// arrives.
 const DELAY_REQUESTS: &str = r"
     const send = WebSocket.prototype.send;
     let queue = Promise.resolve();
@@ -85,7 +86,8 @@ async fn check_changes(browser: &Browser, client: &Client) {
             .ends_with("/tree?path=/tree/one/two")
     );
 
-    // The highlight fades after a few seconds. A slow machine may miss it, so each attempt writes again.
+    // The highlight fades after a few seconds. A slow machine may miss it, so each attempt writes
+    // again.
     let lit = format!("{}.fresh {MARK}", row_selector("tree", "/tree/one/two"));
     browser
         .wait_for("the changed row is lit", async || {
@@ -333,7 +335,8 @@ async fn rows_do_not_move_under_the_pointer() {
 
 #[tokio::test]
 async fn link_reveals_and_focuses_znode_in_large_directory() {
-    // This test has its own fixture, because so many new znodes make every console of that server stale for some seconds.
+    // This test has its own fixture, because so many new znodes make every console of that server
+    // stale for some seconds.
     let fixture = &Fixture::start().await;
     let browser = Browser::start().await;
     let client = fixture.client().await;
@@ -465,7 +468,8 @@ async fn children_are_sorted_filtered_and_shown_with_values() {
         .await;
     browser.wait_for_text("main", "1 match in /values").await;
 
-    // The filter stays while its results are opened, and is cleared when another directory is selected.
+    // The filter stays while its results are opened, and is cleared when another directory is
+    // selected.
     browser.click_selector(&billing).await;
     wait_for_shown(&browser, "changed").await;
     wait_for_focus(&browser, &row_selector("tree", "/values/billing")).await;
@@ -523,7 +527,8 @@ async fn bookmarks_and_recent_paths_lead_back_to_znodes() {
         .wait_for_attributes(BOOKMARKS, "data-path", &["/again/a", "/again"])
         .await;
 
-    // The search of the top bar lists bookmarks and recent znodes, so they are two key presses away on any page.
+    // The search of the top bar lists bookmarks and recent znodes, so they are two key presses away
+    // on any page.
     open_screen(&browser, &fixture.console, "locks").await;
     open_finder(&browser).await;
     browser
@@ -546,7 +551,8 @@ async fn bookmarks_and_recent_paths_lead_back_to_znodes() {
     browser.close().await;
 }
 
-/// Checks the tree on a phone. There a tap on a folder only opens or closes it, because its details would replace the tree.
+/// Checks the tree on a phone. There a tap on a folder only opens or closes it, because its details
+/// would replace the tree.
 async fn check_phone(browser: &Browser) {
     let folder = row_selector("tree", "/again");
     browser.set_width(390).await;

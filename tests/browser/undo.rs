@@ -149,7 +149,8 @@ async fn null_data_is_shown_as_null() {
     browser.wait_for_editor_text("editor-text", "").await;
     assert!(!browser.text("main").await.contains("is null"));
 
-    // Use the console's own ZooKeeper client, because the tests' usual client cannot write null data.
+    // Use the console's own ZooKeeper client, because the tests' usual client cannot write null
+    // data.
     let options = ConnectOptions {
         connect: ConnectString::parse(&fixture.zookeeper.connect()).unwrap(),
         tls: None,

@@ -8,7 +8,8 @@ use serde_json::json;
 
 use crate::helpers::wait_until_live;
 
-/// A script that reads the state which identifies a screen. It leaves out ages and counts, because they change.
+/// A script that reads the state which identifies a screen. It leaves out ages and counts, because
+/// they change.
 const SCREEN_STATE: &str = "
     const texts = (selector, read) => [...document.querySelectorAll(selector)].map(read);
     return JSON.stringify({
@@ -119,7 +120,8 @@ async fn url_restores_its_screen() {
     browser.close().await;
 }
 
-/// Waits until the screen is live and complete and contains one of the texts in `expected`, which `|` separates. Returns the state of the screen.
+/// Waits until the screen is live and complete and contains one of the texts in `expected`, which
+/// `|` separates. Returns the state of the screen.
 async fn stable_screen_state(browser: &Browser, expected: &str) -> String {
     wait_until_live(browser).await;
     let mut before = String::new();

@@ -13,7 +13,8 @@ use zooscope_protocol::action::job::JobAction;
 
 const JOB_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Consumes items until the queue is empty, and returns their data. `work` runs for each item, with the number taken so far.
+/// Consumes items until the queue is empty, and returns their data. `work` runs for each item, with
+/// the number taken so far.
 async fn consume_all(
     fixture: &Fixture,
     kazoo: &Peer,

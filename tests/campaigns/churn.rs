@@ -1,4 +1,5 @@
-//! Many clients use many locks and queues at once. Afterwards the console agrees with the libraries.
+//! Many clients use many locks and queues at once. Afterwards the console agrees with the
+//! libraries.
 
 use std::time::{Duration, Instant};
 

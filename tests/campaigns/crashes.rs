@@ -1,5 +1,5 @@
-//! Kills the console or ZooKeeper at each step of an action. Every item must exist exactly once afterwards, or be restorable.
-//! `ZOOSCOPE_CRASHES` sets the number of rounds.
+//! Kills the console or ZooKeeper at each step of an action. Every item must exist exactly once
+//! afterwards, or be restorable. `ZOOSCOPE_CRASHES` sets the number of rounds.
 
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -21,7 +21,8 @@ use zooscope_protocol::action::Restore;
 use zooscope_protocol::action::audit::{AuditEntry, AuditOutcome};
 use zooscope_protocol::action::job::JobAction;
 
-/// The failpoints, in the order in which an execution reaches them. `in_flight` kills the process while the transaction is being sent.
+/// The failpoints, in the order in which an execution reaches them. `in_flight` kills the process
+/// while the transaction is being sent.
 pub(crate) const FAILPOINTS: [&str; 9] = [
     "reviewed",
     "intent",
@@ -184,7 +185,8 @@ async fn crash(fixture: &mut Fixture, round: u32) {
     create_items(&fixture.client().await, &queue, &queue, depth).await;
     fixture.console.wait_for_items(&queue, depth).await;
 
-    // A job has two batches, so the rounds alternate between crashing in the first and in the second.
+    // A job has two batches, so the rounds alternate between crashing in the first and in the
+    // second.
     arm(
         &fixture.console,
         point,
@@ -310,7 +312,8 @@ async fn crash_never_loses_or_duplicates_items() {
     }
 }
 
-/// Creates znodes and replaces data until the console is back. Returns the data that ZooKeeper has accepted.
+/// Creates znodes and replaces data until the console is back. Returns the data that ZooKeeper has
+/// accepted.
 async fn write_until(
     client: &Client,
     root: &str,

@@ -1,4 +1,5 @@
-//! Damages each file of a used data folder in turn. The console must serve the locks or exit with advice, and never hang.
+//! Damages each file of a used data folder in turn. The console must serve the locks or exit with
+//! advice, and never hang.
 
 use std::fs::{self, File};
 use std::os::unix::fs::FileExt as _;
@@ -29,7 +30,8 @@ struct Counts {
 }
 
 impl Damage {
-    /// Lists the kinds of damage for a file. Each page of the audit log is overwritten in turn. In other files only the first and the last page are, unless `ZOOSCOPE_ALL_PAGES` is set.
+    /// Lists the kinds of damage for a file. Each page of the audit log is overwritten in turn. In
+    /// other files only the first and the last page are, unless `ZOOSCOPE_ALL_PAGES` is set.
     fn all(name: &str, length: usize) -> Vec<Self> {
         let pages = length.div_ceil(PAGE_BYTES);
         let takes_all = name == "audit.db" || std::env::var_os("ZOOSCOPE_ALL_PAGES").is_some();

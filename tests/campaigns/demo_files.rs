@@ -1,4 +1,5 @@
-//! Copies the data directory of the running demo, and compares its replay with the log of the demo's clients.
+//! Copies the data directory of the running demo, and compares its replay with the log of the
+//! demo's clients.
 
 use std::path::{Path, PathBuf};
 

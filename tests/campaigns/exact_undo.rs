@@ -1,4 +1,6 @@
-//! Tests that every promised undo restores the identical tree. The trees, the console's permissions, and the sequences of actions and undos are random. `ZOOSCOPE_UNDO_ROUNDS` sets the number of trees.
+//! Tests that every promised undo restores the identical tree. The trees, the console's
+//! permissions, and the sequences of actions and undos are random. `ZOOSCOPE_UNDO_ROUNDS` sets the
+//! number of trees.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -81,7 +83,8 @@ impl Campaign {
         data
     }
 
-    /// Returns a random ACL in which the test's own client keeps all permissions, and the mirror can always read.
+    /// Returns a random ACL in which the test's own client keeps all permissions, and the mirror
+    /// can always read.
     fn random_acl(&mut self) -> Vec<AclEntry> {
         if self.random.one_in(4) {
             return vec![anyone(ALL)];
@@ -169,7 +172,8 @@ impl Campaign {
         })
     }
 
-    /// Returns whether every plan must promise an undo: the console has all permissions, and no data is too large to restore.
+    /// Returns whether every plan must promise an undo: the console has all permissions, and no
+    /// data is too large to restore.
     fn must_promise(&self) -> bool {
         let fits = |znode: &ExactZnode| {
             let data = znode.data.as_ref();
@@ -202,7 +206,8 @@ impl Campaign {
         self.execute(kind, what, &review).await;
     }
 
-    /// Executes a plan, and remembers its promised undo. If a job fails, the promise still holds for the part that it has finished.
+    /// Executes a plan, and remembers its promised undo. If a job fails, the promise still holds
+    /// for the part that it has finished.
     async fn execute(&mut self, kind: ActionKind, what: String, review: &Review) {
         let execution = self.console.try_run(review, &review.confirmation()).await;
         println!("{what}: {execution:?}");
@@ -242,7 +247,8 @@ impl Campaign {
         for name in &promise.deleted {
             let expected = &promise.before[name];
             if promise.counters_restart && !may_raise_counter(expected) {
-                // The undo cannot restore the sequence counter of this znode, and neither can the undos of earlier actions.
+                // The undo cannot restore the sequence counter of this znode, and neither can the
+                // undos of earlier actions.
                 let earlier = self.promises.iter_mut().map(|earlier| &mut earlier.before);
                 let trees = earlier.chain([&mut promise.before]);
                 let znodes = trees.filter_map(|tree| tree.get_mut(name));

@@ -1,4 +1,5 @@
-//! Blocked time and acquisitions, compared with the timeline and with the clients' own measurements.
+//! Blocked time and acquisitions, compared with the timeline and with the clients' own
+//! measurements.
 
 use std::time::{Duration, Instant};
 
@@ -30,7 +31,8 @@ async fn timeline(console: &Console, lock: &str) -> LockTimeline {
         .await
 }
 
-/// Repeatedly waits for the lock for a short time and gives up. Returns the lower and the upper bound of the total waiting time that the console may have seen.
+/// Repeatedly waits for the lock for a short time and gives up. Returns the lower and the upper
+/// bound of the total waiting time that the console may have seen.
 async fn wait_on_timer(console: &Console, client: &Client, lock: &str) -> (Duration, Duration) {
     let mut shortest = Duration::ZERO;
     let mut longest = Duration::ZERO;

@@ -1,5 +1,5 @@
-//! Changes without an event, in a tree that is too large to be read all the time. The times in `blind-spots.md` are from
-//! `ZOOSCOPE_HIDDEN_ZNODES=100000 make soak-hidden-changes`.
+//! Changes without an event, in a tree that is too large to be read all the time. The times in
+//! `blind-spots.md` are from `ZOOSCOPE_HIDDEN_ZNODES=100000 make soak-hidden-changes`.
 
 use std::time::{Duration, Instant};
 
@@ -17,7 +17,8 @@ use zooscope_protocol::{Content, Node, View, ZnodePath};
 const ZNODES_PER_DIRECTORY: usize = 1_000;
 const DATA_BYTES: usize = 200;
 const STATUS: &str = "/status";
-/// The promised times to find a hidden change among a million znodes: first for a leaf, then for a directory on a quiet ensemble, and on a busy one.
+/// The promised times to find a hidden change among a million znodes: first for a leaf, then for a
+/// directory on a quiet ensemble, and on a busy one.
 const LEAF_LIMIT: Duration = Duration::from_secs(60 * 60);
 const QUIET_LIMIT: Duration = Duration::from_secs(200);
 const BUSY_LIMIT: Duration = Duration::from_secs(15 * 60);
@@ -36,7 +37,9 @@ struct Scenario {
     seeded: SeededZooKeeper,
     console: Console,
     owner: Client,
-    /// The directory of the next change. It is always the one before the directory of the last change. The console's pass over the tree has just left it, so finding the change takes as long as possible.
+    /// The directory of the next change. It is always the one before the directory of the last
+    /// change. The console's pass over the tree has just left it, so finding the change takes as
+    /// long as possible.
     directory: usize,
 }
 
@@ -45,7 +48,8 @@ async fn hidden_changes_are_found_in_time_with_few_reads() {
     let mut scenario = Scenario::start().await;
     let leaves = scenario.seeded.size.leaf_count() as u64;
 
-    // An idle console must not read the tree. The sleep is longer than the pause between two passes, and even the cheapest pass receives 13 bytes for each leaf.
+    // An idle console must not read the tree. The sleep is longer than the pause between two
+    // passes, and even the cheapest pass receives 13 bytes for each leaf.
     let before = reply_bytes(&scenario.seeded.zookeeper).await;
     sleep(Duration::from_secs(6)).await;
     let idle = reply_bytes(&scenario.seeded.zookeeper).await;
@@ -57,7 +61,8 @@ async fn hidden_changes_are_found_in_time_with_few_reads() {
     scenario.find(Change::ChildOfDirectory, QUIET_LIMIT).await;
 
     let writer = tokio::spawn(write_constantly(scenario.owner.clone()));
-    // Restart the console. Otherwise a search that the changes above have started could find the next change by chance.
+    // Restart the console. Otherwise a search that the changes above have started could find the
+    // next change by chance.
     scenario.restart_console().await;
     scenario.find(Change::Acl, LEAF_LIMIT).await;
     scenario.find(Change::ChildOfDirectory, BUSY_LIMIT).await;
@@ -95,7 +100,8 @@ impl Scenario {
         self.console = start_console(&self.seeded).await;
     }
 
-    /// Makes the change, and waits until the mirror has it. Unlike a request for the znode, the stream reads nothing from ZooKeeper.
+    /// Makes the change, and waits until the mirror has it. Unlike a request for the znode, the
+    /// stream reads nothing from ZooKeeper.
     async fn find(&mut self, change: Change, limit_per_million: Duration) {
         self.directory -= 1;
         let leaf = TreeSize::leaf(self.directory, 0);

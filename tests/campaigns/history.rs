@@ -27,7 +27,8 @@ pub(crate) fn random_moments(from: Timestamp, to: Timestamp) -> impl Iterator<It
     })
 }
 
-/// Asserts that a lock matches its clients' log up to the time `at`. Clients that queued within `margin_ms` of each other may be in any order.
+/// Asserts that a lock matches its clients' log up to the time `at`. Clients that queued within
+/// `margin_ms` of each other may be in any order.
 fn assert_matches_log(lock: &Lock, events: &[&ClientEvent], at: Timestamp, margin_ms: i64) {
     let mut last_events: Vec<&ClientEvent> = Vec::new();
     for event in events.iter().filter(|event| event.at_ms <= at.0) {
@@ -77,7 +78,8 @@ pub(crate) fn read_client_log(path: &Path) -> Vec<ClientEvent> {
         .collect()
 }
 
-/// At each moment, compares the locks that have no change within the margin. Returns the number of comparisons.
+/// At each moment, compares the locks that have no change within the margin. Returns the number of
+/// comparisons.
 pub(crate) async fn compare_with_log(
     console: &Console,
     cluster: &str,

@@ -1,5 +1,5 @@
-//! Kills the console at each step of a move. Every znode must be at the source or at the target, and a second run completes the move.
-//! `ZOOSCOPE_CRASHES` sets the number of rounds.
+//! Kills the console at each step of a move. Every znode must be at the source or at the target,
+//! and a second run completes the move. `ZOOSCOPE_CRASHES` sets the number of rounds.
 
 use harness::exact_tree::{
     ALL, ExactTree, ExactZnode, OWNER, anyone, assert_continues, digest_entry,
@@ -116,7 +116,8 @@ async fn interrupted_move_loses_nothing_and_is_completed() {
         .iter()
         .flat_map(|point| [(point, false), (point, true)]);
 
-    // By default, each failpoint is tested once with a move within a cluster, and once with a move between two clusters.
+    // By default, each failpoint is tested once with a move within a cluster, and once with a move
+    // between two clusters.
     let rounds = env_count("ZOOSCOPE_CRASHES", 25) * 4 / 5;
     let mut seen = Interruptions::default();
     for (round, (point, is_between_clusters)) in (0..rounds).zip(cases.cycle()) {

@@ -28,7 +28,8 @@ async fn large_subtree_is_deleted_and_restored() {
     let before = read_tree(&client, "/huge").await;
     let request = job_deletion(console.wait_for_target("/huge").await);
 
-    // Unlike elapsed time, the console's processor time stands still while other processes have the cores.
+    // Unlike elapsed time, the console's processor time stands still while other processes have the
+    // cores.
     let cpu_time = || console.cpu_time().expect("the console is running");
     let is_planned = Cell::new(false);
     let planning = async {

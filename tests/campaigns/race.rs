@@ -1,5 +1,5 @@
-//! Forced releases compete with normal ones. ZooKeeper's transaction log must show exactly the deletions that the
-//! console reported.
+//! Forced releases compete with normal ones. ZooKeeper's transaction log must show exactly the
+//! deletions that the console reported.
 
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher as _, RandomState};
@@ -129,7 +129,8 @@ async fn recreate_contender(
             path
         };
         random_pause(500).await;
-        // Every second holder waits for its forced release, so that releases succeed however slow the machine is.
+        // Every second holder waits for its forced release, so that releases succeed however slow
+        // the machine is.
         if random_below(2) == 0 {
             while !stop.load(Ordering::Relaxed) && exists(&client, &contender).await {
                 random_pause(20).await;

@@ -1,4 +1,5 @@
-//! Export, import into a second ZooKeeper, and export again give the same lines. `ZOOSCOPE_ROUND_TRIP` sets the size of the generated tree.
+//! Export, import into a second ZooKeeper, and export again give the same lines.
+//! `ZOOSCOPE_ROUND_TRIP` sets the size of the generated tree.
 
 use harness::console::CLUSTER;
 use harness::exact_tree::{ExactTree, ExactZnode, assert_identical};
@@ -34,7 +35,8 @@ struct RecordedZnode {
     cversion: u32,
 }
 
-/// Combines all recorded trees into one, each below a znode named after its file. Ancestors that a recording lacks get null data.
+/// Combines all recorded trees into one, each below a znode named after its file. Ancestors that a
+/// recording lacks get null data.
 fn recorded_trees() -> ExactTree {
     let fixtures = package_file("../server/crates/model/tests/fixtures");
     let files = ["trees", "not-locks"]
@@ -67,7 +69,8 @@ fn recorded_trees() -> ExactTree {
     tree
 }
 
-/// Creates directories of a thousand znodes, each with different data. In every directory one child is deleted again.
+/// Creates directories of a thousand znodes, each with different data. In every directory one child
+/// is deleted again.
 async fn generate(client: &Client, root: &str, znodes: usize) {
     zookeeper::put(client, root, b"").await;
     for directory in 0..znodes / 1_000 {
@@ -90,7 +93,8 @@ async fn generate(client: &Client, root: &str, znodes: usize) {
     }
 }
 
-/// Exports, imports and exports a tree again. Returns the plan of the import, and the number of persistent znodes.
+/// Exports, imports and exports a tree again. Returns the plan of the import, and the number of
+/// persistent znodes.
 async fn round_trip(clusters: &TwoClusters, root: &str) -> (Review, usize) {
     let console = &clusters.console;
     clusters.wait_for_mirrors().await;

@@ -56,7 +56,9 @@ async fn rescan_streams_only_differences() {
 
 #[tokio::test]
 async fn memory_is_freed_when_tree_shrinks() {
-    /// After many deletions, a console still uses 25 to 40 MiB, almost regardless of the size of the tree. The tree must be large enough that half of its memory is well above that. With this many directories, the console uses about 110 MiB.
+    /// After many deletions, a console still uses 25 to 40 MiB, almost regardless of the size of
+    /// the tree. The tree must be large enough that half of its memory is well above that. With
+    /// this many directories, the console uses about 110 MiB.
     const DIRECTORIES: u64 = 140;
 
     let seeded = start_seeded_zookeeper(DIRECTORIES as usize, 2_500).await;
@@ -116,7 +118,8 @@ async fn library_caches_match_mirror() {
     memory::wait_for_znodes(&scanned.console, 1_006 + 4, SCAN_TIMEOUT).await;
 }
 
-/// This test reads its sizes from the same environment variables as `make bench`, and prints the costs.
+/// This test reads its sizes from the same environment variables as `make bench`, and prints the
+/// costs.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn console_reports_the_traffic_of_its_server() {
     let znodes = env_count("ZOOSCOPE_BENCH_ZNODES", 10_000) as usize;
@@ -129,7 +132,8 @@ async fn console_reports_the_traffic_of_its_server() {
     let scanned = server.sent_bytes().unwrap() - before;
     assert!(scanned > 200 * znodes as u64, "{scanned}");
 
-    // The server also sends bytes to other clients, so the console's count is a little lower than the server's.
+    // The server also sends bytes to other clients, so the console's count is a little lower than
+    // the server's.
     let received = |ensemble: &Ensemble| Some(ensemble.console.traffic?.received_bytes);
     let has_scan = |ensemble: &Ensemble| received(ensemble) > Some(scanned * 9 / 10);
     let ensemble = console

@@ -1,6 +1,9 @@
-//! Runs random copies and moves, several at once, while clients write, consume and delete, and while the console is sometimes killed. The transfers run within a cluster, between two clusters, and between two names of one ensemble. The results are compared with the clients' own log.
+//! Runs random copies and moves, several at once, while clients write, consume and delete, and
+//! while the console is sometimes killed. The transfers run within a cluster, between two clusters,
+//! and between two names of one ensemble. The results are compared with the clients' own log.
 //!
-//! `ZOOSCOPE_TRANSFER_SECONDS` sets the duration. The test reads the API as plain JSON, so that `ZOOSCOPE_BIN` can be another version.
+//! `ZOOSCOPE_TRANSFER_SECONDS` sets the duration. The test reads the API as plain JSON, so that
+//! `ZOOSCOPE_BIN` can be another version.
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,7 +25,8 @@ use crate::crashes::RECOVERY_TIMEOUT;
 const WORKERS: usize = 3;
 const SETTINGS: usize = 24;
 const ITEMS: usize = 12;
-/// The console knows the first ensemble under two cluster names. This is the chroot of the second one.
+/// The console knows the first ensemble under two cluster names. This is the chroot of the second
+/// one.
 const JAIL: &str = "/jail";
 
 /// A cluster of the console, with direct clients of its ensemble. The clients use no chroot.
@@ -44,10 +48,12 @@ struct Campaign {
     faults: RefCell<BTreeMap<&'static str, Vec<String>>>,
 }
 
-/// The writes that ZooKeeper has confirmed to the clients. Znodes are named by their path below the source.
+/// The writes that ZooKeeper has confirmed to the clients. Znodes are named by their path below the
+/// source.
 #[derive(Debug, Clone, Default)]
 struct Log {
-    /// The last value of each znode that no client has deleted or consumed. Each value starts with a number that increases with every write.
+    /// The last value of each znode that no client has deleted or consumed. Each value starts with
+    /// a number that increases with every write.
     values: BTreeMap<String, Vec<u8>>,
     /// Deleted settings and consumed items.
     removed: BTreeSet<String>,
@@ -79,7 +85,8 @@ impl Campaign {
         self.random.borrow_mut().pick(0..count)
     }
 
-    /// Sends a request to the console, and returns the status and the body. Returns `None` if the console is down.
+    /// Sends a request to the console, and returns the status and the body. Returns `None` if the
+    /// console is down.
     async fn call(&self, path: &str, body: Option<&Value>) -> Option<(u16, Value)> {
         let request = match body {
             Some(body) => self.api.request("POST", path).json(body),
@@ -138,7 +145,8 @@ impl Campaign {
         }
     }
 
-    /// Waits until the restarted console is live. By then, the last transaction of the killed console has either been committed or failed.
+    /// Waits until the restarted console is live. By then, the last transaction of the killed
+    /// console has either been committed or failed.
     async fn wait_for_restart(&self) -> Ending {
         eventually("the console is back", RECOVERY_TIMEOUT, async || {
             let (_, clusters) = self.call("/clusters", None).await.ok_or(Value::Null)?;
@@ -156,7 +164,8 @@ impl Campaign {
         self.endings.borrow().contains_key("complete move")
     }
 
-    /// Returns whether the campaign should continue. It runs past `end` until one move has completed, because few moves do, and a busy machine may need longer for the first.
+    /// Returns whether the campaign should continue. It runs past `end` until one move has
+    /// completed, because few moves do, and a busy machine may need longer for the first.
     fn is_running(&self, end: Instant) -> bool {
         let now = Instant::now();
         now < end || (!self.has_completed_move() && now < end + RECOVERY_TIMEOUT)
@@ -360,7 +369,9 @@ impl Round<'_> {
         }
     }
 
-    /// Checks that no znode which a client removed has reappeared in the target. A copy may contain znodes that were removed after it began. So may a move between clusters, if its result or its plan reports that.
+    /// Checks that no znode which a client removed has reappeared in the target. A copy may contain
+    /// znodes that were removed after it began. So may a move between clusters, if its result or
+    /// its plan reports that.
     fn check_nothing_came_back(
         &self,
         plan: &Value,
@@ -425,7 +436,8 @@ impl Round<'_> {
         self.count(self.kind);
     }
 
-    /// Moves a subtree into one of its own children, which is addressed through another cluster name of the same ensemble.
+    /// Moves a subtree into one of its own children, which is addressed through another cluster
+    /// name of the same ensemble.
     async fn move_into_itself(&mut self) {
         let campaign = self.campaign;
         let mut names = campaign

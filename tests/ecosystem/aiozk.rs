@@ -1,4 +1,5 @@
-//! An aiozk party whose members are called `worker` has the same znodes as aiozk's double barrier. Only the watches tell the two apart.
+//! An aiozk party whose members are called `worker` has the same znodes as aiozk's double barrier.
+//! Only the watches tell the two apart.
 
 use harness::lock_fixture::identities;
 use harness::{Fixture, Peer, TIMEOUT, eventually};

@@ -71,7 +71,8 @@ impl Alertmanager {
         alerts[0].clone()
     }
 
-    /// Waits out the Alertmanager's resolve timeout: sends a dummy alert once, and waits until it has expired. Returns the names of the alerts that are still open.
+    /// Waits out the Alertmanager's resolve timeout: sends a dummy alert once, and waits until it
+    /// has expired. Returns the names of the alerts that are still open.
     async fn outlast_resolve_timeout(&self) -> Vec<Value> {
         let once = json!([{"labels": {"alertname": "SentOnce"}}]);
         let response = HTTP.post(self.alerts_url()).json(&once).send().await;
@@ -95,7 +96,8 @@ impl Alertmanager {
 /// With these thresholds, the demo's wait cycle counts as a deadlock after five seconds.
 pub(crate) const THRESHOLDS: &str = "[thresholds]\nwaiting_s = [5, 5, 60]\n";
 
-/// A console that sends the demo's deadlock to an Alertmanager. It is a separate console, because Prometheus would notice its restart.
+/// A console that sends the demo's deadlock to an Alertmanager. It is a separate console, because
+/// Prometheus would notice its restart.
 pub(crate) struct Pager {
     manager: Alertmanager,
     console: Console,
@@ -139,7 +141,8 @@ impl Pager {
         let open = self.manager.outlast_resolve_timeout().await;
         assert_eq!(open, ["ZooKeeperProblem"]);
 
-        // The console does not announce the incident again, so only its periodic repetition can bring the alert back.
+        // The console does not announce the incident again, so only its periodic repetition can
+        // bring the alert back.
         self.manager.restart().await;
         let repeated = self.manager.notified_alert(2).await;
 

@@ -1,4 +1,5 @@
-//! Actions on the queues of kazoo and Curator, while a consumer has listed the items and is processing the first one.
+//! Actions on the queues of kazoo and Curator, while a consumer has listed the items and is
+//! processing the first one.
 
 use harness::queue_fixture::{dead_letter_action, refusal_code, requeue_action};
 use harness::{Console, Peer, TIMEOUT, eventually};
@@ -16,7 +17,8 @@ static KAZOO: OnceCell<Peer> = OnceCell::const_new();
 /// The due time of the first item of a delay queue. It is in the past.
 const FIRST_DUE_MS: i64 = 1_700_000_000_000;
 
-/// A queue whose items are the letters `a`, `b`, `c` and so on, with a consumer that has taken `a`. The consumer's name is the path of the queue.
+/// A queue whose items are the letters `a`, `b`, `c` and so on, with a consumer that has taken `a`.
+/// The consumer's name is the path of the queue.
 struct BusyQueue {
     console: &'static Console,
     peer: &'static Peer,
@@ -82,7 +84,8 @@ impl BusyQueue {
             .unwrap()
     }
 
-    /// Executes an action, and waits until the console no longer shows its target. Returns its plan and its undo.
+    /// Executes an action, and waits until the console no longer shows its target. Returns its plan
+    /// and its undo.
     async fn execute(&self, action: Action) -> (Plan, Action) {
         let (plan, executed) = self.console.execute_action(&action).await;
         let path = action.target().unwrap().path.as_str();
@@ -193,7 +196,8 @@ async fn moved_items_arrive_once_and_removed_ones_never() {
 async fn item_moved_to_head_is_taken_next() {
     let queue = BusyQueue::start("head", "LockingQueue", true, 4).await;
 
-    // To move an item to the head, the first requeue must give it a lower priority, and the second a lower sequence number.
+    // To move an item to the head, the first requeue must give it a lower priority, and the second
+    // a lower sequence number.
     for data in ["d", "c"] {
         let requeue = Requeue {
             to: QueueEnd::Head,

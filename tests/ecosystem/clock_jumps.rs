@@ -22,7 +22,8 @@ struct FakeClock {
 }
 
 impl FakeClock {
-    /// Restarts a console with its wall clock shifted by an offset such as `+30d`. Its monotonic clock is not affected.
+    /// Restarts a console with its wall clock shifted by an offset such as `+30d`. Its monotonic
+    /// clock is not affected.
     async fn restart(console: &mut Console, offset: &str) -> Self {
         let library = format!(
             "/usr/lib/{}-linux-gnu/faketime/libfaketimeMT.so.1",

@@ -1,4 +1,5 @@
-//! A leader whose znode has outlived its session. No client can cause that, so the test embeds the server.
+//! A leader whose znode has outlived its session. No client can cause that, so the test embeds the
+//! server.
 
 use std::time::Duration;
 

@@ -1,4 +1,5 @@
-//! `make test-ecosystem`: the console with Curator, aiozk, Spark, Zuul, reverse proxies, Prometheus, Schemathesis and libfaketime.
+//! `make test-ecosystem`: the console with Curator, aiozk, Spark, Zuul, reverse proxies,
+//! Prometheus, Schemathesis and libfaketime.
 
 mod aiozk;
 mod alertmanager;

@@ -193,7 +193,8 @@ async fn wait_for_all_pages(console: &Console, manager: &Alertmanager) {
     .await;
 }
 
-/// Asserts that exactly the critical incidents were paged, each of them once, with its path and its permanent link.
+/// Asserts that exactly the critical incidents were paged, each of them once, with its path and its
+/// permanent link.
 async fn assert_only_critical_incidents_paged(console: &Console, manager: &Alertmanager) {
     let page = format!("http://{}/c/test/incident?id=", console.address());
     let alerts = notified_alerts(manager);
@@ -277,7 +278,8 @@ async fn demo_deadlock_alerts_once_and_resolves() {
         .collect();
     assert_eq!(queries.len(), DASHBOARD.matches("\"expr\"").count());
 
-    // A panel's query may end in `or on ()` and a placeholder value. The real query and the placeholder must each return data on their own.
+    // A panel's query may end in `or on ()` and a placeholder value. The real query and the
+    // placeholder must each return data on their own.
     let parts = queries
         .iter()
         .filter_map(|query| query.split_once(" or on () "));

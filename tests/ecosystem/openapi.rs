@@ -1,4 +1,5 @@
-//! Schemathesis sends requests that it generates from the OpenAPI document, and compares the responses with it.
+//! Schemathesis sends requests that it generates from the OpenAPI document, and compares the
+//! responses with it.
 
 use std::process::Command;
 
@@ -36,7 +37,8 @@ async fn responses_match_openapi_document() {
         .1
         .audit_id;
 
-    // Random requests rarely name a real znode. With these examples, the successful responses are checked, too.
+    // Random requests rarely name a real znode. With these examples, the successful responses are
+    // checked, too.
     let mut document: serde_json::Value = bob.get_json("/openapi.json").await;
     let job = json!({"action": {"type": "requeue"}, "select": {"queue": "/queue"}});
     document["paths"]["/clusters/{cluster}/plans"]["post"]["requestBody"]["content"]["application/json"]

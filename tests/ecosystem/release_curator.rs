@@ -299,7 +299,8 @@ async fn non_revocable_holder_is_not_asked() {
         "{revoke:?}"
     );
 
-    // This holder's znode has no data, so it could be asked to release. But the holder does not watch its znode.
+    // This holder's znode has no data, so it could be asked to release. But the holder does not
+    // watch its znode.
     let (lock, names) =
         create_holder_and_waiter(fixture, "/asked/deaf", json!({"default_data": ""})).await;
 

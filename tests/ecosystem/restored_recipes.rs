@@ -1,4 +1,5 @@
-//! Tests that producers, consumers and contenders of kazoo and Curator continue in the right order after an undo, and after a copy to another ZooKeeper.
+//! Tests that producers, consumers and contenders of kazoo and Curator continue in the right order
+//! after an undo, and after a copy to another ZooKeeper.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -11,7 +12,8 @@ use harness::{Fixture, ObjectState, Peer};
 use serde_json::json;
 use zookeeper_client::Client;
 
-/// The number of items that are consumed first. It exceeds the number that remain, so a sequence counter that restarted at zero would sort new items before the old ones.
+/// The number of items that are consumed first. It exceeds the number that remain, so a sequence
+/// counter that restarted at zero would sort new items before the old ones.
 const CONSUMED: usize = 8;
 const LEFT: usize = 3;
 const ADDED: usize = 3;

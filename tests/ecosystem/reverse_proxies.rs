@@ -19,7 +19,8 @@ const HOST: &str = "ops.example.com";
 struct Site {
     port: u16,
     origin: String,
-    /// The replacements that turn the addresses and file names in the examples into those of the test.
+    /// The replacements that turn the addresses and file names in the examples into those of the
+    /// test.
     replacements: Vec<(&'static str, String)>,
     http: reqwest::Client,
     cookies: BTreeMap<String, String>,

@@ -1,4 +1,5 @@
-//! Two standalone masters of Spark hold their election in a directory whose name does not hint at one.
+//! Two standalone masters of Spark hold their election in a directory whose name does not hint at
+//! one.
 
 use std::time::Duration;
 
@@ -15,7 +16,8 @@ const ELECTION: &str = "/analytics/leader_election";
 /// A master logs this when it starts to lead.
 const ALIVE: &str = "New state: ALIVE";
 
-/// A master takes long to start on a busy machine, and a standby waits for the session of the old leader to expire.
+/// A master takes long to start on a busy machine, and a standby waits for the session of the old
+/// leader to expire.
 const MASTER_TIMEOUT: Duration = Duration::from_secs(90);
 
 fn start_master(fixture: &Fixture) -> Service {

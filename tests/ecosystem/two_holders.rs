@@ -1,4 +1,5 @@
-//! Tests a lock that a writer and a reader hold at the same time, beside similar locks that are healthy.
+//! Tests a lock that a writer and a reader hold at the same time, beside similar locks that are
+//! healthy.
 
 use harness::waits::{acquire_in, create_object, start_fixture, wait_for_finding};
 use harness::{Peer, TIMEOUT, eventually};

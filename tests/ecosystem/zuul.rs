@@ -1,4 +1,5 @@
-//! The console agrees with the ZooKeeper classes of Zuul and Nodepool, and does not act on their znodes.
+//! The console agrees with the ZooKeeper classes of Zuul and Nodepool, and does not act on their
+//! znodes.
 
 use harness::lock_fixture::{identities, release_action, strings};
 use harness::queue_fixture::{refusal_code, requeue_action};
@@ -26,7 +27,8 @@ fn paths<'a>(items: impl Iterator<Item = &'a Item>) -> Vec<&'a str> {
         .collect()
 }
 
-/// Waits until the console shows the items of a queue in the given `order`, with the items in `taken` marked as taken.
+/// Waits until the console shows the items of a queue in the given `order`, with the items in
+/// `taken` marked as taken.
 async fn check_queue(console: &Console, path: &str, order: &Value, taken: &Value) {
     let path = on_server(path);
     let expected = (strings(order), strings(taken));

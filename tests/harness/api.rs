@@ -159,7 +159,8 @@ impl ApiClient {
         self.wait_for_json_within(path, TIMEOUT, check).await
     }
 
-    /// Like [`Self::wait_for_json`], with a custom timeout. Use it for changes that the console delays on purpose, such as a new incident.
+    /// Like [`Self::wait_for_json`], with a custom timeout. Use it for changes that the console
+    /// delays on purpose, such as a new incident.
     pub async fn wait_for_json_within<T: DeserializeOwned>(
         &self,
         path: &str,
@@ -319,7 +320,8 @@ impl ApiClient {
     }
 
     pub async fn wait_for_znode(&self, path: &str) -> Node {
-        // Use the route `children`, which reads the mirror. The route `node` would read ZooKeeper directly.
+        // Use the route `children`, which reads the mirror. The route `node` would read ZooKeeper
+        // directly.
         let url = format!(
             "/clusters/{CLUSTER}/children?limit=1&path={}",
             encode_query(path)
@@ -404,7 +406,8 @@ impl ApiClient {
         .await
     }
 
-    /// Builds the request that executes a plan, without sending it. Tests that kill the console before it responds send it in a separate task.
+    /// Builds the request that executes a plan, without sending it. Tests that kill the console
+    /// before it responds send it in a separate task.
     pub fn execution_request(
         &self,
         digest: &str,

@@ -23,7 +23,8 @@ use crate::requirements::{is_root, require};
 use driver::Driver;
 pub use performance::Frames;
 
-/// A script that finds words and durations which are broken across lines. It skips znode data and generated names such as UUIDs, which may break anywhere.
+/// A script that finds words and durations which are broken across lines. It skips znode data and
+/// generated names such as UUIDs, which may break anywhere.
 const FIND_BROKEN_WORDS: &str = r"
     const WORDS = /\d+[dhm]\s\d+[hms]\b|\d[\d.,]*\sm?s\b|[A-Za-z0-9]{2,}/g;
     const isGenerated = word => word.length > 20 || /[0-9a-f]{10}/.test(word);
@@ -51,7 +52,9 @@ const FIND_BROKEN_WORDS: &str = r"
 /// The screen widths of a desktop and of a phone, in pixels.
 pub const SCREEN_WIDTHS: [u32; 2] = [1440, 390];
 
-/// Failed requests that are normal and do not fail a test. An open dialog requests its plan again every few seconds, which is refused once the target has changed, even if the action itself changed it. A form also requests plans for half-typed input.
+/// Failed requests that are normal and do not fail a test. An open dialog requests its plan again
+/// every few seconds, which is refused once the target has changed, even if the action itself
+/// changed it. A form also requests plans for half-typed input.
 const EXPECTED_REFUSALS: [&str; 4] = [
     "/plans?dry_run=true - Failed to load resource: the server responded with a status of 4",
     "/plans - Failed to load resource: the server responded with a status of 404",
@@ -60,11 +63,13 @@ const EXPECTED_REFUSALS: [&str; 4] = [
     "/locks/at?",
 ];
 
-/// Browser flags that skip validating all WebAssembly in advance, and optimising it. A test's page is too short-lived for either to pay off.
+/// Browser flags that skip validating all WebAssembly in advance, and optimising it. A test's page
+/// is too short-lived for either to pay off.
 const LAZY_WEBASSEMBLY: &str =
     "--js-flags=--wasm-lazy-validation --no-wasm-tier-up --no-wasm-dynamic-tiering";
 
-/// A script that reads the visible text of an element. WebDriver's own command for that takes six times as much processor time. Note that only HTML elements have an `innerText`.
+/// A script that reads the visible text of an element. WebDriver's own command for that takes six
+/// times as much processor time. Note that only HTML elements have an `innerText`.
 const READ_TEXT: &str = r"
     const element = document.querySelector(arguments[0]);
     if (!element?.checkVisibility({opacityProperty: true, visibilityProperty: true})) return '';
@@ -89,7 +94,8 @@ pub struct BrowserOptions<'a> {
     pub local_hostnames: &'a [&'a str],
     /// Whether to record network traffic, which [`Browser::network_events`] needs.
     pub record_network: bool,
-    /// Tests run without animations by default, because drawing their frames takes a sixth of the browser's time.
+    /// Tests run without animations by default, because drawing their frames takes a sixth of the
+    /// browser's time.
     pub keep_animations: bool,
 }
 
@@ -149,7 +155,8 @@ impl Browser {
             .ends_with("headless-shell")
         {
             capabilities.insert("browserName".to_owned(), json!("chrome-headless-shell"));
-            // Without this flag, the headless shell rounds the width of each letter to whole pixels, unlike the full browser.
+            // Without this flag, the headless shell rounds the width of each letter to whole
+            // pixels, unlike the full browser.
             arguments.push("--font-render-hinting=none".to_owned());
         } else {
             arguments.push("--headless=new".to_owned());
@@ -224,7 +231,8 @@ impl Browser {
             .map_or(0, |found| found.len())
     }
 
-    /// Returns the visible text of the first match without empty lines, followed by the text of any code editors inside it. The text is empty if nothing matches, or while a page loads.
+    /// Returns the visible text of the first match without empty lines, followed by the text of any
+    /// code editors inside it. The text is empty if nothing matches, or while a page loads.
     pub async fn text(&self, selector: &str) -> String {
         let text = self.client.execute(READ_TEXT, vec![json!(selector)]).await;
         text.ok()
@@ -232,7 +240,8 @@ impl Browser {
             .unwrap_or_default()
     }
 
-    /// Replaces the text of the field with this `data-testid`. Retries if the page replaces the field.
+    /// Replaces the text of the field with this `data-testid`. Retries if the page replaces the
+    /// field.
     pub async fn fill(&self, id: &str, text: &str) {
         self.wait_for(&format!("{id} accepts text"), async || {
             let element = self.find_id(id).await;
@@ -265,7 +274,8 @@ impl Browser {
             .expect("the browser accepts keys");
     }
 
-    /// Moves the mouse horizontally across an element. `shares` are the start and the end, as fractions of the element's width. With `is_drag`, the mouse button is held down meanwhile.
+    /// Moves the mouse horizontally across an element. `shares` are the start and the end, as
+    /// fractions of the element's width. With `is_drag`, the mouse button is held down meanwhile.
     pub async fn move_mouse(&self, selector: &str, shares: [f64; 2], is_drag: bool) {
         use fantoccini::actions::{
             InputSource as _, MOUSE_BUTTON_LEFT, MouseActions, PointerAction,
@@ -288,7 +298,8 @@ impl Browser {
             .expect("the browser accepts the mouse");
     }
 
-    /// Drags a finger horizontally across an element. `shares` are the start and the end, as fractions of the element's width.
+    /// Drags a finger horizontally across an element. `shares` are the start and the end, as
+    /// fractions of the element's width.
     pub async fn swipe(&self, selector: &str, shares: [f64; 2]) {
         use fantoccini::actions::{InputSource as _, PointerAction, TouchActions};
 
@@ -323,7 +334,9 @@ impl Browser {
         })
     }
 
-    /// Waits for the next animation frame. The harness does this before each click and key press, because the page moves the focus and scrolls one frame after a change, and no real user is faster than that.
+    /// Waits for the next animation frame. The harness does this before each click and key press,
+    /// because the page moves the focus and scrolls one frame after a change, and no real user is
+    /// faster than that.
     async fn wait_for_frame(&self) {
         let script = "const done = arguments[0]; document.hidden ? done() : requestAnimationFrame(() => done())";
         // The script fails if another page loads meanwhile.
@@ -362,7 +375,8 @@ impl Browser {
         self.devtools("Emulation.setEmulatedMedia", media).await;
     }
 
-    /// Switches the browser's offline mode. Connections that are already open stay open: use a [`crate::proxy::Proxy`] to break them.
+    /// Switches the browser's offline mode. Connections that are already open stay open: use a
+    /// [`crate::proxy::Proxy`] to break them.
     pub async fn set_offline(&self, offline: bool) {
         self.devtools("Network.enable", json!({})).await;
         let network = json!({"offline": offline, "latency": 0, "downloadThroughput": -1, "uploadThroughput": -1});
@@ -389,7 +403,8 @@ impl Browser {
         std::env::var_os("ZOOSCOPE_SHOTS").is_some()
     }
 
-    /// Saves `NAME.png` if `ZOOSCOPE_SHOTS` is set. Screenshots are slow, and only people look at them.
+    /// Saves `NAME.png` if `ZOOSCOPE_SHOTS` is set. Screenshots are slow, and only people look at
+    /// them.
     pub async fn screenshot(&self, name: &str) {
         if Self::takes_screenshots() {
             self.finish_animations().await;
@@ -418,12 +433,14 @@ impl Browser {
         lines
     }
 
-    /// Ignores failed requests whose message contains `text`, until the end of the test. Use it for requests that the page repeats or sends late.
+    /// Ignores failed requests whose message contains `text`, until the end of the test. Use it for
+    /// requests that the page repeats or sends late.
     pub fn ignore_failed_requests(&self, text: &str) {
         self.ignored_failures.lock().push(text.to_owned());
     }
 
-    /// Discards the errors logged so far, which the test has caused on purpose. Later errors still fail the test, and so do panics at any time.
+    /// Discards the errors logged so far, which the test has caused on purpose. Later errors still
+    /// fail the test, and so do panics at any time.
     pub async fn clear_console_errors(&self) {
         self.console_lines().await;
         self.console_errors
@@ -451,14 +468,17 @@ impl Browser {
         self.client.close().await.expect("the browser closes");
     }
 
-    /// Records a defect, which fails the test only in [`Browser::close`]. That way, one run reports the defects of all its screens.
+    /// Records a defect, which fails the test only in [`Browser::close`]. That way, one run reports
+    /// the defects of all its screens.
     pub fn report_defect(&self, defect: String) {
-        // Print the defect now, because the test may fail for another reason before it closes the browser.
+        // Print the defect now, because the test may fail for another reason before it closes the
+        // browser.
         eprintln!("{defect}");
         self.defects.lock().push(defect);
     }
 
-    /// The visible words and durations that are broken across lines, each with the class of its element.
+    /// The visible words and durations that are broken across lines, each with the class of its
+    /// element.
     pub async fn broken_words(&self) -> Vec<String> {
         self.script_as(FIND_BROKEN_WORDS).await
     }

@@ -23,7 +23,8 @@ pub const FILES_CLUSTER: &str = "files";
 /// An address without a server, for tests that need no znodes.
 pub const NO_ZOOKEEPER: &str = "127.0.0.1:1";
 
-/// A running console. On drop, it is killed and its data is removed. Dereferences to an [`ApiClient`] without credentials.
+/// A running console. On drop, it is killed and its data is removed. Dereferences to an
+/// [`ApiClient`] without credentials.
 #[derive(Debug)]
 pub struct Console {
     child: Child,
@@ -62,7 +63,8 @@ impl Console {
         Self::start_with_client(serve_arguments(&[], &[]), config, HTTP.clone()).await
     }
 
-    /// Starts `zooscope open`, whose cluster is named [`FILES_CLUSTER`]. Waits until all files are read.
+    /// Starts `zooscope open`, whose cluster is named [`FILES_CLUSTER`]. Waits until all files are
+    /// read.
     pub async fn open_files(folders: &[&Path]) -> Self {
         Self::open_files_with_config(folders, "").await
     }
@@ -74,7 +76,8 @@ impl Console {
         console
     }
 
-    /// Starts `zooscope open`, and returns as soon as it listens, without waiting for it to read the files. The console pauses when it reaches `failpoint`.
+    /// Starts `zooscope open`, and returns as soon as it listens, without waiting for it to read
+    /// the files. The console pauses when it reaches `failpoint`.
     pub async fn begin_opening(folders: &[&Path], config: &str, failpoint: Option<&str>) -> Self {
         let mut arguments = vec!["open".to_owned()];
         arguments.extend(folders.iter().map(|folder| folder.display().to_string()));
@@ -122,7 +125,8 @@ impl Console {
         Self::launch(arguments, "", HTTP.clone(), command).await
     }
 
-    /// Starts a console that the test talks to with the client `http`, such as one that trusts the console's certificate.
+    /// Starts a console that the test talks to with the client `http`, such as one that trusts the
+    /// console's certificate.
     pub async fn start_with_client(
         arguments: Vec<String>,
         config: &str,
@@ -137,7 +141,8 @@ impl Console {
         Self::launch(arguments, "", HTTP.clone(), process::sandbox_command).await
     }
 
-    /// Starts a console whose data folder is a file system of 16 MiB. That file system disappears with the process.
+    /// Starts a console whose data folder is a file system of 16 MiB. That file system disappears
+    /// with the process.
     pub async fn start_on_small_disk(connect: &str, config: &str) -> Self {
         let arguments = serve_arguments(&[&format!("{CLUSTER}={connect}")], &[]);
         Self::launch(arguments, config, HTTP.clone(), |_| {
@@ -146,12 +151,14 @@ impl Console {
         .await
     }
 
-    /// Returns the path of the data folder after [`Self::start_on_small_disk`]. The folder is mounted only in the console's namespace.
+    /// Returns the path of the data folder after [`Self::start_on_small_disk`]. The folder is
+    /// mounted only in the console's namespace.
     pub fn small_disk(&self) -> PathBuf {
         format!("/proc/{}/cwd/data", self.pid()).into()
     }
 
-    /// Starts a console in a new temporary directory. `command` gets that directory, and builds the command to run.
+    /// Starts a console in a new temporary directory. `command` gets that directory, and builds the
+    /// command to run.
     async fn launch(
         arguments: Vec<String>,
         config: &str,
@@ -252,7 +259,8 @@ impl Console {
         self.restart().await;
     }
 
-    /// Stops the console when it reaches a failpoint for the nth time. Release builds have no failpoints.
+    /// Stops the console when it reaches a failpoint for the nth time. Release builds have no
+    /// failpoints.
     pub fn arm_failpoint(&self, point: &str, nth: u32) {
         std::fs::write(self.directory.path().join("arm"), format!("{point} {nth}"))
             .expect("a file");
@@ -369,7 +377,8 @@ impl Console {
         );
     }
 
-    /// Lowers the console's scheduling priority, so that it takes no processor time from other processes, as if it ran on its own machine.
+    /// Lowers the console's scheduling priority, so that it takes no processor time from other
+    /// processes, as if it ran on its own machine.
     pub fn lower_priority(&self) {
         let threads = std::fs::read_dir(format!("/proc/{}/task", self.pid()))
             .expect("the threads of the console");
@@ -396,7 +405,8 @@ impl Console {
         self.status_kib("VmRSS:")
     }
 
-    /// Like [`Self::resident_kib`], without the pages of the program's own code, which are loaded as it runs and then stay.
+    /// Like [`Self::resident_kib`], without the pages of the program's own code, which are loaded
+    /// as it runs and then stay.
     pub fn heap_kib(&self) -> Option<u64> {
         self.status_kib("RssAnon:")
     }
@@ -407,7 +417,8 @@ impl Console {
         line.trim().trim_end_matches(" kB").parse().ok()
     }
 
-    /// Returns the console's user and system time, or `None` if the operating system does not report it.
+    /// Returns the console's user and system time, or `None` if the operating system does not
+    /// report it.
     pub fn cpu_time(&self) -> Option<Duration> {
         cpu_time(self.pid())
     }

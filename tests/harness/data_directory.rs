@@ -34,7 +34,9 @@ pub fn data_directory(name: &str) -> DataDirectory {
 
 /// Returns a killed server whose log has too many transactions for the console to read at once.
 ///
-/// The first transactions create and delete `/tenants`, including `/tenants/acme/plan` with the data `gold`. Before that deletion, another session deletes one child. The bulk of the transactions set `/counter`.
+/// The first transactions create and delete `/tenants`, including `/tenants/acme/plan` with the
+/// data `gold`. Before that deletion, another session deletes one child. The bulk of the
+/// transactions set `/counter`.
 pub async fn long_data_directory() -> PrivateZooKeeper {
     let extra = vec!["snapCount=4000".to_owned(), "preAllocSize=64".to_owned()];
     let mut server = zookeeper::start(Options {
@@ -58,7 +60,8 @@ pub async fn long_data_directory() -> PrivateZooKeeper {
         client.delete(path, None).await.expect("a znode is deleted");
     }
 
-    // The growth of `/deep` is spread over all its children, whereas `/jobs` grows in only one child.
+    // The growth of `/deep` is spread over all its children, whereas `/jobs` grows in only one
+    // child.
     for number in 0..40 {
         zookeeper::put(&client, &format!("/deep/{number}/value"), b"0123456789").await;
         zookeeper::put(&client, &format!("/jobs/mail/{number}"), b"12345").await;
@@ -70,7 +73,8 @@ pub async fn long_data_directory() -> PrivateZooKeeper {
     server
 }
 
-/// Writes `/counter` 30,000 times. That is more transactions than a command reads back when it shows a single moment.
+/// Writes `/counter` 30,000 times. That is more transactions than a command reads back when it
+/// shows a single moment.
 pub async fn count_up(client: &Client) {
     let write = async |number: u32| {
         let written = client

@@ -1,4 +1,5 @@
-//! Provides a data folder in which the console has used every store, and starts consoles on copies of such a folder.
+//! Provides a data folder in which the console has used every store, and starts consoles on copies
+//! of such a folder.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -46,7 +47,8 @@ pub enum Start {
 }
 
 impl UsedFolder {
-    /// Runs a console until it has used each store. This takes about 15 s, because it waits for an alert.
+    /// Runs a console until it has used each store. This takes about 15 s, because it waits for an
+    /// alert.
     pub async fn create() -> Self {
         let zookeeper = zookeeper::start(options()).await;
         let connect = zookeeper.connect();
@@ -146,7 +148,9 @@ impl Trial {
         self.directory.path().join("data")
     }
 
-    /// Starts a console on the copy, after killing the one from an earlier call. `failpoint` is as for [`Console::arm_failpoint`]. Returns the state that the start has reached, and how long that took.
+    /// Starts a console on the copy, after killing the one from an earlier call. `failpoint` is as
+    /// for [`Console::arm_failpoint`]. Returns the state that the start has reached, and how long
+    /// that took.
     pub async fn start(&mut self, failpoint: Option<(&str, u32)>) -> (Start, Duration) {
         self.kill();
         let directory = self.directory.path();

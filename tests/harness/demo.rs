@@ -17,7 +17,8 @@ pub const POISON_ITEM: &str = "queue:/jobs/webhooks";
 pub const STUCK_ITEM: &str = "queue:/jobs/thumbs";
 pub const DEADLOCK: &str = "deadlock:/app/locks/account-a,/app/locks/account-b";
 
-/// How long to wait for the demo's next fault. This is longer than the time between two faults, even on a slow machine.
+/// How long to wait for the demo's next fault. This is longer than the time between two faults,
+/// even on a slow machine.
 pub const STORY_TIMEOUT: Duration = Duration::from_secs(180);
 
 pub async fn open_problems(console: &ApiClient, cluster: &str) -> Vec<ProblemRow> {

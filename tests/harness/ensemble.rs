@@ -15,7 +15,9 @@ use crate::zookeeper::{self, Options, PrivateZooKeeper};
 const SIZE: usize = 3;
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// An ensemble of three servers. The server with index N has the id N + 1 and the address 127.0.0.(N + 1). As in production, all servers have the same client port and the same AdminServer port.
+/// An ensemble of three servers. The server with index N has the id N + 1 and the address
+/// 127.0.0.(N + 1). As in production, all servers have the same client port and the same
+/// AdminServer port.
 #[derive(Debug)]
 pub struct Ensemble {
     pub servers: Vec<PrivateZooKeeper>,
@@ -26,13 +28,15 @@ pub struct Ensemble {
 
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Topology {
-    /// The servers reach each other through proxies, which [`Ensemble::cut_off`] needs. The proxies run in the test's
-    /// runtime, so the test must not block it.
+    /// The servers reach each other through proxies, which [`Ensemble::cut_off`] needs. The proxies
+    /// run in the test's runtime, so the test must not block it.
     pub proxied: bool,
-    /// The `server.N` lines, and therefore `/zookeeper/config`, contain the client ports. Needs ZooKeeper 3.5.
+    /// The `server.N` lines, and therefore `/zookeeper/config`, contain the client ports. Needs
+    /// ZooKeeper 3.5.
     pub lists_client_ports: bool,
-    /// The servers also have a `secureClientPort` that requires a client certificate, and their AdminServers have only HTTPS.
-    /// A console with [`Ensemble::secure_connect`] uses only TLS. The plain port stays for the test's own clients.
+    /// The servers also have a `secureClientPort` that requires a client certificate, and their
+    /// AdminServers have only HTTPS. A console with [`Ensemble::secure_connect`] uses only TLS. The
+    /// plain port stays for the test's own clients.
     pub tls: bool,
 }
 
@@ -135,12 +139,14 @@ impl Ensemble {
         format!("tcp+tls://{}:{port}", host(index))
     }
 
-    /// Returns the table `[cluster.NAME]` with certificates that the servers accept. `name` is `tls` or `admin_tls`.
+    /// Returns the table `[cluster.NAME]` with certificates that the servers accept. `name` is
+    /// `tls` or `admin_tls`.
     pub fn tls_table(&self, name: &str) -> String {
         self.authority.console_table(name)
     }
 
-    /// The `Mode` in the reply to `srvr`, such as `follower` or `read-only`. `None` if the server does not serve.
+    /// The `Mode` in the reply to `srvr`, such as `follower` or `read-only`. `None` if the server
+    /// does not serve.
     pub async fn mode(&self, index: usize) -> Option<String> {
         let reply = self.servers[index].four_letter_word("srvr").await.ok()?;
         reply
@@ -149,7 +155,8 @@ impl Ensemble {
             .map(str::to_owned)
     }
 
-    /// Waits until exactly one server leads, and returns its index. A paused server delays this by five seconds.
+    /// Waits until exactly one server leads, and returns its index. A paused server delays this by
+    /// five seconds.
     pub async fn leader(&self) -> usize {
         eventually("one server leads", ELECTION_TIMEOUT, async || {
             match self.in_mode("leader").await[..] {
@@ -170,7 +177,8 @@ impl Ensemble {
         self.servers[index].kill9();
     }
 
-    /// Kills the server if it runs, starts it, and waits until it serves. That needs another running server.
+    /// Kills the server if it runs, starts it, and waits until it serves. That needs another
+    /// running server.
     pub async fn restart(&mut self, index: usize) {
         require(self.servers[index].restart().await);
     }
@@ -184,11 +192,11 @@ impl Ensemble {
         self.servers[index].resume().expect("the server runs");
     }
 
-    /// Holds back the data between a follower and the other servers. Its clients still reach it, and it serves old
-    /// data for `syncLimit` × `tickTime`.
+    /// Holds back the data between a follower and the other servers. Its clients still reach it,
+    /// and it serves old data for `syncLimit` × `tickTime`.
     ///
-    /// Votes may still pass, because a server calls back to the address in an election message. To isolate a server
-    /// completely, for example to make it read-only, restart it afterwards.
+    /// Votes may still pass, because a server calls back to the address in an election message. To
+    /// isolate a server completely, for example to make it read-only, restart it afterwards.
     pub fn cut_off(&self, index: usize) {
         assert!(
             !self.links.is_empty(),

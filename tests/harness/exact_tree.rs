@@ -1,4 +1,5 @@
-//! Trees with everything that an undo or a copy must keep: null data, ACLs and sequence counters. kazoo reads and writes them.
+//! Trees with everything that an undo or a copy must keep: null data, ACLs and sequence counters.
+//! kazoo reads and writes them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -27,7 +28,8 @@ pub const ALL: u32 = 31;
 /// How long to wait for the mirror. This is enough for a million znodes.
 const MIRROR_TIMEOUT: Duration = Duration::from_secs(300);
 
-/// The znodes of a tree, keyed by their path below its root, such as `/a/b`. The root has the key `""`.
+/// The znodes of a tree, keyed by their path below its root, such as `/a/b`. The root has the key
+/// `""`.
 pub type ExactTree = BTreeMap<String, ExactZnode>;
 
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -128,7 +130,8 @@ pub fn assert_identical(actual: &ExactTree, expected: &ExactTree, what: &str) {
     }
 }
 
-/// Like [`assert_identical`], but sequence counters may be higher, because each child that is created again raises the counter of its parent.
+/// Like [`assert_identical`], but sequence counters may be higher, because each child that is
+/// created again raises the counter of its parent.
 #[track_caller]
 pub fn assert_continues(actual: &ExactTree, expected: &ExactTree, what: &str) {
     let mut expected = expected.clone();
@@ -176,7 +179,8 @@ impl TreeClient {
         serde_json::from_value(reply["znodes"].take()).expect("a tree")
     }
 
-    /// Creates the tree and the missing parents of `root`. Returns it as stored: no counter is below the number of children.
+    /// Creates the tree and the missing parents of `root`. Returns it as stored: no counter is
+    /// below the number of children.
     pub async fn write(&self, root: &str, tree: &ExactTree) -> ExactTree {
         let command = json!({"do": "write_tree", "client": "trees", "path": root, "znodes": tree});
         let written = self.kazoo.try_command(command).await;
@@ -209,7 +213,8 @@ impl TreeClient {
         }
     }
 
-    /// Waits until the mirror has all earlier changes. The mirror reads changed znodes in the order of their paths, so this creates a znode that sorts last and waits for it.
+    /// Waits until the mirror has all earlier changes. The mirror reads changed znodes in the order
+    /// of their paths, so this creates a znode that sorts last and waits for it.
     pub async fn wait_for_mirror(&self, console: &ApiClient) {
         let path = create_sequential(&self.client, &PERSISTENT_SEQUENTIAL, "/~barrier/", b"").await;
         let url = format!("/clusters/{}/children?path={path}", self.cluster);

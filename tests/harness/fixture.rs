@@ -16,7 +16,8 @@ pub struct Fixture {
     pub zookeeper: PrivateZooKeeper,
 }
 
-/// A fixture that several tests share, started when it is first needed. Statics are never dropped, so its processes end only with the test process.
+/// A fixture that several tests share, started when it is first needed. Statics are never dropped,
+/// so its processes end only with the test process.
 #[derive(Debug)]
 pub struct SharedFixture(OnceCell<Fixture>);
 
@@ -26,7 +27,8 @@ impl Fixture {
         Self::start_with(options(), "").await
     }
 
-    /// Like [`Self::start`], with options for the server, and with `config` added to the console's configuration.
+    /// Like [`Self::start`], with options for the server, and with `config` added to the console's
+    /// configuration.
     pub async fn start_with(options: Options, config: &str) -> Self {
         let zookeeper = zookeeper::start(options).await;
         let console = Console::start_with_config(&zookeeper.connect(), config).await;
@@ -34,7 +36,8 @@ impl Fixture {
         Self { console, zookeeper }
     }
 
-    /// Starts a fixture whose console connects to ZooKeeper through the returned proxy. Other clients connect directly.
+    /// Starts a fixture whose console connects to ZooKeeper through the returned proxy. Other
+    /// clients connect directly.
     pub async fn start_behind_proxy(config: &str) -> (Self, Proxy) {
         let zookeeper = zookeeper::start(options()).await;
         let proxy = Proxy::start(&zookeeper.connect()).await;
@@ -43,7 +46,8 @@ impl Fixture {
         (Self { console, zookeeper }, proxy)
     }
 
-    /// Starts a fixture with the [`USERS`]. The console's configuration consists of `top`, the users, `tables`, and the cluster's table, which ends with the lines in `cluster`.
+    /// Starts a fixture with the [`USERS`]. The console's configuration consists of `top`, the
+    /// users, `tables`, and the cluster's table, which ends with the lines in `cluster`.
     pub async fn start_with_users(top: &str, tables: &str, cluster: &str) -> Self {
         let zookeeper = zookeeper::start(options()).await;
         let users = users_config(&USERS);
@@ -56,7 +60,8 @@ impl Fixture {
         Self { console, zookeeper }
     }
 
-    /// Starts a fixture with the [`USERS`], and with `rules`: tables such as `[[policy]]` and `[[mask]]`.
+    /// Starts a fixture with the [`USERS`], and with `rules`: tables such as `[[policy]]` and
+    /// `[[mask]]`.
     pub async fn start_with_rules(rules: &str) -> Self {
         Self::start_with_users("", rules, "").await
     }

@@ -83,7 +83,8 @@ pub async fn block_lock(clients: &[Client; 2], lock: &str) {
     }
 }
 
-/// Waits until the recording has a gap and runs again. Returns the causes of all gaps, the oldest first.
+/// Waits until the recording has a gap and runs again. Returns the causes of all gaps, the oldest
+/// first.
 pub async fn wait_for_gap_causes(console: &Console) -> Vec<GapCauseCode> {
     let has_resumed =
         |period: &RecordedPeriod| period.gaps.last().is_some_and(|gap| gap.until.is_some());

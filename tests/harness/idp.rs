@@ -254,7 +254,8 @@ async fn signing_keys(State(idp): State<IdentityProvider>) -> Json<Value> {
     ]}))
 }
 
-/// Serves the token endpoint. Each code works only once, and only with the PKCE verifier that matches its challenge.
+/// Serves the token endpoint. Each code works only once, and only with the PKCE verifier that
+/// matches its challenge.
 async fn token(
     State(idp): State<IdentityProvider>,
     Form(form): Form<HashMap<String, String>>,

@@ -41,7 +41,8 @@ pub async fn restore_job(console: &Console, job: &str) {
     );
 }
 
-/// Returns the request for a job on the items of a queue. With `text`, it selects only the items whose data contains that text.
+/// Returns the request for a job on the items of a queue. With `text`, it selects only the items
+/// whose data contains that text.
 pub fn job_request(action: JobAction, queue: &str, text: Option<&str>) -> JobRequest {
     let queue = ZnodePath::parse(queue).unwrap();
     let select = Selection::Queue(QueueFilter {

@@ -6,7 +6,8 @@ use crate::requirements::{installed, require_program};
 use crate::run;
 use crate::service::{Service, unused_port};
 
-/// The script that starts `sshd` with its own `/etc/hosts`. `sshd` runs as `nobody`, so it needs neither the user `sshd` nor `/run/sshd`.
+/// The script that starts `sshd` with its own `/etc/hosts`. `sshd` runs as `nobody`, so it needs
+/// neither the user `sshd` nor `/run/sshd`.
 const SSHD_SCRIPT: &str = r#"
 mount --bind hosts /etc/hosts
 export LD_LIBRARY_PATH=$(echo "$1"/*-linux-*)
@@ -24,7 +25,8 @@ pub struct JumpHost {
 }
 
 impl JumpHost {
-    /// Starts the jump host, and waits until the proxy listens. `hosts` has the format of `/etc/hosts`, and only the jump host can resolve its names.
+    /// Starts the jump host, and waits until the proxy listens. `hosts` has the format of
+    /// `/etc/hosts`, and only the jump host can resolve its names.
     pub async fn start(hosts: &str) -> Self {
         let keys = tempfile::tempdir().expect("a folder");
         let key = keys.path().join("key");

@@ -77,7 +77,8 @@ impl Kdc {
         self.export(name, "")
     }
 
-    /// Gives a principal new keys, adds them to its keytab, and returns the path of the keytab. `flags` are passed to `ktadd`.
+    /// Gives a principal new keys, adds them to its keytab, and returns the path of the keytab.
+    /// `flags` are passed to `ktadd`.
     pub fn export(&self, name: &str, flags: &str) -> PathBuf {
         let keytab = self
             .folder
@@ -87,7 +88,8 @@ impl Kdc {
         keytab
     }
 
-    /// Returns the options for a server with the principal `zookeeper/localhost` that requires a login. The tests' own clients can use `digest` instead of Kerberos.
+    /// Returns the options for a server with the principal `zookeeper/localhost` that requires a
+    /// login. The tests' own clients can use `digest` instead of Kerberos.
     pub fn zookeeper_options(&self) -> Options {
         self.admin("addprinc -randkey zookeeper/localhost");
         let jaas = format!(

@@ -25,7 +25,8 @@ const TERMINAL: &str = "
 import os, pty, sys
 sys.exit(os.waitstatus_to_exitcode(pty.spawn(sys.argv[1:])))";
 
-/// A simulated desktop with a display and the programs `browser`, `lynx` and `xdg-open`. `$BROWSER` is set to `browser`.
+/// A simulated desktop with a display and the programs `browser`, `lynx` and `xdg-open`. `$BROWSER`
+/// is set to `browser`.
 #[derive(Debug)]
 pub struct Laptop {
     home: TempDir,
@@ -72,7 +73,8 @@ impl Laptop {
         self.start_with(arguments, |command| command)
     }
 
-    /// Like [`Self::start`], but `adjust` may change the environment variables or the working directory.
+    /// Like [`Self::start`], but `adjust` may change the environment variables or the working
+    /// directory.
     pub fn start_with(
         &self,
         arguments: &str,
@@ -91,7 +93,8 @@ impl Laptop {
         self.spawn(command)
     }
 
-    /// Returns the log of the browsers. It has a line with the name and the arguments for each start, and the line `closed` for each orderly exit.
+    /// Returns the log of the browsers. It has a line with the name and the arguments for each
+    /// start, and the line `closed` for each orderly exit.
     pub fn browser_log(&self) -> Vec<String> {
         let log = fs::read_to_string(self.home().join("browser.log")).unwrap_or_default();
         log.lines().map(str::to_owned).collect()
@@ -163,7 +166,8 @@ impl Terminal {
         .await
     }
 
-    /// Waits until the console answers, and returns its URL. By then the console has either started the browser or decided not to.
+    /// Waits until the console answers, and returns its URL. By then the console has either started
+    /// the browser or decided not to.
     pub async fn wait_until_serving(&self) -> String {
         let url = self.wait_for("listening on").await;
         let reply = crate::HTTP.get(format!("{url}/healthz")).send().await;

@@ -1,4 +1,5 @@
-//! The library that all tiers of tests and the benchmarks share. Every process that it starts ends with the test process.
+//! The library that all tiers of tests and the benchmarks share. Every process that it starts ends
+//! with the test process.
 
 use std::fs::Permissions;
 use std::io::Write as _;
@@ -56,18 +57,21 @@ pub use fixture::{Fixture, SharedFixture};
 pub use peers::{ObjectState, Peer};
 pub use wait::{TIMEOUT, eventually};
 
-/// Returns the name of the account that runs the tests. A console without authentication uses it as the name of the caller.
+/// Returns the name of the account that runs the tests. A console without authentication uses it as
+/// the name of the caller.
 pub fn account() -> String {
     let id = std::process::Command::new("id").arg("-un").output();
     let name = id.expect("`id` runs").stdout;
     String::from_utf8_lossy(&name).trim().to_owned()
 }
 
-/// The HTTP client that all tests share, because each new client would load the system's certificates again.
+/// The HTTP client that all tests share, because each new client would load the system's
+/// certificates again.
 pub static HTTP: LazyLock<reqwest::Client> =
     LazyLock::new(|| http_builder().build().expect("a client"));
 
-/// Returns the builder of an HTTP client that follows no redirects. The client keeps no idle connections, because they would end with the test that opened them.
+/// Returns the builder of an HTTP client that follows no redirects. The client keeps no idle
+/// connections, because they would end with the test that opened them.
 pub fn http_builder() -> reqwest::ClientBuilder {
     install_tls_provider();
     let builder = reqwest::Client::builder()
@@ -82,7 +86,8 @@ pub fn print_line(line: &str) {
     let _ = writeln!(std::io::stderr().lock(), "{line}");
 }
 
-/// Returns a command without the `ZOOSCOPE_*` variables that configure the tests, because the console would refuse them as unknown.
+/// Returns a command without the `ZOOSCOPE_*` variables that configure the tests, because the
+/// console would refuse them as unknown.
 ///
 /// The command cannot reach the developer's data folder or browser.
 pub fn command(program: impl AsRef<std::ffi::OsStr>) -> std::process::Command {
@@ -96,7 +101,8 @@ pub fn command(program: impl AsRef<std::ffi::OsStr>) -> std::process::Command {
     }
     command.env_remove("DISPLAY").env_remove("WAYLAND_DISPLAY");
 
-    // Nothing removes this default data folder, so a test that starts a console must choose another one.
+    // Nothing removes this default data folder, so a test that starts a console must choose another
+    // one.
     let number = COUNT.fetch_add(1, Ordering::Relaxed);
     let unused = format!("zooscope-unused-{}-{number}", std::process::id());
     command.env("XDG_DATA_HOME", std::env::temp_dir().join(unused));

@@ -1,5 +1,5 @@
-//! A ZooKeeper with a console and the clients of one library. Compares the console with the library and with the
-//! server's watches, and forces releases.
+//! A ZooKeeper with a console and the clients of one library. Compares the console with the library
+//! and with the server's watches, and forces releases.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -27,7 +27,8 @@ impl LockFixture {
         peer: impl AsyncFnOnce(&str) -> Peer,
     ) -> &'static Self {
         let start = async || {
-            // The tests look at idle locks, whose empty containers the server would delete once a minute.
+            // The tests look at idle locks, whose empty containers the server would delete once a
+            // minute.
             let mut options = zookeeper::options();
             options
                 .java
@@ -81,7 +82,8 @@ impl LockFixture {
         names
     }
 
-    /// Waits until the holders, waiters and watches of the lock match what the library and the server report, and returns the lock.
+    /// Waits until the holders, waiters and watches of the lock match what the library and the
+    /// server report, and returns the lock.
     pub async fn verified_lock(&self, path: &str) -> Lock {
         eventually(
             &format!("the watches at {path} match"),
@@ -280,7 +282,8 @@ impl LockFixture {
             .clone()
     }
 
-    /// The sessions that watch each path, according to the server. It does not report watches on children.
+    /// The sessions that watch each path, according to the server. It does not report watches on
+    /// children.
     pub async fn watches(&self) -> BTreeMap<String, BTreeSet<String>> {
         let reply = self
             .base
@@ -344,7 +347,8 @@ impl LockFixture {
         let before = self.object_states(paths).await;
         let (plan, _) = self.console().execute_action(action).await;
 
-        // No polling is needed here, because the console replies only once its mirror shows the outcome.
+        // No polling is needed here, because the console replies only once its mirror shows the
+        // outcome.
         for path in paths {
             for holder in self
                 .console()
@@ -450,7 +454,8 @@ impl LockFixture {
         }
     }
 
-    /// The old holder releases a lock that it has lost. This succeeds, and the new holder keeps the lock.
+    /// The old holder releases a lock that it has lost. This succeeds, and the new holder keeps the
+    /// lock.
     pub async fn release_lost_lock(&self, path: &str, object: &str) {
         let before = holder_paths(self, path).await;
         self.peer
@@ -484,7 +489,8 @@ impl LockFixture {
         let plan = self.force_release(path, 0).await;
         let expected = "old_holder_not_notified no_undo unknown_application next_holder still_waiting late_release session_stays_open";
         let mut codes = clause_codes(&plan);
-        // Ignore the warning `holder_unchecked`, which appears if a busy server lists its watches too late.
+        // Ignore the warning `holder_unchecked`, which appears if a busy server lists its watches
+        // too late.
         codes.retain(|code| *code != "holder_unchecked");
         assert_eq!(codes.join(" "), expected);
 
@@ -547,7 +553,8 @@ impl LockFixture {
     }
 }
 
-/// Returns the session of a waiter, and the path that it should be watching. The set is empty if it waits for the directory itself, because the server does not report watches on children.
+/// Returns the session of a waiter, and the path that it should be watching. The set is empty if it
+/// waits for the directory itself, because the server does not report watches on children.
 fn expected_watch(path: &str, waiter: &Member) -> Option<(String, BTreeSet<String>)> {
     let session = waiter.session?.to_string();
     let watched = waiter.waits_for.as_ref().map(|watched| watched.to_string());
@@ -630,7 +637,8 @@ pub fn release_action(holder: &Member) -> Action {
     Action::Release(holder.into())
 }
 
-/// Returns the codes of a plan's warnings, followed by those of its effects. The effect that creates the marker directory is left out, because only the first action in a cluster has it.
+/// Returns the codes of a plan's warnings, followed by those of its effects. The effect that
+/// creates the marker directory is left out, because only the first action in a cluster has it.
 pub fn clause_codes(plan: &Plan) -> Vec<&str> {
     let warnings = plan.warnings.iter().map(|warning| warning.code().into());
     let effects = plan

@@ -49,7 +49,8 @@ pub struct Execution {
 }
 
 impl Review {
-    /// Returns whether the plan promises an undo. Also asserts that the plan has either that promise or the warning `no_undo`.
+    /// Returns whether the plan promises an undo. Also asserts that the plan has either that
+    /// promise or the warning `no_undo`.
     #[track_caller]
     pub fn promises_undo(&self) -> bool {
         let is_promised = self.has_effect(EffectCode::CanBeRestored);
@@ -69,7 +70,8 @@ impl Review {
         self.warnings.iter().any(|warning| warning.code() == code)
     }
 
-    /// Returns the request body that confirms this plan. It has a new idempotency key each time, because a plan that is made again may have the same digest.
+    /// Returns the request body that confirms this plan. It has a new idempotency key each time,
+    /// because a plan that is made again may have the same digest.
     pub fn confirmation(&self) -> ExecuteRequest {
         static LAST_KEY: AtomicU32 = AtomicU32::new(0);
 
@@ -78,7 +80,8 @@ impl Review {
     }
 }
 
-/// Returns the request for a transfer. `kind` is `copy` or `move`, and `options` has further fields of the action.
+/// Returns the request for a transfer. `kind` is `copy` or `move`, and `options` has further fields
+/// of the action.
 pub fn transfer(kind: &str, from: &str, to: &str, options: Value) -> Value {
     with_options(
         json!({"type": kind, "from": {"path": from}, "to": to}),
@@ -124,7 +127,9 @@ impl ApiClient {
         self.review(&Action::DeleteTree(target)).await
     }
 
-    /// Plans to set an ACL on `path`, and returns the plan's warning that the console loses access, if it has one. Each entry of `acl` is `scheme:id` with its permissions. Asserts that the plan for the whole subtree has the same warning.
+    /// Plans to set an ACL on `path`, and returns the plan's warning that the console loses access,
+    /// if it has one. Each entry of `acl` is `scheme:id` with its permissions. Asserts that the
+    /// plan for the whole subtree has the same warning.
     pub async fn lockout_warning(&self, path: &str, acl: &[(&str, u32)]) -> Option<WarningCode> {
         let entry = |(grantee, permissions): &(&str, u32)| {
             let (scheme, id) = grantee.split_once(':').expect("a scheme and an ID");
@@ -165,7 +170,8 @@ impl ApiClient {
         })
     }
 
-    /// Executes a plan, which must succeed completely. Returns the request for the plan of its undo.
+    /// Executes a plan, which must succeed completely. Returns the request for the plan of its
+    /// undo.
     pub async fn run(&self, review: &Review) -> Value {
         self.run_with(review, &review.confirmation()).await
     }
@@ -234,7 +240,8 @@ impl ApiClient {
     }
 }
 
-/// Writes a znode and a new child, and copies their parent at once, as a script would. Each copy must have both writes.
+/// Writes a znode and a new child, and copies their parent at once, as a script would. Each copy
+/// must have both writes.
 pub async fn assert_copies_see_writes(console: &ApiClient, client: &Client, rounds: u32) {
     zookeeper::put(client, "/script/from/value", b"").await;
 

@@ -1,7 +1,8 @@
-//! Real clients, driven by the tests: kazoo and Zuul in Python; Curator, Spring Integration and Solr in Java.
+//! Real clients, driven by the tests: kazoo and Zuul in Python; Curator, Spring Integration and
+//! Solr in Java.
 //!
-//! A peer is a process with many clients, each with its own session. It reads and writes lines of JSON. Its reports come
-//! from the library, never from ZooKeeper.
+//! A peer is a process with many clients, each with its own session. It reads and writes lines of
+//! JSON. Its reports come from the library, never from ZooKeeper.
 //!
 //! | command | response |
 //! |---|---|
@@ -45,7 +46,8 @@ use crate::requirements::{
     require,
 };
 
-/// How long a peer may take to reply. This is enough for the start of a Solr node on a busy machine.
+/// How long a peer may take to reply. This is enough for the start of a Solr node on a busy
+/// machine.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(90);
 
 type PendingReplies = Arc<Mutex<HashMap<u64, oneshot::Sender<Value>>>>;
@@ -89,7 +91,8 @@ pub fn workload_options(connect: &str, log: ClientLog) -> workload::Options {
 }
 
 impl Peer {
-    /// Starts the kazoo peer. Uses `ZOOSCOPE_PEERS_PYTHON` and `ZOOSCOPE_PEERS_PYTHONPATH`, if they are set.
+    /// Starts the kazoo peer. Uses `ZOOSCOPE_PEERS_PYTHON` and `ZOOSCOPE_PEERS_PYTHONPATH`, if they
+    /// are set.
     pub async fn kazoo(connect: &str) -> Self {
         const HINT: &str = "`make test` installs it; or `pip install --target DIR kazoo` and ZOOSCOPE_PEERS_PYTHONPATH=DIR";
         let mut command = require(python_command("peers/kazoo_peer.py"));
@@ -97,7 +100,8 @@ impl Peer {
         require(Self::start("kazoo", command, HINT).await)
     }
 
-    /// Starts the Curator peer, with the Java of `JAVA_HOME` or `PATH`, and the libraries of `jars/curator.xml` or `ZOOSCOPE_PEERS_CLASSPATH`.
+    /// Starts the Curator peer, with the Java of `JAVA_HOME` or `PATH`, and the libraries of
+    /// `jars/curator.xml` or `ZOOSCOPE_PEERS_CLASSPATH`.
     pub async fn curator(connect: &str) -> Self {
         let jars = require(java::curator_class_path());
         let mut command = require(java::peer_command("CuratorPeer", &["curator"], jars));
@@ -105,7 +109,8 @@ impl Peer {
         require(Self::start("curator", command, INSTALL_HINT).await)
     }
 
-    /// Like [`Self::curator`], with the kinds `RegistryLock` and `LeaderInitiator` of Spring Integration.
+    /// Like [`Self::curator`], with the kinds `RegistryLock` and `LeaderInitiator` of Spring
+    /// Integration.
     pub async fn spring(connect: &str) -> Self {
         let jars = require(java::maven_class_path("spring-integration"));
         let mut command = require(java::peer_command(
@@ -117,7 +122,8 @@ impl Peer {
         require(Self::start("spring", command, INSTALL_HINT).await)
     }
 
-    /// Nodes of SolrCloud, which keep their data in `folder`. `peers/solr/SolrPeer.java` lists its commands.
+    /// Nodes of SolrCloud, which keep their data in `folder`. `peers/solr/SolrPeer.java` lists its
+    /// commands.
     pub async fn solr(connect: &str, folder: &Path) -> Self {
         let jars = require(java::maven_class_path("solr"));
         let mut command = require(java::peer_command("SolrPeer", &["solr"], jars));
@@ -195,7 +201,8 @@ impl Peer {
         Ok(peer)
     }
 
-    /// Sends a command to the peer, and returns its response. The error is the exception that the library has thrown.
+    /// Sends a command to the peer, and returns its response. The error is the exception that the
+    /// library has thrown.
     pub async fn try_command(&self, mut command: Value) -> Result<Value, String> {
         let (sender, receiver) = oneshot::channel();
         {
@@ -260,7 +267,8 @@ impl Peer {
         self.wait_for_state(object, ObjectState::Holding).await;
     }
 
-    /// Lets the objects queue for the lock one after the other, so that their order is known. The first object gets the lock.
+    /// Lets the objects queue for the lock one after the other, so that their order is known. The
+    /// first object gets the lock.
     pub async fn queue_up(&self, observer: &Client, directory: &str, objects: &[&str]) {
         for (index, object) in objects.iter().enumerate() {
             self.start_acquiring(object).await;
@@ -322,7 +330,8 @@ impl Peer {
         .await;
     }
 
-    /// Takes the next item of a queue, and returns its data. Returns `null` if no item arrives within five seconds.
+    /// Takes the next item of a queue, and returns its data. Returns `null` if no item arrives
+    /// within five seconds.
     pub async fn take(&self, queue: &str) -> Value {
         self.command(json!({"do": "take", "object": queue})).await["data"].clone()
     }

@@ -35,7 +35,8 @@ pub fn options(mode: CreateMode) -> CreateOptions<'static> {
     mode.with_acls(Acls::new(&OWNER_ONLY))
 }
 
-/// Makes a znode private by removing the permissions of all other users. ZooKeeper sends no event about that.
+/// Makes a znode private by removing the permissions of all other users. ZooKeeper sends no event
+/// about that.
 pub async fn tighten(client: &Client, path: &str) {
     client
         .set_acl(path, &OWNER_ONLY, None)
@@ -72,7 +73,9 @@ pub async fn wait_for_order(console: &Console, lock: &str, paths: &[String]) -> 
     start.elapsed()
 }
 
-/// Hands over a lock with two contenders seven times, and asserts that the console follows quickly. That proves that it learns of each handover from a watch or from polling the directory: scanning the whole tree would take four seconds each time.
+/// Hands over a lock with two contenders seven times, and asserts that the console follows quickly.
+/// That proves that it learns of each handover from a watch or from polling the directory: scanning
+/// the whole tree would take four seconds each time.
 pub async fn assert_hand_overs_follow(
     console: &Console,
     client: &Client,

@@ -28,7 +28,8 @@ struct State {
     target: String,
     /// How long the proxy keeps retrying if the target refuses the connection.
     retry_period: Duration,
-    /// A counter that each cut increases. Connections that were opened with an older value are closed.
+    /// A counter that each cut increases. Connections that were opened with an older value are
+    /// closed.
     generation: watch::Sender<u64>,
     refusing: AtomicBool,
     stalled: watch::Sender<bool>,
@@ -48,14 +49,16 @@ impl Proxy {
 
     /// Listens on `host`, and waits for a target that does not listen yet.
     ///
-    /// A follower repeats a refused connection to a new leader, but not one that is accepted and then closed. Without
-    /// the wait, elections through a proxy would fail whenever the follower is faster than the leader.
+    /// A follower repeats a refused connection to a new leader, but not one that is accepted and
+    /// then closed. Without the wait, elections through a proxy would fail whenever the follower is
+    /// faster than the leader.
     pub async fn start_between_servers(host: IpAddr, target: &str) -> Self {
         Self::listen(host, target, Duration::from_secs(4)).await
     }
 
     async fn listen(host: IpAddr, target: &str, retry_period: Duration) -> Self {
-        // A console also tries this port on the other hosts of an ensemble, so no other test may be using it on any address.
+        // A console also tries this port on the other hosts of an ensemble, so no other test may be
+        // using it on any address.
         let listener = TcpListener::bind((host, unused_port())).await;
         let listener = listener.expect("a free port");
         let address = listener.local_addr().expect("an address");

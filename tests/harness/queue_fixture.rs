@@ -68,7 +68,8 @@ pub async fn count_items(client: &Client, directories: &[&str]) -> BTreeMap<Stri
     found
 }
 
-/// Lists the children of a directory, or nothing if it does not exist. Retries after connection errors.
+/// Lists the children of a directory, or nothing if it does not exist. Retries after connection
+/// errors.
 pub async fn child_names(client: &Client, directory: &str) -> Vec<String> {
     eventually(
         &format!("the children of {directory} can be read"),

@@ -6,7 +6,8 @@ use std::ops::Range;
 use crate::print_line;
 use crate::wait::env_count;
 
-/// A seeded source of random choices. The same seed repeats the choices, but not the timing of a test or the result of an election.
+/// A seeded source of random choices. The same seed repeats the choices, but not the timing of a
+/// test or the result of an election.
 #[derive(Debug)]
 pub struct Random(DefaultHasher);
 

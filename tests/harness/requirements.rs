@@ -3,7 +3,8 @@
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
 
-/// The ZooKeeper version of tests that name none. It must be one of the versions in `jars/zookeeper.xml`.
+/// The ZooKeeper version of tests that name none. It must be one of the versions in
+/// `jars/zookeeper.xml`.
 pub const DEFAULT_VERSION: &str = "3.9.6";
 
 pub(crate) const INSTALL_HINT: &str =
@@ -34,7 +35,8 @@ pub fn require<T>(result: Result<T, impl Display>) -> T {
     }
 }
 
-/// Fails the test if `path` does not exist. Use it for files and folders that `.ci/install` installs.
+/// Fails the test if `path` does not exist. Use it for files and folders that `.ci/install`
+/// installs.
 #[track_caller]
 pub fn require_file(path: &Path) {
     assert!(
@@ -44,7 +46,8 @@ pub fn require_file(path: &Path) {
     );
 }
 
-/// The text of a page of `server/docs`. It is read at run time, so that an edit of the page compiles nothing.
+/// The text of a page of `server/docs`. It is read at run time, so that an edit of the page
+/// compiles nothing.
 #[track_caller]
 pub fn read_document(name: &str) -> String {
     std::fs::read_to_string(package_file("../server/docs").join(name)).expect(name)
@@ -84,7 +87,8 @@ pub fn require_program(name: &str) -> PathBuf {
     require(found.ok_or_else(|| MissingRequirement::new(name, INSTALL_HINT)))
 }
 
-/// A path in `target/peers`, where `.ci/install` puts downloads. Debian packages are unpacked in its folder `debian`.
+/// A path in `target/peers`, where `.ci/install` puts downloads. Debian packages are unpacked in
+/// its folder `debian`.
 pub fn installed(name: &str) -> PathBuf {
     package_file("../target/peers").join(name)
 }

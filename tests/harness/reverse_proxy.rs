@@ -9,7 +9,8 @@ thread_local! {
     static BASE_PATH: Cell<&'static str> = const { Cell::new("") };
 }
 
-/// Runs a test with its consoles behind nginx at `/zooscope/`. The test must not use a shared fixture.
+/// Runs a test with its consoles behind nginx at `/zooscope/`. The test must not use a shared
+/// fixture.
 pub fn behind_nginx(test: fn()) {
     BASE_PATH.set("/zooscope");
     test();

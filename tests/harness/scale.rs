@@ -1,5 +1,5 @@
-//! The measurements of `make bench`. `campaigns::scale` runs some of them with small numbers. Each is
-//! compared with a reference without the console from the same run.
+//! The measurements of `make bench`. `campaigns::scale` runs some of them with small numbers. Each
+//! is compared with a reference without the console from the same run.
 
 pub mod browser_speed;
 pub mod busy_pages;

@@ -91,13 +91,15 @@ impl Service {
     }
 }
 
-/// Returns a free port below the range that the kernel assigns, so that no other test gets it by chance before it is used.
+/// Returns a free port below the range that the kernel assigns, so that no other test gets it by
+/// chance before it is used.
 pub fn unused_port() -> u16 {
     static COUNT: AtomicU16 = AtomicU16::new(0);
     let first = 20_000 + (std::process::id() % 100) as u16 * 100;
     let mut ports = std::iter::repeat_with(|| first + COUNT.fetch_add(1, Ordering::Relaxed));
 
-    // Binding the wildcard address fails if the port is in use on any address. This socket never listens.
+    // Binding the wildcard address fails if the port is in use on any address. This socket never
+    // listens.
     let is_free = |port: &u16| {
         let socket = TcpSocket::new_v4().expect("a socket");
         socket.bind((Ipv4Addr::UNSPECIFIED, *port).into()).is_ok()

@@ -1,4 +1,5 @@
-//! A proxy in front of a real server that answers chosen status queries itself, so that no test has to overload a real server.
+//! A proxy in front of a real server that answers chosen status queries itself, so that no test has
+//! to overload a real server.
 
 use std::collections::HashMap;
 use std::io;
@@ -13,7 +14,8 @@ use tokio::net::{TcpListener, TcpStream};
 use crate::service::unused_port;
 use crate::{HTTP, TIMEOUT, eventually};
 
-/// A running stand-in. One port serves sessions, four-letter words and the commands of the AdminServer. Clones refer to the same stand-in.
+/// A running stand-in. One port serves sessions, four-letter words and the commands of the
+/// AdminServer. Clones refer to the same stand-in.
 #[derive(Debug, Clone)]
 pub struct StandIn {
     port: u16,
@@ -36,7 +38,8 @@ pub enum Answer {
 }
 
 impl StandIn {
-    /// Starts a stand-in for the server at `target`, which is `HOST:PORT`. The server's AdminServer must listen on 127.0.0.1.
+    /// Starts a stand-in for the server at `target`, which is `HOST:PORT`. The server's AdminServer
+    /// must listen on 127.0.0.1.
     pub async fn start(target: &str, admin_port: Option<u16>) -> Self {
         let stand_in = Self {
             port: unused_port(),
@@ -77,7 +80,8 @@ impl StandIn {
         self.answers.lock().insert(query.to_owned(), answer);
     }
 
-    /// Makes the watch summaries report `count` watches. The lists of watches still come from the real server.
+    /// Makes the watch summaries report `count` watches. The lists of watches still come from the
+    /// real server.
     pub fn report_watches(&self, count: u64) {
         let summary = json!({"command": "watch_summary", "num_total_watches": count});
         self.answer("watch_summary", Answer::Text(summary.to_string()));

@@ -58,7 +58,8 @@ impl ApiClient {
             request.headers_mut().insert("origin", value(origin));
         }
 
-        // Use a smaller read buffer than the default of 128 KiB, because the library clears it before each read.
+        // Use a smaller read buffer than the default of 128 KiB, because the library clears it
+        // before each read.
         let config = WebSocketConfig::default().read_buffer_size(32 * 1024);
         let (socket, response) = connect_async_with_config(request, Some(config), false).await?;
         assert_eq!(
@@ -125,7 +126,8 @@ impl StreamClient {
         id
     }
 
-    /// Queues a subscription and its cancellation without sending them. Both go out in one write together with the next frame that is sent.
+    /// Queues a subscription and its cancellation without sending them. Both go out in one write
+    /// together with the next frame that is sent.
     pub async fn queue_abandoned_subscription(&mut self, view: View) {
         let (id, subscribe) = self.replica.subscribe(CLUSTER, view, None);
         let unsubscribe = self.replica.unsubscribe(id);
@@ -153,7 +155,8 @@ impl StreamClient {
         self.socket.send(message).await.expect("the stream is open");
     }
 
-    /// Reads the next frame, and applies it to the replica. Also answers heartbeats, and subscribes again if the replica asks for it.
+    /// Reads the next frame, and applies it to the replica. Also answers heartbeats, and subscribes
+    /// again if the replica asks for it.
     pub async fn next(&mut self) -> FrameOutcome {
         let message = self.next_message().await;
         self.decode(&message).await

@@ -85,7 +85,8 @@ impl CertificateAuthority {
         }
     }
 
-    /// The lines of `zoo.cfg` for a ZooKeeper on this host that requires a client certificate. They name no port.
+    /// The lines of `zoo.cfg` for a ZooKeeper on this host that requires a client certificate. They
+    /// name no port.
     pub fn server_settings(&self, host: &str) -> Vec<String> {
         let keys = self.issue_certificate(host).combined;
         let mut lines = vec![

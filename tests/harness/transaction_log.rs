@@ -1,6 +1,6 @@
-//! Reads ZooKeeper's transaction log from the disk. Format (ZooKeeper 3.8, `FileTxnLog`, `zookeeper.jute`): a header of
-//! 16 bytes; then for each transaction a checksum (8 bytes), a length (4 bytes), the transaction and `B`, until a
-//! length of 0.
+//! Reads ZooKeeper's transaction log from the disk. Format (ZooKeeper 3.8, `FileTxnLog`,
+//! `zookeeper.jute`): a header of 16 bytes; then for each transaction a checksum (8 bytes), a
+//! length (4 bytes), the transaction and `B`, until a length of 0.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -68,7 +68,8 @@ fn read_transaction_log(server: &Path) -> LogState {
 
 #[derive(Default)]
 struct LogState {
-    /// The existing znodes by path, each with its czxid and its ephemeral owner, or 0 if it has none.
+    /// The existing znodes by path, each with its czxid and its ephemeral owner, or 0 if it has
+    /// none.
     existing: BTreeMap<String, (i64, i64)>,
     foreign_deletions: Vec<ForeignDeletion>,
     write_counts: BTreeMap<i64, usize>,

@@ -66,8 +66,8 @@ const PAYLOADS: &[&str] = &[
     "\u{3000}",
 ];
 
-/// 200 different strings. If one takes effect, it sets `window.harmed`, opens a dialog, or adds an element with
-/// `data-evil`.
+/// 200 different strings. If one takes effect, it sets `window.harmed`, opens a dialog, or adds an
+/// element with `data-evil`.
 pub fn untrusted_strings() -> Vec<String> {
     let mut strings: Vec<String> = Vec::new();
     let element = "<b data-evil>x</b>";

@@ -17,7 +17,8 @@ pub const PASSWORD: &str = "correct horse battery";
 /// The Argon2id hash of [`PASSWORD`], with the parameters of `zooscope hash-password`.
 pub const PASSWORD_HASH: &str = "$argon2id$v=19$m=19456,t=2,p=1$qHTFGNmNPBQcGBfsxKMohw$nowtnESX96FzAOLbPcQC9ZPCchVv+2VRNvkpY0WbMII";
 
-/// The `[auth]` table with these users, all with [`PASSWORD`]. The last field makes a user an approver.
+/// The `[auth]` table with these users, all with [`PASSWORD`]. The last field makes a user an
+/// approver.
 pub fn users_config(users: &[(&str, Role, bool)]) -> String {
     let user = |(name, role, approver): &(&str, Role, bool)| {
         format!(

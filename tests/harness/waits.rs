@@ -12,7 +12,8 @@ use crate::{Fixture, Peer, TIMEOUT, eventually, zookeeper};
 /// A configuration with which a cycle is a deadlock after two seconds.
 pub const QUICK_DEADLOCKS: &str = "[thresholds]\nwaiting_s = [2, 2, 3600]\n";
 
-/// Starts a fixture and a peer. The fixture is not shared, because the wait graph covers the whole cluster.
+/// Starts a fixture and a peer. The fixture is not shared, because the wait graph covers the whole
+/// cluster.
 pub async fn start_fixture(peer: impl AsyncFnOnce(&str) -> Peer) -> (Fixture, Peer) {
     let fixture = Fixture::start_with(zookeeper::options(), QUICK_DEADLOCKS).await;
     let peer = peer(&fixture.zookeeper.connect()).await;
@@ -53,7 +54,8 @@ pub async fn acquire_in(
     zookeeper::wait_for_children(&observer, directory, members).await;
 }
 
-/// Asserts that the wait graph has exactly the edges in `waiting`, and no deadlock. The check is repeated after a later change.
+/// Asserts that the wait graph has exactly the edges in `waiting`, and no deadlock. The check is
+/// repeated after a later change.
 pub async fn assert_no_deadlock(fixture: &Fixture, waiting: &[(&str, &str)]) {
     let expected: BTreeSet<_> = waiting
         .iter()

@@ -15,7 +15,8 @@ pub use zooscope_demo::zookeeper::{Error, Options, PrivateZooKeeper};
 use crate::TIMEOUT;
 use crate::requirements::{installed, require, require_file, zookeeper_home};
 
-/// The longest session timeout that a server with [`options`] grants. Clients give up their connection after 2/5 of it without a reply, and a busy machine may take seconds to reply.
+/// The longest session timeout that a server with [`options`] grants. Clients give up their
+/// connection after 2/5 of it without a reply, and a busy machine may take seconds to reply.
 pub const SESSION_TIMEOUT: Duration = Duration::from_secs(10);
 pub const LONG_SESSION_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -37,7 +38,8 @@ pub fn options() -> Options {
     }
 }
 
-/// [`options`] for tests that keep the machine busy. Sessions may last up to [`LONG_SESSION_TIMEOUT`].
+/// [`options`] for tests that keep the machine busy. Sessions may last up to
+/// [`LONG_SESSION_TIMEOUT`].
 pub fn long_session_options() -> Options {
     let mut options = options();
     let millis = LONG_SESSION_TIMEOUT.as_millis();
@@ -45,8 +47,8 @@ pub fn long_session_options() -> Options {
     options
 }
 
-/// [`options`] for a version in `jars/zookeeper.xml`, or for `debian` (3.8.0 in Debian 12). `.ci/install servers`
-/// installs them. `ZOOKEEPER_HOME` has no effect.
+/// [`options`] for a version in `jars/zookeeper.xml`, or for `debian` (3.8.0 in Debian 12).
+/// `.ci/install servers` installs them. `ZOOKEEPER_HOME` has no effect.
 pub fn version(name: &str) -> Options {
     Options {
         home: Some(installed("zookeeper").join(name)),
@@ -70,7 +72,8 @@ pub async fn start(mut options: Options) -> PrivateZooKeeper {
     require(PrivateZooKeeper::start(options).await)
 }
 
-/// Options for a server that serves reads without a quorum. ZooKeeper 3.9 then accepts only local sessions.
+/// Options for a server that serves reads without a quorum. ZooKeeper 3.9 then accepts only local
+/// sessions.
 pub fn with_read_only_mode(mut options: Options) -> Options {
     options.java.push("-Dreadonlymode.enabled=true".to_owned());
     options.extra.extend(
@@ -87,7 +90,8 @@ pub async fn client(connect: &str) -> Client {
     open_session(connect, SESSION_TIMEOUT).await
 }
 
-/// Connects a client with a long session timeout, for large requests. The server must have [`long_session_options`].
+/// Connects a client with a long session timeout, for large requests. The server must have
+/// [`long_session_options`].
 pub async fn long_session_client(connect: &str) -> Client {
     open_session(connect, LONG_SESSION_TIMEOUT).await
 }
@@ -100,13 +104,15 @@ async fn open_session(connect: &str, timeout: Duration) -> Client {
         .expect("a client connects to the test's ZooKeeper")
 }
 
-/// Opens a session from another loopback address, and sends no pings in it. Returns `None` if the server refuses the connection.
+/// Opens a session from another loopback address, and sends no pings in it. Returns `None` if the
+/// server refuses the connection.
 pub async fn silent_session(connect: &str, host: &str, timeout: Duration) -> Option<TcpStream> {
     let socket = TcpSocket::new_v4().unwrap();
     socket.bind(format!("{host}:0").parse().unwrap()).unwrap();
     let mut stream = socket.connect(connect.parse().unwrap()).await.ok()?;
 
-    // The fields of the connect request are its length, the protocol version, the last zxid, the timeout, the session id, and its password.
+    // The fields of the connect request are its length, the protocol version, the last zxid, the
+    // timeout, the session id, and its password.
     let timeout = u32::try_from(timeout.as_millis()).unwrap().to_be_bytes();
     let request: [&[u8]; 6] = [
         &44_u32.to_be_bytes(),
@@ -268,7 +274,8 @@ pub async fn walk(client: &Client, root: &str) -> BTreeMap<String, WalkedZnode> 
 #[derive(Debug)]
 pub struct ProtectedZooKeeper {
     pub server: PrivateZooKeeper,
-    /// The server's address. The resolver turns it into 127.0.0.2, but to the console it looks like the name of another machine.
+    /// The server's address. The resolver turns it into 127.0.0.2, but to the console it looks like
+    /// the name of another machine.
     pub address: String,
 }
 

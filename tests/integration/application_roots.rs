@@ -1,4 +1,5 @@
-//! Tests applications whose root has an unrelated name: their znodes are protected, and a broken installation gets findings while a healthy one beside it does not.
+//! Tests applications whose root has an unrelated name: their znodes are protected, and a broken
+//! installation gets findings while a healthy one beside it does not.
 
 use harness::operation::{import, transfer};
 use harness::waits::wait_for_finding;
@@ -87,7 +88,8 @@ async fn check_protection(console: &Console, client: &Client) {
 }
 
 async fn check_findings(console: &Console, client: &Client) {
-    // Create the healthy installations first, so that any false finding about them would appear before the expected ones.
+    // Create the healthy installations first, so that any false finding about them would appear
+    // before the expected ones.
     for twin in ["/healthy", "/broken"] {
         let at = |path: &str| format!("{twin}/{path}");
         let is_healthy = twin == "/healthy";

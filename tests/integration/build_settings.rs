@@ -1,4 +1,5 @@
-//! Settings of the build. `make check-dependencies` checks the licences and sources of dependencies.
+//! Settings of the build. `make check-dependencies` checks the licences and sources of
+//! dependencies.
 
 use std::process::Command;
 
@@ -80,7 +81,8 @@ fn only_the_host_crate_and_the_demo_differ_by_system() {
 
 #[test]
 fn bare_make_lists_targets_that_exist() {
-    // This folder has neither `.ci/install` nor the sources, so the default target would fail if it installed or built anything.
+    // This folder has neither `.ci/install` nor the sources, so the default target would fail if it
+    // installed or built anything.
     let folder = tempfile::tempdir().unwrap();
     std::fs::write(folder.path().join("Makefile"), read_file("Makefile")).unwrap();
     let make = |arguments: &[&str]| {

@@ -24,7 +24,8 @@ use crate::zookeeper_errors::start_other_server;
 
 const ALL: &str = "/cluster-settings";
 const SAVED: &str = "/cluster-settings/test";
-/// Another address without a server. A second cluster needs it, because two clusters may not share [`NO_ZOOKEEPER`].
+/// Another address without a server. A second cluster needs it, because two clusters may not share
+/// [`NO_ZOOKEEPER`].
 const OTHER_ADDRESS: &str = "127.0.0.1:2";
 const TESTS: &str = "/connection-tests";
 
@@ -317,7 +318,8 @@ async fn connection_test_cannot_explore_the_network() {
         ConnectCause::NotZookeeper
     );
 
-    // All of these are link-local. The last one turns into such an address only in the resolver, as a name in DNS would.
+    // All of these are link-local. The last one turns into such an address only in the resolver, as
+    // a name in DNS would.
     for address in [
         "169.254.0.1",
         "[fe80::1]:2181",
@@ -558,7 +560,8 @@ async fn second_name_or_chroot_of_a_known_cluster_is_refused() {
         zookeeper::put(&client, path, b"").await;
     }
 
-    // A server that runs on a copy of the files counts as another ensemble, although it has the same znodes.
+    // A server that runs on a copy of the files counts as another ensemble, although it has the
+    // same znodes.
     let mut copy = zookeeper::start(options()).await;
     copy.kill9();
     fs::remove_dir_all(copy.directory().join("data")).unwrap();
@@ -603,7 +606,8 @@ async fn second_name_or_chroot_of_a_known_cluster_is_refused() {
         "`file`",
     );
 
-    // While the address does not answer, the console cannot tell which ensemble it leads to, and saves the cluster. It notices the duplicate once the address works.
+    // While the address does not answer, the console cannot tell which ensemble it leads to, and
+    // saves the cluster. It notices the duplicate once the address works.
     alias.cut();
     assert_done(&console.put(SAVED, &moved).await);
     alias.heal();

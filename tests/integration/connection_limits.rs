@@ -105,7 +105,8 @@ async fn try_request(console: &Console) -> Result<(), String> {
     }
 }
 
-/// The number of requests whose responses the client never reads. Each response has almost a megabyte, so together they exceed the kernel's buffers.
+/// The number of requests whose responses the client never reads. Each response has almost a
+/// megabyte, so together they exceed the kernel's buffers.
 const UNREAD_REQUESTS: usize = 12;
 
 async fn send_without_reading(console: &Console) -> TcpStream {

@@ -1,4 +1,5 @@
-//! Support for containers and Kubernetes: variables, the one-time key, the second listener and restarts.
+//! Support for containers and Kubernetes: variables, the one-time key, the second listener and
+//! restarts.
 
 use std::process::Command;
 

@@ -1,4 +1,5 @@
-//! No link in a Markdown file is dead, the documents for developers name only files that exist, and a test runs the commands of each page for operators.
+//! No link in a Markdown file is dead, the documents for developers name only files that exist, and
+//! a test runs the commands of each page for operators.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::fs;
@@ -96,9 +97,12 @@ fn no_link_is_dead() {
     assert!(dead.is_empty(), "dead links: {dead:#?}");
 }
 
-/// Returns the files and folders of the repository that a line names in backticks, such as `judge/stall.rs` or `server/docs`.
+/// Returns the files and folders of the repository that a line names in backticks, such as
+/// `judge/stall.rs` or `server/docs`.
 ///
-/// A name counts if it has the extension of a source file, ends with a slash, or begins with a top-level folder. Names with capitals in place of a word (`TOPIC.rs`) or with wildcards are examples.
+/// A name counts if it has the extension of a source file, ends with a slash, or begins with a
+/// top-level folder. Names with capitals in place of a word (`TOPIC.rs`) or with wildcards are
+/// examples.
 fn named_files(line: &str) -> impl Iterator<Item = &str> {
     const EXTENSIONS: [&str; 8] = [".rs", ".md", ".py", ".sh", ".css", ".js", ".java", "/"];
     const TOP_FOLDERS: [&str; 6] = [
@@ -124,7 +128,8 @@ fn named_files(line: &str) -> impl Iterator<Item = &str> {
     })
 }
 
-/// A document may leave out the folders that its context gives, so the name only has to be the end of a path.
+/// A document may leave out the folders that its context gives, so the name only has to be the end
+/// of a path.
 #[test]
 fn files_named_for_developers_exist() {
     let repository = package_file("..");

@@ -13,7 +13,8 @@ use zooscope_protocol::Timestamp;
 /// The middle of a hold of `/shop/locks/billing`, from `truth.json` of `incident-3.8`.
 const HELD: Timestamp = Timestamp(1_798_247_067_850);
 
-/// Runs a command on a data directory, and checks its exit code. Returns the standard output, followed by the standard error.
+/// Runs a command on a data directory, and checks its exit code. Returns the standard output,
+/// followed by the standard error.
 async fn run_on(folder: &Path, command: &str, code: i32) -> String {
     let mut arguments: Vec<&str> = command.split(' ').collect();
     arguments.extend(["--from", folder.to_str().unwrap()]);
@@ -23,7 +24,8 @@ async fn run_on(folder: &Path, command: &str, code: i32) -> String {
     output
 }
 
-/// Asserts that one line of the output contains all `parts`. An indented line counts as part of the line before it, because rows that are too wide are wrapped that way.
+/// Asserts that one line of the output contains all `parts`. An indented line counts as part of the
+/// line before it, because rows that are too wide are wrapped that way.
 #[track_caller]
 fn assert_has_line(output: &str, parts: &[&str]) {
     let has_parts = |line: &str| parts.iter().all(|part| line.contains(part));

@@ -19,7 +19,8 @@ async fn fix_wakes_reader_waiting_for_later_writer() {
     let path = "/fixed/readers";
     let peer = &fixture.peer;
 
-    // kazoo before 2.9 leaves a reader like this: it is first in the queue, and watches the writer behind it.
+    // kazoo before 2.9 leaves a reader like this: it is first in the queue, and watches the writer
+    // behind it.
     let reader = fixture.base.client().await;
     zookeeper::put(&reader, path, b"").await;
 

@@ -7,7 +7,8 @@ use zooscope_protocol::stream::replica::FrameOutcome;
 use zooscope_protocol::{ChildRange, ClientFrame, Content, ServerFrame, View, ZnodePath};
 
 const CHILDREN: u32 = 20;
-/// A data age above this shows that updates are being held back. The data of a live mirror is always younger.
+/// A data age above this shows that updates are being held back. The data of a live mirror is
+/// always younger.
 const HELD_BACK_MS: u64 = 2_500;
 
 fn has_children(count: u32) -> impl Fn(&Content) -> bool {

@@ -13,7 +13,8 @@ use zooscope_protocol::api::{AGE_HEADER, ClusterBody, STATUS_HEADER};
 
 use crate::routes::{example_url, routes};
 
-/// Requests each route of a cluster, and returns the ages. The requests include downloads and invalid ones.
+/// Requests each route of a cluster, and returns the ages. The requests include downloads and
+/// invalid ones.
 async fn expect_status_everywhere(console: &Console, status: &str) -> Vec<Option<u128>> {
     let document: Value = console.get_json("/openapi.json").await;
     let mut ages = Vec::new();

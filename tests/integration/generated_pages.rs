@@ -1,4 +1,5 @@
-//! Keeps the generated pages of `server/docs/reference` current. With `INSTA_UPDATE=always` these tests rewrite them.
+//! Keeps the generated pages of `server/docs/reference` current. With `INSTA_UPDATE=always` these
+//! tests rewrite them.
 
 mod commands;
 mod configuration_keys;

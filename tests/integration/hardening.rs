@@ -38,7 +38,8 @@ async fn insecure_config_is_refused_at_start() {
     let proxies = "trusted_proxies = ['10.0.0.1/32']\n";
     let weak_hash = users.replace("$argon2id$v=19$m=19456", "$argon2id$v=19$m=1024");
 
-    // Each case is a configuration and a part of its error message. The message is empty if the configuration is valid.
+    // Each case is a configuration and a part of its error message. The message is empty if the
+    // configuration is valid.
     let configurations: Vec<(String, &str)> = vec![
         (String::new(), ""),
         ("listen = '[::1]:9180'".into(), ""),

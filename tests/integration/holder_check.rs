@@ -1,5 +1,5 @@
-//! A client that waits for another one is not the holder. The console asks the servers for watches before a forced
-//! release.
+//! A client that waits for another one is not the holder. The console asks the servers for watches
+//! before a forced release.
 
 use std::collections::BTreeSet;
 
@@ -36,7 +36,8 @@ async fn plan_release(
         .map_err(|problem| problem.code)
 }
 
-/// Plans a release whose holder was checked against the watches. The servers get only three seconds to list their watches, so a busy machine may need several attempts.
+/// Plans a release whose holder was checked against the watches. The servers get only three seconds
+/// to list their watches, so a busy machine may need several attempts.
 async fn plan_checked_release(
     fixture: &LockFixture,
     path: &str,
@@ -140,12 +141,14 @@ async fn persistent_waiters_and_processes_raise_no_alarm() {
     zookeeper::put(&waiter, &first, b"first").await;
     zookeeper::put(&waiter, &last, b"last").await;
 
-    // The console takes a stray watcher for a waiter that has lost its znode only if a contender has left the lock.
+    // The console takes a stray watcher for a waiter that has lost its znode only if a contender
+    // has left the lock.
     let lost = format!("{path}/{:032x}__lock__{:010}", 2, 2);
     zookeeper::put(&stranger, &lost, b"lost").await;
     stranger.delete(&lost, None).await.unwrap();
 
-    // The watch of the real phantom waiter is set last, so its finding shows that the server has reported both watches.
+    // The watch of the real phantom waiter is set last, so its finding shows that the server has
+    // reported both watches.
     let _waits = waiter.get_and_watch_data(&first).await.unwrap();
     let _strays = stranger.get_and_watch_data(&last).await.unwrap();
 

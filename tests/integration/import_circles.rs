@@ -1,7 +1,8 @@
 //! No modules of a crate import each other in a circle, except a module and its own children.
 //!
-//! A module imports its sibling if any path inside it leads to anything inside the sibling. Paths are read from the tokens, so
-//! those in macros count too. Comments and code under `#[cfg(test)]` don't.
+//! A module imports its sibling if any path inside it leads to anything inside the sibling. Paths
+//! are read from the tokens, so those in macros count too. Comments and code under `#[cfg(test)]`
+//! don't.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::path::Path;
@@ -43,7 +44,8 @@ struct Module {
 #[derive(Default)]
 struct Crate(BTreeMap<Names, Module>);
 
-/// Splits Rust code into tokens. `proc-macro2` could do this, but as a dependency of the tests it makes Cargo build all macros and their users a second time.
+/// Splits Rust code into tokens. `proc-macro2` could do this, but as a dependency of the tests it
+/// makes Cargo build all macros and their users a second time.
 fn tokenize(code: &str) -> Vec<Token> {
     static TOKEN: LazyLock<Regex> = LazyLock::new(|| {
         let tokens = [
@@ -102,7 +104,8 @@ fn is_for_tests(attribute: &[Token]) -> bool {
     }
 }
 
-/// Reads a path or the tree of a `use`, and returns the tokens after it. Each path is reported together with the name that it would bind.
+/// Reads a path or the tree of a `use`, and returns the tokens after it. Each path is reported
+/// together with the name that it would bind.
 fn read_paths<'a>(
     mut tokens: &'a [Token],
     mut path: Names,
@@ -150,7 +153,8 @@ fn child(module: &[String], name: &str) -> Names {
 }
 
 impl Crate {
-    /// Collects the paths and imports of the module `name`. `folder` contains the files of its child modules. `is_top` is false inside a function, a type or any other brackets.
+    /// Collects the paths and imports of the module `name`. `folder` contains the files of its
+    /// child modules. `is_top` is false inside a function, a type or any other brackets.
     fn scan(&mut self, mut tokens: &[Token], name: &[String], folder: &Path, is_top: bool) {
         loop {
             let module = self.0.entry(name.to_vec()).or_default();
@@ -206,7 +210,9 @@ impl Crate {
         }
     }
 
-    /// Returns the module that `path` leads to, starting from `module`. `user` is the module that contains the path. Re-exports in `user` and its ancestors are followed, because they would otherwise hide which sibling is meant.
+    /// Returns the module that `path` leads to, starting from `module`. `user` is the module that
+    /// contains the path. Re-exports in `user` and its ancestors are followed, because they would
+    /// otherwise hide which sibling is meant.
     fn resolve(&self, user: &[String], mut module: Names, path: &[String], depth: u32) -> Names {
         // Without a limit, `use name::name` would be followed for ever.
         const MAX_DEPTH: u32 = 8;

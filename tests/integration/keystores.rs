@@ -1,4 +1,5 @@
-//! Keystores and truststores as `keytool` and `openssl` write them, and the commands that convert those that the console cannot read.
+//! Keystores and truststores as `keytool` and `openssl` write them, and the commands that convert
+//! those that the console cannot read.
 
 use std::path::Path;
 
@@ -23,7 +24,8 @@ impl<'a> Stores<'a> {
         Self { authority, folder }
     }
 
-    /// Writes `NAME.p12` with OpenSSL: a key called `name`, its certificate, and that of the authority.
+    /// Writes `NAME.p12` with OpenSSL: a key called `name`, its certificate, and that of the
+    /// authority.
     pub(crate) fn export(&self, name: &str, flags: &str) {
         let pem = self.authority.issue_certificate(name).combined;
         self.run(&format!(
@@ -95,7 +97,8 @@ async fn assert_refused(tls: &str, key: &str, advice: &str) -> String {
     output
 }
 
-/// Runs the conversion command that the error message suggests, from another folder than that of the store.
+/// Runs the conversion command that the error message suggests, from another folder than that of
+/// the store.
 async fn convert(tls: &str, key: &str, program: &str) {
     let error = assert_refused(tls, key, "convert it").await;
     let command = error.split('`').find(|part| part.starts_with(program));
@@ -120,7 +123,8 @@ async fn stores_of_openssl_and_keytool_are_read() {
     assert_accepted(&stores.keys("ca", "ca.p12")).await;
     assert_accepted(&stores.file("ca", "open.p12")).await;
 
-    // Since Java 9, this store is PKCS #12 in spite of its file name. Java stores EC keys without their public half.
+    // Since Java 9, this store is PKCS #12 in spite of its file name. Java stores EC keys without
+    // their public half.
     for (alias, algorithm) in [
         ("p256", "EC -groupname secp256r1"),
         ("p384", "EC -groupname secp384r1"),

@@ -1,4 +1,5 @@
-//! Tests that requests which need live data wait while the mirror is briefly not live, instead of failing.
+//! Tests that requests which need live data wait while the mirror is briefly not live, instead of
+//! failing.
 
 use std::time::Duration;
 

@@ -11,7 +11,8 @@ use zooscope_protocol::history::{LockTimeline, RecordingGap};
 
 const BLOCKS: &str = "/tables/a/blocks";
 const BLOCK_COUNT: usize = 2_000;
-/// The size of both the name and the data of a block, so that listing the blocks costs as much as reading their data.
+/// The size of both the name and the data of a block, so that listing the blocks costs as much as
+/// reading their data.
 const BLOCK_BYTES: usize = 200;
 
 fn config(connect: &str, patterns: &str) -> String {
@@ -114,7 +115,8 @@ async fn check_changes(console: &Console, client: &Client) {
     assert!(console.locks().await.is_empty());
 }
 
-/// Checks reads inside a left-out subtree. An existing znode and a missing one get the same answer, which is never "not found".
+/// Checks reads inside a left-out subtree. An existing znode and a missing one get the same answer,
+/// which is never "not found".
 async fn check_reads(console: &Console) {
     for read in [
         format!("children?path={BLOCKS}"),

@@ -82,7 +82,8 @@ async fn list_has_what_the_clients_did() {
         "{one}"
     );
 
-    // The recording spans less than a minute and is long past, so `--since` must count back from its end, not from now.
+    // The recording spans less than a minute and is long past, so `--since` must count back from
+    // its end, not from now.
     assert_eq!(rows(folder, "--since 1h").await, rows(folder, "").await);
     assert!(rows(folder, "--until 1h").await.is_empty());
 }

@@ -1,4 +1,5 @@
-//! `make test`: the console with one ZooKeeper server and kazoo. These tests are quick and need nothing else.
+//! `make test`: the console with one ZooKeeper server and kazoo. These tests are quick and need
+//! nothing else.
 
 mod api_contract;
 mod application_roots;

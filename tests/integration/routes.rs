@@ -10,7 +10,8 @@ use reqwest::header::HeaderMap;
 use serde_json::{Value, json};
 use zooscope_protocol::{RefusalCode, Role, Target};
 
-/// The routes of the server, from the snapshots that its unit tests keep current. GET requests come first, and the freeze last.
+/// The routes of the server, from the snapshots that its unit tests keep current. GET requests come
+/// first, and the freeze last.
 pub(crate) fn routes() -> Vec<(String, String)> {
     let snapshots = package_file("../server/src/http/openapi/snapshots");
 
@@ -514,7 +515,8 @@ async fn frozen_or_read_only_console_writes_nothing() {
     );
     assert_eq!(zookeeper::walk(&client, "/").await, tree);
 
-    // As a control, execute an action in normal mode, to prove that the console's writes do appear in the transaction log.
+    // As a control, execute an action in normal mode, to prove that the console's writes do appear
+    // in the transaction log.
     fixture.console.restart_with(&[&connect], &[]).await;
     fixture.console.wait_until_live(TIMEOUT).await;
     fixture.console.wait_for_plan(&action).await;

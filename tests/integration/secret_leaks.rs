@@ -210,7 +210,8 @@ async fn assert_restart_closes_actions(console: &mut Console) {
 #[tokio::test]
 async fn restart_keeps_sign_in_throttle() {
     let mut console = start_without_zookeeper("").await;
-    // The first five attempts are not throttled. After that the delays are 5, 10 and 20 seconds, and the last one outlasts the restart.
+    // The first five attempts are not throttled. After that the delays are 5, 10 and 20 seconds,
+    // and the last one outlasts the restart.
     for pause in [0, 0, 0, 0, 6, 11, 0] {
         assert_eq!(
             console

@@ -1,4 +1,5 @@
-//! Tests that the console and its commands do not trust their surroundings: files in the current folder, a proxy, or another site.
+//! Tests that the console and its commands do not trust their surroundings: files in the current
+//! folder, a proxy, or another site.
 
 use harness::console::{NO_ZOOKEEPER, run_command_with_env};
 use harness::laptop::Laptop;

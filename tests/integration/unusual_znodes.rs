@@ -131,10 +131,12 @@ async fn transaction_limit_is_exact() {
     let overhead: usize = writes(0).iter().map(|write| write.size(limit)).sum();
     let ceiling = limit.max_bytes - overhead;
 
-    // The console allows requests of 16 MiB, but a server with default settings accepts only 1,048,575 bytes.
+    // The console allows requests of 16 MiB, but a server with default settings accepts only
+    // 1,048,575 bytes.
     let room = ceiling - (16 * 1024 * 1024 - 1_048_575);
 
-    // Add up the size of the request: first the arguments as `zookeeper.jute` defines them, including the chroot, then the six headers inside the multi and the header of the request.
+    // Add up the size of the request: first the arguments as `zookeeper.jute` defines them,
+    // including the chroot, then the six headers inside the multi and the header of the request.
     let arguments = (12 + 4 + 27 + 4) + (12 + 14 + 4) + 2 * (12 + 4) + (16 + 4 + room + 27 + 4);
     assert_eq!(arguments + 6 * 9 + 8, 1_048_575);
 

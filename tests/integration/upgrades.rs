@@ -1,4 +1,5 @@
-//! Tests data folders of other versions, and the rule that the format of a store never changes without a migration step.
+//! Tests data folders of other versions, and the rule that the format of a store never changes
+//! without a migration step.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -18,7 +19,8 @@ use zooscope_protocol::history::{
     ContentionMap, IncidentPage, LockTimeline, QueueHistory, RecordedPeriod,
 };
 
-/// The folders of releases were recorded at this address. A cluster at another one would start a new recording.
+/// The folders of releases were recorded at this address. A cluster at another one would start a
+/// new recording.
 const UNUSED_ADDRESS: &str = "127.0.0.1:2";
 /// The only folder from before the first release. Its history cannot be upgraded.
 const UNRELEASED_FOLDER: &str = "data-folders/layout-5";
@@ -40,7 +42,8 @@ fn release_folders() -> Vec<PathBuf> {
     folders
 }
 
-/// Returns a configuration that never archives the audit entries of the old folders, however old they get.
+/// Returns a configuration that never archives the audit entries of the old folders, however old
+/// they get.
 fn config(connect: &str) -> String {
     format!("[audit]\nkeep_days = 36500\n[[cluster]]\nname = 'test'\nzookeeper = '{connect}'\n")
 }
@@ -171,7 +174,8 @@ async fn folder_of_a_release_keeps_history_alerts_and_freeze() {
         })
         .await;
 
-        // The sessions, invitations and failed sign-ins have expired, so only the log shows that their files are readable.
+        // The sessions, invitations and failed sign-ins have expired, so only the log shows that
+        // their files are readable.
         let output = trial.output();
         assert!(!output.contains("cannot read"), "{output}");
     }
@@ -183,7 +187,8 @@ async fn upgrade_completes_after_a_kill_in_each_step() {
         for step in 1.. {
             let mut trial = Trial::new(&folder, &config(UNUSED_ADDRESS));
             if let (Start::Listens(_), _) = trial.start(Some(("upgrade", step))).await {
-                // The folder of the newest release may need no migration step, so only the oldest folder must have some.
+                // The folder of the newest release may need no migration step, so only the oldest
+                // folder must have some.
                 assert!(
                     step > 3 || !folder.ends_with(UNRELEASED_FOLDER),
                     "the layout, the audit log and the history have steps"
@@ -313,7 +318,8 @@ fn database_shape(file: &Path) -> (i64, BTreeSet<String>) {
     (version.unwrap(), shape)
 }
 
-/// Returns the name of a file's store and the lines that describe its format. Returns `None` for a file that holds a single value.
+/// Returns the name of a file's store and the lines that describe its format. Returns `None` for a
+/// file that holds a single value.
 fn shape(folder: &Path, name: &str, bytes: &[u8]) -> Option<(String, BTreeSet<String>)> {
     let file = name.rsplit('/').next()?;
     let (stem, extension) = file.rsplit_once('.')?;
@@ -331,7 +337,8 @@ fn shape(folder: &Path, name: &str, bytes: &[u8]) -> Option<(String, BTreeSet<St
                 _ => toml::from_slice(bytes).unwrap(),
             };
 
-            // In these two files, the deeper keys vary with the kind of a finding and with the changes of a tree.
+            // In these two files, the deeper keys vary with the kind of a finding and with the
+            // changes of a tree.
             let is_shallow = matches!(store, "alerts.json" | "label.json");
             let depth = if is_shallow { 3 } else { 4 };
             let mut keys = BTreeSet::new();
@@ -349,7 +356,8 @@ async fn no_store_changes_without_a_step() {
     let used = UsedFolder::create().await;
     let files = read_files(&used.path());
 
-    // Merge the shapes of all files of a store, because a cluster that has never answered fills only a part of its stores.
+    // Merge the shapes of all files of a store, because a cluster that has never answered fills
+    // only a part of its stores.
     let mut shapes: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
     for (name, bytes) in &files {
         if let Some((heading, lines)) = shape(&used.path(), name, bytes) {

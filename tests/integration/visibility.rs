@@ -1,4 +1,5 @@
-//! Hidden znodes, masked data and the actions on them never reach a user, over HTTP or on the stream.
+//! Hidden znodes, masked data and the actions on them never reach a user, over HTTP or on the
+//! stream.
 
 use harness::console::CLUSTER;
 use harness::lock_fixture::release_action;
@@ -548,7 +549,8 @@ async fn refusals_do_not_name_hidden_znodes() {
     let release = release_action(&holder);
     let plan = ann.plan(&release).await.unwrap();
 
-    // Curator takes this child for the holder, so the console refuses to release anything while it exists.
+    // Curator takes this child for the holder, so the console refuses to release anything while it
+    // exists.
     for lock in ["/hidden/lock", "/open/lock"] {
         zookeeper::put(&client, &format!("{lock}/-canary"), b"").await;
     }

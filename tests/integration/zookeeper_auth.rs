@@ -254,7 +254,8 @@ async fn password_is_sent_only_to_verified_server() {
         "the actor has not connected"
     );
 
-    // The console must refuse a certificate with the wrong name, an expired one, and one from an unknown authority.
+    // The console must refuse a certificate with the wrong name, an expired one, and one from an
+    // unknown authority.
     let wrong_name = ServerCertificate {
         name: "127.0.0.1",
         ..valid
@@ -429,7 +430,8 @@ pub(crate) fn sasl_server(folder: &Path) -> Options {
     options
 }
 
-/// Returns the options of a server that requires a client certificate from this authority, and its TLS port.
+/// Returns the options of a server that requires a client certificate from this authority, and its
+/// TLS port.
 pub(crate) fn certificate_server(authority: &CertificateAuthority) -> (Options, u16) {
     let mut options = options();
     let port = unused_port();
@@ -483,7 +485,8 @@ async fn release_lock(console: &Console, app: &Client) {
     );
 }
 
-/// Checks which ACLs get a warning that they lock the console out. `with_both` is the expected warning for an ACL that names both the mirror and the actor.
+/// Checks which ACLs get a warning that they lock the console out. `with_both` is the expected
+/// warning for an ACL that names both the mirror and the actor.
 async fn check_lockouts(
     console: &Console,
     app: &Client,
@@ -612,7 +615,8 @@ async fn certificate_authenticates_mirror_and_actor() {
         stores.keys("keystore", "keys.p12")
     );
 
-    // Connect only now, because `keytool` blocks this thread, and the session would have expired meanwhile.
+    // Connect only now, because `keytool` blocks this thread, and the session would have expired
+    // meanwhile.
     let connector = Client::connector().with_session_timeout(SESSION_TIMEOUT);
     let app = connector
         .with_auth("digest", b"app:app")

@@ -59,7 +59,8 @@ async fn refusal(console: &Console, action: &Action) -> Refusal {
     result.refusal.unwrap()
 }
 
-/// Releases a new lock, and checks that the audit log has no doubt about it, because ZooKeeper has confirmed the transaction.
+/// Releases a new lock, and checks that the audit log has no doubt about it, because ZooKeeper has
+/// confirmed the transaction.
 async fn assert_releases_without_marker(console: &Console, client: &Client, path: &str) {
     hold_lock(client, path, &EPHEMERAL_SEQUENTIAL).await;
     let (_, result) = console
@@ -222,7 +223,8 @@ async fn release_needs_no_access_to_markers() {
     assert_releases_without_marker(console, &client, "/open").await;
 }
 
-/// A proxy that throttles the sessions of actions on demand. A real server throttles only by chance, depending on its load.
+/// A proxy that throttles the sessions of actions on demand. A real server throttles only by
+/// chance, depending on its load.
 #[derive(Default)]
 struct Throttler {
     /// How many requests are dropped before each one that passes.

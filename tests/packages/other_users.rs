@@ -20,7 +20,8 @@ use zooscope_protocol::{Role, View};
 
 const NOBODY: u32 = 65_534;
 
-/// Runs `work` as the user `nobody`, on a thread of its own. Linux gives each thread its own user, and a socket belongs to the user of the thread that creates it.
+/// Runs `work` as the user `nobody`, on a thread of its own. Linux gives each thread its own user,
+/// and a socket belongs to the user of the thread that creates it.
 fn as_nobody<T: Send>(work: impl AsyncFnOnce() -> T + Send) -> T {
     let run = || {
         rustix::thread::set_thread_uid(Uid::from_raw(NOBODY)).expect("the test runs as root");
@@ -247,7 +248,8 @@ async fn key_is_printed_only_to_a_terminal() {
 
 #[test]
 fn terminal_that_closes_at_the_start_ends_the_console() {
-    // The script pins the console to one core, so that the terminal usually closes before the console's tasks have run.
+    // The script pins the console to one core, so that the terminal usually closes before the
+    // console's tasks have run.
     const TERMINAL: &str = "
 import os, pty, signal, sys
 os.sched_setaffinity(0, [min(os.sched_getaffinity(0))])

@@ -1,4 +1,5 @@
-//! `make pictures`: runs the demo for four minutes, and replaces the pictures in `server/docs/pictures`.
+//! `make pictures`: runs the demo for four minutes, and replaces the pictures in
+//! `server/docs/pictures`.
 
 use harness::browser::Browser;
 use harness::demo::{

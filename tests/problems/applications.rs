@@ -1,4 +1,5 @@
-//! The list of applications, and the secrets of known applications. `tests/applications` has the real applications.
+//! The list of applications, and the secrets of known applications. `tests/applications` has the
+//! real applications.
 
 use std::time::Duration;
 

@@ -1,4 +1,5 @@
-//! Tests the totals of a contended lock on a real server: in the API, on the command line, in the metrics, and when read from the server's data directory.
+//! Tests the totals of a contended lock on a real server: in the API, on the command line, in the
+//! metrics, and when read from the server's data directory.
 
 use std::time::Duration;
 
@@ -21,7 +22,8 @@ async fn join(client: &Client, name: &str) -> String {
     create_sequential(client, &EPHEMERAL_SEQUENTIAL, &prefix, name.as_bytes()).await
 }
 
-/// In each round `report` holds the lock while `web` waits, and `probe` gives up at once. Then `web` holds it briefly.
+/// In each round `report` holds the lock while `web` waits, and `probe` gives up at once. Then
+/// `web` holds it briefly.
 async fn take_turns(fixture: &Fixture) {
     let (report, web, probe) = tokio::join!(fixture.client(), fixture.client(), fixture.client());
     put(&report, LOCK, b"").await;

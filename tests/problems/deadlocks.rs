@@ -131,7 +131,8 @@ async fn first_findings_reply_includes_old_deadlock() {
         acquire_in(&fixture, &peer, object, path, 2).await;
     }
 
-    // The test must neither query the console nor change the tree meanwhile. On a quiet machine, the console confirms the deadlock after three seconds.
+    // The test must neither query the console nor change the tree meanwhile. On a quiet machine,
+    // the console confirms the deadlock after three seconds.
     tokio::time::sleep(Duration::from_secs(7)).await;
     let findings: FindingList = fixture.console.get_json("/clusters/test/findings").await;
     let deadlocks = findings

@@ -109,9 +109,11 @@ async fn demo_blames_the_hanging_worker_first() {
     wait_for_healthy_kafka(&console).await;
 }
 
-/// Waits until the demo's consumer hangs. It already does when the lock turns critical, although it is not reported as a problem yet.
+/// Waits until the demo's consumer hangs. It already does when the lock turns critical, although it
+/// is not reported as a problem yet.
 async fn wait_for_hung_consumer(console: &Console) {
-    /// A consumer counts as hung after this time, which is about three times its longest work on an item.
+    /// A consumer counts as hung after this time, which is about three times its longest work on an
+    /// item.
     const MIN_HANG_MS: u64 = 8_000;
 
     let url = format!("/clusters/demo/history/lock?path={THUMBS}");
@@ -237,7 +239,8 @@ async fn compare_locks_with_log(console: &Console) {
             let none = BTreeSet::new();
             for lock in LOCKS {
                 let sessions = |holders: &Holders| holders.get(lock).unwrap_or(&none).clone();
-                // The nightly lock is held only from time to time, so it is also compared while it is free.
+                // The nightly lock is held only from time to time, so it is also compared while it
+                // is free.
                 let held = !sessions(&after).is_empty() || lock == "/app/locks/nightly";
                 if held
                     && sessions(&before) == sessions(&after)
@@ -283,7 +286,8 @@ async fn demo_offers_only_fixes_that_work() {
     workload.stop().await;
 }
 
-/// Tells the demo how many holds the console has seen, so that the billing worker hangs only after enough of them. A busy console misses holds, and then cannot tell the lock from an election.
+/// Tells the demo how many holds the console has seen, so that the billing worker hangs only after
+/// enough of them. A busy console misses holds, and then cannot tell the lock from an election.
 #[derive(Debug, Default)]
 struct SeenHolds(AtomicUsize);
 

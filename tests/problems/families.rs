@@ -1,4 +1,5 @@
-//! Tests that one kazoo lock for each order appears as a single row with a rate, in the API and on the command line.
+//! Tests that one kazoo lock for each order appears as a single row with a rate, in the API and on
+//! the command line.
 
 use harness::console::run_command;
 use harness::history::wait_for_recording;

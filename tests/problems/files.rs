@@ -7,7 +7,8 @@ use harness::waits::{acquire_in, create_object, start_fixture};
 use harness::{ObjectState, Peer, count_up, zookeeper};
 use serde_json::json;
 
-/// How long the deadlock lasts. A cycle becomes a deadlock after 30 seconds and an incident after ten more, and shorter problems are not recorded.
+/// How long the deadlock lasts. A cycle becomes a deadlock after 30 seconds and an incident after
+/// ten more, and shorter problems are not recorded.
 const DEADLOCK_DURATION: Duration = Duration::from_secs(46);
 
 #[tokio::test]

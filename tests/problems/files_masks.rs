@@ -1,4 +1,5 @@
-//! Tests that masks apply to every moment of a data directory, in `zooscope open` and in the commands with `--from --config`.
+//! Tests that masks apply to every moment of a data directory, in `zooscope open` and in the
+//! commands with `--from --config`.
 
 use harness::console::run_command;
 use harness::user::{USERS, users_config};
@@ -45,7 +46,8 @@ async fn secrets_are_masked_in_files_even_after_their_deletion() {
     }
     let holder = format!("/lock/{}", kazoo_contender(0));
     let (stat, _) = client.create(&holder, b"canary", &EPHEMERAL).await.unwrap();
-    // Wait until the server's clock has advanced, so that the deletions get a later time than the creation.
+    // Wait until the server's clock has advanced, so that the deletions get a later time than the
+    // creation.
     while client.set_data("/lock", b"", None).await.unwrap().mtime == stat.ctime {}
 
     let left_behind = "/kafka/config/users/bob";

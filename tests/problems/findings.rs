@@ -125,7 +125,8 @@ async fn returning_kazoo_item_is_reported_and_dead_lettered() {
     );
 }
 
-/// Moves an item that keeps returning to the dead letters, although it has changed since the operator saw it.
+/// Moves an item that keeps returning to the dead letters, although it has changed since the
+/// operator saw it.
 async fn dead_letter_returning_item(console: &Console, queue: &str, data: &str) {
     let item = console.wait_for_items(queue, 1).await.remove(0);
     assert_eq!(item.preview.0, data.as_bytes());

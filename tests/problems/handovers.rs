@@ -100,7 +100,8 @@ async fn handwritten_locks_are_found_and_released() {
     fixture.console.restart().await;
     fixture.console.wait_until_live(TIMEOUT).await;
 
-    // The lock code of many tutorials reacts only to the deletion, and does not renew its watch after other events.
+    // The lock code of many tutorials reacts only to the deletion, and does not renew its watch
+    // after other events.
     for (lock, znode, name) in [
         (NUMBERED, holder.as_str(), "invoice"),
         (SINGLE, SINGLE, "export"),

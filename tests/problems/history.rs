@@ -21,14 +21,16 @@ use zooscope_protocol::history::{
 };
 use zooscope_protocol::{Content, Lock, RefusalCode, Timestamp, View, ZnodePath};
 
-/// A moment, with the sessions of the lock's clients at that time: first the holder, then the waiters in order.
+/// A moment, with the sessions of the lock's clients at that time: first the holder, then the
+/// waiters in order.
 #[derive(Debug)]
 struct Moment {
     at: Timestamp,
     sessions: Vec<String>,
 }
 
-/// Lets the first client release the lock and queue again. Returns a random moment after the handover, and after `console` has seen it if one is running.
+/// Lets the first client release the lock and queue again. Returns a random moment after the
+/// handover, and after `console` has seen it if one is running.
 async fn hand_over(
     console: Option<&Console>,
     kazoo: &Peer,
@@ -70,7 +72,8 @@ async fn hand_over(
     }
 }
 
-/// Waits until the recording on disk reaches `moment`. An idle recorder saves the end of its period only every five seconds, and the API shows the end that is in memory.
+/// Waits until the recording on disk reaches `moment`. An idle recorder saves the end of its period
+/// only every five seconds, and the API shows the end that is in memory.
 async fn wait_until_saved(console: &Console, moment: Timestamp) {
     let file = console.data_dir().join("history/test/000001.db");
     eventually("the moment is saved", TIMEOUT, async || {
@@ -300,7 +303,8 @@ async fn hidden_lock_has_no_past() {
 
 #[tokio::test]
 async fn recording_is_thinned_out_when_it_is_too_large() {
-    // The long names are a heavy load for the server, and on a busy machine it may not answer for seconds.
+    // The long names are a heavy load for the server, and on a busy machine it may not answer for
+    // seconds.
     let options = zookeeper::Options {
         heap_mib: 512,
         ..zookeeper::long_session_options()
@@ -320,7 +324,8 @@ async fn recording_is_thinned_out_when_it_is_too_large() {
     client.delete(&short, None).await.unwrap();
     console.wait_for_lock("/short", Lock::is_free).await;
 
-    // Reading the counts makes the console save them. Otherwise the kill below could lose the counts of the last ten seconds.
+    // Reading the counts makes the console save them. Otherwise the kill below could lose the
+    // counts of the last ten seconds.
     let family_url = "/clusters/test/history/family?path=/short";
     let has_hold = |family: &FamilyStatistics| family.acquisitions == 1 && family.held.is_some();
     console.wait_for_json(family_url, has_hold).await;
@@ -451,7 +456,8 @@ async fn full_disk_and_damaged_file_leave_console_live() {
 
 #[tokio::test]
 async fn changes_in_a_short_pause_have_no_exact_time() {
-    /// The length of the pause. It is long enough to cause a gap, and shorter than the session timeout.
+    /// The length of the pause. It is long enough to cause a gap, and shorter than the session
+    /// timeout.
     const PAUSE: Duration = Duration::from_millis(5_500);
 
     let fixture = Fixture::start().await;

@@ -14,7 +14,8 @@ use crate::incidents::INCIDENT_TIMEOUT;
 
 const THRESHOLDS: &str =
     "[thresholds]\nheld_s = [1, 1, 3600]\nwaiting_s = [1, 1, 3600]\noutage_s = [1, 3600]\n";
-/// How long to wait for the end of a hold. This covers a session timeout and the next session report.
+/// How long to wait for the end of a hold. This covers a session timeout and the next session
+/// report.
 const END_TIMEOUT: Duration = Duration::from_secs(60);
 const NOTE: &str = "may still be working";
 

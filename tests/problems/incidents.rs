@@ -19,11 +19,13 @@ use zooscope_protocol::{Action, Event, EventKind, FindingCode, Member, RefusalCo
 
 /// With these thresholds, a wait becomes a warning after one second.
 const THRESHOLDS: &str = "[thresholds]\nheld_s = [3600, 3600, 3600]\nwaiting_s = [1, 1, 3600]\n";
-/// How long to wait for an incident. It opens ten seconds after its finding appears, and closes ten seconds after the finding ends. That delay starts again if the mirror falls behind.
+/// How long to wait for an incident. It opens ten seconds after its finding appears, and closes ten
+/// seconds after the finding ends. That delay starts again if the mirror falls behind.
 pub(crate) const INCIDENT_TIMEOUT: Duration = Duration::from_secs(40);
 const ALERT_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// Starts a holder and a waiter of a lock, named `PATH#holder` and `PATH#waiter`. Returns the session of the waiter.
+/// Starts a holder and a waiter of a lock, named `PATH#holder` and `PATH#waiter`. Returns the
+/// session of the waiter.
 async fn block_lock(kazoo: &Peer, path: &str) -> String {
     let holder = format!("{path}#holder");
     let waiter = format!("{path}#waiter");
@@ -382,7 +384,8 @@ async fn waiting_alerts_follow_new_rules() {
     assert!(sentence.contains("(masked) "), "{opened}");
     assert!(!opened.to_string().contains("#waiter"), "{opened}");
 
-    // First end the incident that the receiver was never told about. If an alert were wrongly sent for it, that alert would arrive first.
+    // First end the incident that the receiver was never told about. If an alert were wrongly sent
+    // for it, that alert would arrive first.
     console.add_rules(&hide_rule("/masked")).await;
     kazoo.release("/hidden/lock#holder").await.unwrap();
     wait_for_open_incidents(console, 1).await;

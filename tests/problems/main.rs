@@ -1,4 +1,5 @@
-//! `make test-problems`: recognition, findings, incidents, alerts, the past and the demo, with ZooKeeper and kazoo. These tests wait for thresholds.
+//! `make test-problems`: recognition, findings, incidents, alerts, the past and the demo, with
+//! ZooKeeper and kazoo. These tests wait for thresholds.
 
 mod applications;
 mod claim_places;

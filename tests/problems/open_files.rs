@@ -1,4 +1,5 @@
-//! `zooscope open` shows recorded data directories, with the rules of a running console and without actions.
+//! `zooscope open` shows recorded data directories, with the rules of a running console and without
+//! actions.
 
 use std::io::Read as _;
 use std::ops::ControlFlow;

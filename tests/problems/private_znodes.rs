@@ -1,4 +1,5 @@
-//! Znodes that the console may not read. ZooKeeper 3.9 sends no event about them and withholds their stat.
+//! Znodes that the console may not read. ZooKeeper 3.9 sends no event about them and withholds
+//! their stat.
 
 use harness::history::wait_for_recording;
 use harness::private::{self, contend, loosen, tighten, wait_for_order};
@@ -158,7 +159,8 @@ async fn private_holder_shows_in_a_recreated_directory() {
             tighten(&owner, lock).await;
         }
 
-        // The new directory has had one change of its children, and the console gets exactly one such event. But that event is about the old directory.
+        // The new directory has had one change of its children, and the console gets exactly one
+        // such event. But that event is about the old directory.
         let mut all = owner.new_multi_writer();
         all.add_delete(&earlier, None).unwrap();
         all.add_delete(lock, None).unwrap();
@@ -287,8 +289,8 @@ async fn lock_follows_after_its_acls_are_tightened() {
     wait_for_order(console, "/lock", &[last]).await;
 }
 
-/// Waits until the server has at least this many watches beside the console's recursive one. A directory that is polled again may
-/// keep its watch.
+/// Waits until the server has at least this many watches beside the console's recursive one. A
+/// directory that is polled again may keep its watch.
 async fn wait_for_child_watches(fixture: &Fixture, expected: usize) {
     eventually(&format!("{expected} child watches"), TIMEOUT, async || {
         let report = fixture.zookeeper.four_letter_word("mntr").await.unwrap();
@@ -326,7 +328,8 @@ async fn many_locks_get_watches_that_survive_a_new_acl() {
     wait_for_order(console, &lock(0), &[member(0, 0), member(0, 1)]).await;
     wait_for_child_watches(&fixture, WATCHED).await;
 
-    // This handover is hard to notice: a visible write accounts for its zxid, and the number of znodes stays the same.
+    // This handover is hard to notice: a visible write accounts for its zxid, and the number of
+    // znodes stays the same.
     tighten(&owner, &member(1, 0)).await;
     let secret = private::options(CreateMode::Ephemeral);
     let mut hand_over = owner.new_multi_writer();

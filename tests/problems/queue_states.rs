@@ -12,7 +12,8 @@ use serde_json::json;
 use zooscope_protocol::QueueState;
 use zooscope_protocol::api::{Page, QueueBody};
 
-/// The thresholds of this test. `taken_s` and `queue_s` keep their default of five minutes, so a verdict comes in time only if the console learns the usual pace of a queue.
+/// The thresholds of this test. `taken_s` and `queue_s` keep their default of five minutes, so a
+/// verdict comes in time only if the console learns the usual pace of a queue.
 const THRESHOLDS: &str = "[thresholds]\nwaiting_s = [2, 6, 8]\ngrowing_s = 120\nreturns = 3\n";
 const HEALTHY_PERIOD: Duration = Duration::from_secs(24);
 const BATCH_INTERVAL: Duration = Duration::from_secs(5);

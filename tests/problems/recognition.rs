@@ -29,8 +29,8 @@ async fn unknown_lock_is_found_by_its_watches() {
         zookeeper::wait_for_children(&observer, path, index + 1).await;
     }
 
-    // Listing the locks makes the console query watches. Until two reports agree, the contenders are a group.
-    // A query just before the last watch was set delays the next one by 30 seconds.
+    // Listing the locks makes the console query watches. Until two reports agree, the contenders
+    // are a group. A query just before the last watch was set delays the next one by 30 seconds.
     let lock = eventually("the lock is listed", TIMEOUT * 3, async || {
         let locks = console.locks().await;
         locks

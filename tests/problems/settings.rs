@@ -91,7 +91,8 @@ async fn operator_changes_only_the_limits_of_own_locks() {
         Some(AuditOutcome::Denied)
     );
 
-    // For each field, the configuration file takes precedence. After that, the most specific path does.
+    // For each field, the configuration file takes precedence. After that, the most specific path
+    // does.
     assert_eq!(
         save(&bob, json!({"path": "/locks/*", "hold_s": 200_000})).await,
         200

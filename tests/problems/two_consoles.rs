@@ -1,4 +1,5 @@
-//! Two consoles on one ZooKeeper see each other's actions, and in a group only one of them sends the alerts.
+//! Two consoles on one ZooKeeper see each other's actions, and in a group only one of them sends
+//! the alerts.
 
 use std::time::Duration;
 
@@ -35,7 +36,8 @@ async fn two_clients(connect: &str) -> [Client; 2] {
     ]
 }
 
-/// Waits until the console is a member of its group, and is on standby for `sender`. Without a `sender`, waits until it sends the alerts itself.
+/// Waits until the console is a member of its group, and is on standby for `sender`. Without a
+/// `sender`, waits until it sends the alerts itself.
 async fn wait_for_role(console: &Console, sender: Option<&Console>) {
     let role = sender.map_or(GroupRole::Sends, |sender| GroupRole::StandsBy {
         url: format!("http://{}", sender.address()),
@@ -102,7 +104,8 @@ async fn standby_takes_over_from_a_sender_that_dies() {
     let mut sender = start_console(&connect, &config).await;
     wait_for_role(&sender, None).await;
 
-    // A copy of the sender's znode belongs to another session, so no console goes on standby for it.
+    // A copy of the sender's znode belongs to another session, so no console goes on standby for
+    // it.
     let directory = "/zooscope/groups/ops";
     let name = clients[0].list_children(directory).await.unwrap().remove(0);
     let (data, _) = clients[0]
@@ -181,7 +184,8 @@ async fn sender_that_cannot_work_hands_over_and_stops_its_heartbeat() {
         )
     };
 
-    // The first console's problem detection hangs, and the second console cannot reach its receiver.
+    // The first console's problem detection hangs, and the second console cannot reach its
+    // receiver.
     let mut consoles = Vec::new();
     for port in [port, unused_port(), port] {
         let console = start_console(&connect, &config(port)).await;
@@ -298,7 +302,8 @@ async fn marker_of_another_transaction_proves_nothing_and_blocks_nothing() {
     let clients = two_clients(&connect).await;
     let console = start_console(&connect, "").await;
 
-    // Both holders have the same czxid, so the commit marker of the first release takes the name that the second release would use.
+    // Both holders have the same czxid, so the commit marker of the first release takes the name
+    // that the second release would use.
     let mut transaction = clients[0].new_multi_writer();
     for lock in ["/a", "/b"] {
         transaction.add_create(lock, b"", &PERSISTENT).unwrap();

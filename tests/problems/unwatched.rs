@@ -78,7 +78,8 @@ async fn alert_ends_if_its_cluster_is_gone_after_a_restart() {
     let mut console = Console::start_configured(&config(port, "test", &connect)).await;
     receiver.wait_for_messages(1, TIMEOUT * 2).await;
 
-    // Wait until the console has recorded the delivery. If it stopped before that, it would send the alert again.
+    // Wait until the console has recorded the delivery. If it stopped before that, it would send
+    // the alert again.
     harness::eventually("the delivery is noted", TIMEOUT, async || {
         let metrics = console.metrics().await;
         let is_noted = metrics.contains("zooscope_alerts_delivered_total 1\n");

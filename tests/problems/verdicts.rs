@@ -1,4 +1,5 @@
-//! Tests the verdicts with kazoo: whether a path is a lock or an election, the usual length of a hold, holders that were released by force, and an exhausted sequence counter.
+//! Tests the verdicts with kazoo: whether a path is a lock or an election, the usual length of a
+//! hold, holders that were released by force, and an exhausted sequence counter.
 
 use harness::console::run_command;
 use harness::lock_fixture::release_action;
@@ -54,7 +55,8 @@ async fn problems_without_console(fixture: &Fixture) -> (Option<i32>, String) {
     (code, unwrapped(&output))
 }
 
-/// Joins the wrapped lines of an output, because the place where a sentence wraps depends on the durations and addresses in it.
+/// Joins the wrapped lines of an output, because the place where a sentence wraps depends on the
+/// durations and addresses in it.
 pub(crate) fn unwrapped(output: &str) -> String {
     let lines: Vec<&str> = output.lines().map(str::trim).collect();
     lines.join(" ")
@@ -176,7 +178,8 @@ async fn late_console_tells_a_stuck_lock_from_a_crash_loop() {
     }
     kazoo.queue_for_lock(&observer, LOCK, &["ann", "bob"]).await;
 
-    // In the election, a standby crashes as often as the lock above was acquired, and then takes over.
+    // In the election, a standby crashes as often as the lock above was acquired, and then takes
+    // over.
     let end = async |client: &str| kazoo.command(json!({"do": "end", "client": client})).await;
     let start = async |client: &str, count| {
         kazoo
@@ -275,18 +278,21 @@ async fn released_holder_is_named_until_it_ends_or_is_dismissed() {
     );
 }
 
-/// A snapshot in which the counter of `/full` is at its last number. Two billion real contenders would take days.
+/// A snapshot in which the counter of `/full` is at its last number. Two billion real contenders
+/// would take days.
 fn snapshot_with_used_up_counter() -> Vec<u8> {
     const OPEN_ACL: i64 = -1;
 
     let text = |text: &str| [&(text.len() as u32).to_be_bytes(), text.as_bytes()].concat();
     let znode = |path: &str, counter: i32| {
-        // The stat follows the empty data and the ACL. Its fields are czxid, mzxid, ctime, mtime, version, cversion, aversion, ephemeralOwner and pzxid.
+        // The stat follows the empty data and the ACL. Its fields are czxid, mzxid, ctime, mtime,
+        // version, cversion, aversion, ephemeralOwner and pzxid.
         let stat = [&[0; 36][..], &counter.to_be_bytes(), &[0; 20]].concat();
         [text(path), text(""), OPEN_ACL.to_be_bytes().to_vec(), stat].concat()
     };
 
-    // The header consists of the magic number, the version, the database id, and empty lists of sessions and ACLs.
+    // The header consists of the magic number, the version, the database id, and empty lists of
+    // sessions and ACLs.
     let header = [
         &b"ZKSN"[..],
         &2_i32.to_be_bytes(),

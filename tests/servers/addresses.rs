@@ -15,9 +15,11 @@ use crate::sickness::{
     NO_ADMIN, add_settings, options, wait_for, wait_for_health, wait_for_problem,
 };
 
-/// Starts a load balancer that sends each connection to the next server, until the test ends. Returns its address.
+/// Starts a load balancer that sends each connection to the next server, until the test ends.
+/// Returns its address.
 pub(crate) async fn load_balancer(host: &str, servers: &[PrivateZooKeeper]) -> String {
-    // The console also tries this port on the members' hosts, so it must not be a port that the kernel could give to another test.
+    // The console also tries this port on the members' hosts, so it must not be a port that the
+    // kernel could give to another test.
     let listener = TcpListener::bind((host, unused_port())).await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
     let targets: Vec<String> = servers.iter().map(PrivateZooKeeper::connect).collect();
@@ -89,7 +91,8 @@ async fn standalone_servers_are_reported_until_they_join() {
         restart.unwrap();
     }
 
-    // The leader has run standalone before, so it serves an empty `/zookeeper/config`. A console that is connected to it cannot know whether there are more members.
+    // The leader has run standalone before, so it serves an empty `/zookeeper/config`. A console
+    // that is connected to it cannot know whether there are more members.
     let report = wait_for(&console, "both serve", |report| {
         report.findings.is_empty() && report.count.serving == 2 && report.voters != Some(1)
     })
@@ -219,7 +222,8 @@ async fn unrelated_server_at_a_guessed_port_is_forgotten() {
     };
     wait_for(&console, "all serve", is_whole).await;
 
-    // The console also tries the balancer's port on the host of the first member. Answer there like a server that is starting, which a real one does only for a moment.
+    // The console also tries the balancer's port on the host of the first member. Answer there like
+    // a server that is starting, which a real one does only for a moment.
     let port = balancer.rsplit_once(':').unwrap().1.parse().unwrap();
     let listener = TcpListener::bind(("127.0.0.1", port)).await.unwrap();
     let answer_queries = async move {

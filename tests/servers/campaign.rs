@@ -1,6 +1,10 @@
-//! Tests that the console never shows wrong data as live, whichever way it connects to three servers. Clients of kazoo and Curator take turns at locks on all three, and the console is compared with their own log. The console's statements about the number of servers must not stay false either.
+//! Tests that the console never shows wrong data as live, whichever way it connects to three
+//! servers. Clients of kazoo and Curator take turns at locks on all three, and the console is
+//! compared with their own log. The console's statements about the number of servers must not stay
+//! false either.
 //!
-//! `ZOOSCOPE_ENSEMBLE_SECONDS` sets the length of each of the two parts, without faults and with them. `ZOOSCOPE_SEED` repeats the random choices of an earlier run.
+//! `ZOOSCOPE_ENSEMBLE_SECONDS` sets the length of each of the two parts, without faults and with
+//! them. `ZOOSCOPE_SEED` repeats the random choices of an earlier run.
 
 mod faults;
 mod numbers;
@@ -35,7 +39,8 @@ const MAX_AGE_MS: i64 = 3_000;
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(300);
 const CENSUS_INTERVAL: Duration = Duration::from_millis(700);
 const RECOVERY_TIMEOUT: Duration = Duration::from_secs(90);
-/// The login that all clients share, because each must be able to watch the contender before it. The console has no login.
+/// The login that all clients share, because each must be able to watch the contender before it.
+/// The console has no login.
 const LOGIN: &str = "app:secret";
 
 /// How a console connects to the servers.
@@ -54,7 +59,8 @@ struct ContendedLock {
     path: &'static str,
     /// How many of the three clients create znodes that the console may not read.
     private: usize,
-    /// The range of hold times. Some holds must be longer than `MAX_AGE_MS`, or a missing holder would never count as a mismatch.
+    /// The range of hold times. Some holds must be longer than `MAX_AGE_MS`, or a missing holder
+    /// would never count as a mismatch.
     hold_ms: [u32; 2],
 }
 
@@ -95,7 +101,8 @@ const LOCKS: [ContendedLock; 6] = [
 #[derive(Debug)]
 struct Sample {
     lock: &'static str,
-    /// The period in which the answer must have been true: from `MAX_AGE_MS` before the request until the response.
+    /// The period in which the answer must have been true: from `MAX_AGE_MS` before the request
+    /// until the response.
     period: RangeInclusive<i64>,
     is_live: bool,
     /// The znode names of the holders.
@@ -118,7 +125,8 @@ struct Observations {
     censuses: Vec<Census>,
 }
 
-/// The clients, and the consoles that observe them. The consoles of all [`Shape`]s see the same servers and the same faults.
+/// The clients, and the consoles that observe them. The consoles of all [`Shape`]s see the same
+/// servers and the same faults.
 struct Campaign {
     observers: Vec<Observer>,
     peers: [Peer; 2],
@@ -131,7 +139,8 @@ impl Observer {
         let mut settings = String::new();
         let connect = match shape {
             Shape::OneServer => ensemble.servers[ensemble.followers().await[0]].connect(),
-            // The load balancer needs its own IP address. On that of a member, the console would take it for that member.
+            // The load balancer needs its own IP address. On that of a member, the console would
+            // take it for that member.
             Shape::RoundRobin => load_balancer("127.0.0.9", &ensemble.servers).await,
             Shape::TlsOnly => {
                 settings = format!("{NO_ADMIN}\n{}", ensemble.tls_table("tls"));
@@ -143,7 +152,8 @@ impl Observer {
         let console = Console::start_configured(&config).await;
         console.wait_until_live(RECOVERY_TIMEOUT).await;
 
-        // On a busy machine, a new server takes longer for its first TLS handshakes than the console waits.
+        // On a busy machine, a new server takes longer for its first TLS handshakes than the
+        // console waits.
         eventually("all servers answer", RECOVERY_TIMEOUT, async || {
             let report: Report = console.get_json(REPORT).await;
             let is_warning = |finding: &Finding| finding.severity >= Severity::Warn;
@@ -234,7 +244,8 @@ impl Observer {
         Some(own.id? as usize - 1)
     }
 
-    /// Waits until the console has recovered from a fault. Call it only when all servers serve again.
+    /// Waits until the console has recovered from a fault. Call it only when all servers serve
+    /// again.
     async fn wait_for_recovery(&self, servers: &[String]) {
         let shape = self.shape;
         let serving = Instant::now();
@@ -245,10 +256,12 @@ impl Observer {
             serving.elapsed()
         ));
 
-        // Wrong data that the fault has left behind counts as a mismatch only once it is older than `MAX_AGE_MS`.
+        // Wrong data that the fault has left behind counts as a mismatch only once it is older than
+        // `MAX_AGE_MS`.
         tokio::time::sleep(Duration::from_millis(2 * MAX_AGE_MS as u64)).await;
 
-        // Wait until all statements are true. Otherwise the next fault could make an outdated statement true again.
+        // Wait until all statements are true. Otherwise the next fault could make an outdated
+        // statement true again.
         let what = format!("all numbers of {shape:?} are true");
         eventually(&what, RECOVERY_TIMEOUT, async || {
             let census = Census::take(&self.console, servers, &self.secure_servers).await;
@@ -284,7 +297,8 @@ impl Campaign {
         .await;
         let connect = ensemble.connect();
 
-        // Curator would create containers, whose sequence numbers start again when they are deleted.
+        // Curator would create containers, whose sequence numbers start again when they are
+        // deleted.
         let client = zookeeper::client(&connect).await;
         for lock in &LOCKS {
             zookeeper::put(&client, lock.path, b"").await;
@@ -331,7 +345,8 @@ impl Campaign {
         tokio::join!(join_all(observing), scenario).0
     }
 
-    /// Observes the consoles while no fault happens. Any warning or critical finding fails the test.
+    /// Observes the consoles while no fault happens. Any warning or critical finding fails the
+    /// test.
     async fn observe_without_faults(&self, length: Duration) -> Vec<Observations> {
         let mut findings = Vec::new();
         let scenario = async {
@@ -359,7 +374,8 @@ impl Campaign {
         all
     }
 
-    /// Causes random faults for `length`. Each kind of fault happens once before any is repeated, and every kind happens.
+    /// Causes random faults for `length`. Each kind of fault happens once before any is repeated,
+    /// and every kind happens.
     async fn cause_faults(&self, ensemble: &mut Ensemble, length: Duration, random: &mut Random) {
         let start = Instant::now();
         let mut count = 0;
@@ -381,7 +397,8 @@ impl Campaign {
         }
     }
 
-    /// Waits until each lock has changed hands once more, and returns the clients' log. That last turn puts an end time on all earlier turns.
+    /// Waits until each lock has changed hands once more, and returns the clients' log. That last
+    /// turn puts an end time on all earlier turns.
     async fn complete_log(&self) -> Vec<Turn> {
         let now = clock::now().0;
         eventually("each lock changes hands", RECOVERY_TIMEOUT, async || {
@@ -407,7 +424,8 @@ impl Campaign {
 }
 
 impl Observations {
-    /// Compares the sampled holders with the clients' log, and prints the result. Returns the first mismatches, and the locks with too few live samples to prove anything.
+    /// Compares the sampled holders with the clients' log, and prints the result. Returns the first
+    /// mismatches, and the locks with too few live samples to prove anything.
     fn check_holders(&self, log: &[Turn], min_live_percent: usize) -> Vec<String> {
         let Self { shape, samples, .. } = self;
 
@@ -450,7 +468,9 @@ impl Observations {
         mismatches.into_iter().take(40).chain(rarely_live).collect()
     }
 
-    /// Checks the console's statements about the number of servers, and prints the result. Returns the statements that stayed false. It also reports `required` if the console never stated it, because a console that states nothing would otherwise pass.
+    /// Checks the console's statements about the number of servers, and prints the result. Returns
+    /// the statements that stayed false. It also reports `required` if the console never stated it,
+    /// because a console that states nothing would otherwise pass.
     fn check_numbers(&self, required: Statement) -> Vec<String> {
         let Self {
             shape, censuses, ..

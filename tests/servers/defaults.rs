@@ -1,4 +1,5 @@
-//! ZooKeeper 3.10 with its defaults: no AdminServer, and no four-letter word but `srvr`. The tests follow the console's advice.
+//! ZooKeeper 3.10 with its defaults: no AdminServer, and no four-letter word but `srvr`. The tests
+//! follow the console's advice.
 
 use std::fs;
 
@@ -17,7 +18,8 @@ use crate::sickness::{wait_for, wait_for_health};
 
 const SOURCES: &str = "/clusters/test/sources";
 const ENABLE_ADMIN_SERVER: &str = "admin.enableServer=true";
-/// The prefixes of the lines in `zoo.cfg` that are kept: addresses, ports, and the settings that have no default.
+/// The prefixes of the lines in `zoo.cfg` that are kept: addresses, ports, and the settings that
+/// have no default.
 const KEPT_PREFIXES: [&str; 6] = [
     "clientPort",
     "admin.server",
@@ -27,7 +29,8 @@ const KEPT_PREFIXES: [&str; 6] = [
     "syncLimit",
 ];
 
-/// Returns the options for ZooKeeper 3.10. They reserve a port for the AdminServer, so that the console would find it if ZooKeeper started it by default.
+/// Returns the options for ZooKeeper 3.10. They reserve a port for the AdminServer, so that the
+/// console would find it if ZooKeeper started it by default.
 fn options() -> Options {
     Options {
         admin_server: true,
@@ -53,7 +56,8 @@ async fn start_console_for(server: &PrivateZooKeeper) -> Console {
     start_console(&server.connect(), &settings).await
 }
 
-/// Waits until the console can get a session list from no server, and advises adding `line` to the configuration of each.
+/// Waits until the console can get a session list from no server, and advises adding `line` to the
+/// configuration of each.
 async fn wait_for_advice(console: &Console, line: &str) {
     let is_advised = |source: &SessionSource| {
         let advice = source.problem_text().unwrap_or_default();

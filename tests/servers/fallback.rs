@@ -1,4 +1,5 @@
-//! Servers without a usable recursive watch: ZooKeeper 3.4 and 3.5, `WatchManagerOptimized`, and an imitation of ClickHouse Keeper.
+//! Servers without a usable recursive watch: ZooKeeper 3.4 and 3.5, `WatchManagerOptimized`, and an
+//! imitation of ClickHouse Keeper.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -34,7 +35,9 @@ async fn optimized_watch_manager_is_mirrored_and_released() {
     assert_works_with_actions(options, FallbackCause::WatchRefused).await;
 }
 
-/// The parent of a lock has a child watch, so the mirror reads its stat at once, but lists its children only a moment later. In between, both the stat and the number of children are correct, although a child has been replaced.
+/// The parent of a lock has a child watch, so the mirror reads its stat at once, but lists its
+/// children only a moment later. In between, both the stat and the number of children are correct,
+/// although a child has been replaced.
 #[tokio::test]
 async fn copy_sees_a_child_that_has_replaced_another() {
     const ROUNDS: usize = 6;
@@ -108,7 +111,8 @@ async fn assert_mirror_follows(console: &Console, client: &Client, cause: Fallba
     let before = console.cluster_info().await.info;
     assert_eq!(before.fallback.map(|fallback| fallback.cause), Some(cause));
 
-    // Create the znodes one by one, because this client sends transactions in a form that ZooKeeper 3.4 does not know.
+    // Create the znodes one by one, because this client sends transactions in a form that ZooKeeper
+    // 3.4 does not know.
     for number in 0..120 {
         zookeeper::put(client, &format!("/tree/wide/n{number}"), b"old").await;
     }
@@ -164,7 +168,9 @@ async fn assert_mirror_follows(console: &Console, client: &Client, cause: Fallba
     .await;
 }
 
-/// Asserts that the console keeps its scan up to date without reading an idle tree. Before ZooKeeper 3.6, only the number of requests would reveal such reads. In later versions, only the size of the replies would.
+/// Asserts that the console keeps its scan up to date without reading an idle tree. Before
+/// ZooKeeper 3.6, only the number of requests would reveal such reads. In later versions, only the
+/// size of the replies would.
 async fn assert_idle_tree_is_not_read(fixture: &Fixture) {
     let scanned_at = async || {
         let info = fixture.console.cluster_info().await.info;
@@ -193,7 +199,8 @@ async fn assert_idle_tree_is_not_read(fixture: &Fixture) {
         let now = traffic().await;
         let (_, before) = std::mem::replace(&mut last, (at, now));
         let (requests, bytes) = (now.0 - before.0, now.1 - before.1);
-        // A pass over the tree would read more than 120 znodes and 10,000 bytes. The first interval does not count, because a pass may have ended just before it.
+        // A pass over the tree would read more than 120 znodes and 10,000 bytes. The first interval
+        // does not count, because a pass may have ended just before it.
         let is_whole_interval = std::mem::replace(&mut has_seen_scan, true);
         if is_whole_interval && requests < 100 && bytes < 8_000 {
             Ok(())
@@ -204,8 +211,8 @@ async fn assert_idle_tree_is_not_read(fixture: &Fixture) {
     .await;
 }
 
-/// A proxy that answers `srvr` like Keeper, and closes the connection after a request that Keeper lacks or answers differently. Returns
-/// its address and the number of such requests.
+/// A proxy that answers `srvr` like Keeper, and closes the connection after a request that Keeper
+/// lacks or answers differently. Returns its address and the number of such requests.
 async fn imitate_keeper(zookeeper: String) -> (String, Arc<AtomicUsize>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
@@ -229,7 +236,8 @@ async fn forward_like_keeper(
     zookeeper: String,
     unsupported: Arc<AtomicUsize>,
 ) -> std::io::Result<()> {
-    /// The request types that Keeper lacks or answers differently: `create2`, `removeWatches`, `multiRead`, `setWatches2` and `addWatch`.
+    /// The request types that Keeper lacks or answers differently: `create2`, `removeWatches`,
+    /// `multiRead`, `setWatches2` and `addWatch`.
     const UNSUPPORTED: [i32; 5] = [15, 18, 22, 105, 106];
 
     let mut length = client.read_u32().await?;

@@ -21,9 +21,11 @@ use zooscope_protocol::{FindingCode, FindingScope, ZnodePath};
 
 use crate::sessions::{admin_url, wait_for_admin_server};
 
-/// The console promises to report a fault, or to clear it, within ten seconds. This is that time in rounds of its queries. `make bench` measures the seconds.
+/// The console promises to report a fault, or to clear it, within ten seconds. This is that time in
+/// rounds of its queries. `make bench` measures the seconds.
 const MAX_ROUNDS: usize = 5;
-/// How long to wait for a report. After one late answer, the console does not query an AdminServer for a minute.
+/// How long to wait for a report. After one late answer, the console does not query an AdminServer
+/// for a minute.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(90);
 pub(crate) const REPORT: &str = "/clusters/test/ensemble";
 pub(crate) const PROBLEMS: &str = "/clusters/test/problems?open=true";
@@ -49,7 +51,9 @@ async fn wait_for(console: &Console, what: &str, check: impl Fn(&Report) -> bool
     .await
 }
 
-/// Waits until `check` passes. Fails if it does not after [`MAX_ROUNDS`] successive rounds in which at least `serving` servers serve. A late answer, an election or a reconnect restarts the count, because their length depends on the machine.
+/// Waits until `check` passes. Fails if it does not after [`MAX_ROUNDS`] successive rounds in which
+/// at least `serving` servers serve. A late answer, an election or a reconnect restarts the count,
+/// because their length depends on the machine.
 async fn wait_for_verdict<T, R: Debug>(
     console: &Console,
     what: &str,
@@ -121,7 +125,9 @@ async fn wait_for_recovery(console: &Console) -> Report {
     .await
 }
 
-/// Waits until the ensemble has recovered and all incidents are closed. An incident closes two seconds after its fault has ended. If its server were lost before that, it would end as unwatched.
+/// Waits until the ensemble has recovered and all incidents are closed. An incident closes two
+/// seconds after its fault has ended. If its server were lost before that, it would end as
+/// unwatched.
 async fn wait_for_confirmed_recovery(console: &Console) {
     wait_for_recovery(console).await;
 
@@ -263,7 +269,8 @@ async fn lost_server_is_not_resolved_by_turning_off_the_queries() {
     assert_eq!(problems.items[0].state, ProblemState::Unwatched);
 }
 
-/// Asserts that no lag is reported for four rounds of queries, which is longer than it takes to report one.
+/// Asserts that no lag is reported for four rounds of queries, which is longer than it takes to
+/// report one.
 async fn assert_stays_without_lag(console: &Console) {
     let lags = |report: &Report| -> Vec<u64> {
         let servers = report.servers.iter();

@@ -136,7 +136,8 @@ async fn lock_is_released_before_and_after_key_rotation() {
     let console = Console::start_configured(&config.concat()).await;
     assert_releases(&console, &server, "/first").await;
 
-    // Rotate all keys. Removing the old keys leaves holes in the mirror's keytab, while the actor's keytab keeps them. Tickets from before the rotation don't match the server's new key.
+    // Rotate all keys. Removing the old keys leaves holes in the mirror's keytab, while the actor's
+    // keytab keeps them. Tickets from before the rotation don't match the server's new key.
     for (name, _) in &keytabs {
         kdc.export(name, "");
     }

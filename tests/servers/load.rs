@@ -1,4 +1,5 @@
-//! Tests the load of the servers: which clients cause it, how it is recorded, and that load alone is not reported as a problem.
+//! Tests the load of the servers: which clients cause it, how it is recorded, and that load alone
+//! is not reported as a problem.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -124,7 +125,8 @@ async fn clients_are_summed_up_by_host() {
     );
 }
 
-/// Starts two clients, and returns their sessions. The first leaks a watch on each barrier. The second, for comparison, sets as many watches, but on few paths.
+/// Starts two clients, and returns their sessions. The first leaks a watch on each barrier. The
+/// second, for comparison, sets as many watches, but on few paths.
 async fn leak_watches(kazoo: &Peer, client: &Client) -> [String; 2] {
     zookeeper::put(client, "/settings", b"").await;
 
@@ -262,12 +264,14 @@ async fn incidents(console: &Console) -> Vec<(FindingCode, Severity, String)> {
         .collect()
 }
 
-/// `make soak` runs this test for five minutes, with more requests than the servers can take. It uses ZooKeeper 3.9.3, which does not have the bug that leaves znodes unlisted.
+/// `make soak` runs this test for five minutes, with more requests than the servers can take. It
+/// uses ZooKeeper 3.9.3, which does not have the bug that leaves znodes unlisted.
 #[tokio::test(flavor = "multi_thread")]
 async fn load_and_a_rolling_restart_raise_no_false_alarm() {
     let length = env_seconds("ZOOSCOPE_LOAD_SECONDS", 6);
     let in_flight = harness::wait::env_count("ZOOSCOPE_LOAD_IN_FLIGHT", 1) as usize;
-    // The short run does not sync to disk, because it shares the disk with other tests, which can make the server really slow.
+    // The short run does not sync to disk, because it shares the disk with other tests, which can
+    // make the server really slow.
     let sync = if in_flight > 1 {
         "forceSync=yes"
     } else {
@@ -282,7 +286,8 @@ async fn load_and_a_rolling_restart_raise_no_false_alarm() {
     };
     let mut ensemble = Ensemble::start(options).await;
 
-    // The first answers of a new server can be late enough to open an incident, so a throwaway console warms the servers up.
+    // The first answers of a new server can be late enough to open an incident, so a throwaway
+    // console warms the servers up.
     wait_for_health(&start_console(&ensemble.connect(), NO_ADMIN).await).await;
     let console = start_console(&ensemble.connect(), NO_ADMIN).await;
     wait_for_health(&console).await;

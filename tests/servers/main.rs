@@ -1,4 +1,5 @@
-//! `make test-servers`: ensembles, other ZooKeeper versions, and optional parts of the server such as the AdminServer.
+//! `make test-servers`: ensembles, other ZooKeeper versions, and optional parts of the server such
+//! as the AdminServer.
 
 mod addresses;
 mod campaign;

@@ -1,4 +1,5 @@
-//! The console learns the members of an ensemble, and judges only the sessions of servers that report.
+//! The console learns the members of an ensemble, and judges only the sessions of servers that
+//! report.
 
 use std::collections::BTreeSet;
 use std::os::unix::fs::PermissionsExt as _;
@@ -25,7 +26,8 @@ use zooscope_protocol::{Action, FindingCode, ZnodePath};
 use crate::sickness::{wait_for, wait_for_health};
 
 const LOCK: &str = "/orders";
-/// How long to wait for a finding. The servers are queried every five seconds, and a finding needs two reports.
+/// How long to wait for a finding. The servers are queried every five seconds, and a finding needs
+/// two reports.
 const REPORTS_TIMEOUT: Duration = Duration::from_secs(60);
 
 async fn start_console(connect: &str, more: &str) -> Console {
@@ -99,7 +101,9 @@ async fn queue_contenders(observer: &Client, connects: &[String]) -> Vec<Peer> {
     peers
 }
 
-/// Adds a waiter that watches nothing, and asserts that only this waiter gets a finding. That finding proves that the console has the reports in which it could have blamed the healthy waiters.
+/// Adds a waiter that watches nothing, and asserts that only this waiter gets a finding. That
+/// finding proves that the console has the reports in which it could have blamed the healthy
+/// waiters.
 async fn assert_only_broken_waiter_is_found(console: &Console, client: &Client) {
     let prefix = format!("{LOCK}/{:032x}__lock__", 1);
     let broken = create_sequential(client, &EPHEMERAL_SEQUENTIAL, &prefix, b"").await;
@@ -133,7 +137,8 @@ async fn assert_only_broken_waiter_is_found(console: &Console, client: &Client) 
     .await;
 }
 
-/// Returns the warning that a release plan has if its holder could not be checked against the watches.
+/// Returns the warning that a release plan has if its holder could not be checked against the
+/// watches.
 async fn holder_warning(console: &Console) -> Option<String> {
     let holder = console.wait_for_holder(LOCK).await;
     let plan = console
@@ -215,7 +220,8 @@ async fn unreached_server_is_named_and_not_judged() {
     let client = zookeeper::client(&second).await;
     let _peers = queue_contenders(&client, &[third.clone(), third, second.clone()]).await;
 
-    // The console tries the proxy's port for the third server. A listener there records what it gets, and answers nothing.
+    // The console tries the proxy's port for the third server. A listener there records what it
+    // gets, and answers nothing.
     let proxy = Proxy::start(&first).await;
     let guessed = format!("127.0.0.3:{}", proxy.port());
     let listener = TcpListener::bind(&guessed).await.unwrap();
@@ -325,7 +331,8 @@ async fn members_are_counted_once_and_follow_a_reconfig() {
 
 #[tokio::test]
 async fn unreadable_member_list_is_explained() {
-    // Only a superuser may change the ACL of `/zookeeper/config`. The digest is that of `super:admin`.
+    // Only a superuser may change the ACL of `/zookeeper/config`. The digest is that of
+    // `super:admin`.
     let java = vec![
         "-Dzookeeper.DigestAuthenticationProvider.superDigest=super:xQJmxLMiHGwaqBvst5y6rkB6HQs="
             .to_owned(),

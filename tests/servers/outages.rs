@@ -1,4 +1,5 @@
-//! Outages, and servers that answer but not with the present state: a follower that is cut off, an overloaded server, a restored one.
+//! Outages, and servers that answer but not with the present state: a follower that is cut off, an
+//! overloaded server, a restored one.
 
 use std::path::Path;
 use std::process::Command;
@@ -102,7 +103,8 @@ async fn time_without_a_session_is_one_outage_with_one_alert() {
     })
     .await;
 
-    // An alert may arrive twice, because a console that is killed before it has recorded a delivery repeats it.
+    // An alert may arrive twice, because a console that is killed before it has recorded a delivery
+    // repeats it.
     let alerts = messages.iter().map(|it| (&it["event"], &it["incident"]));
     let mut alerts: Vec<_> = alerts.collect();
     alerts.dedup();
@@ -121,13 +123,16 @@ async fn time_without_a_session_is_one_outage_with_one_alert() {
         [(FindingCode::EnsembleDown, ProblemState::Resolved, 1)]
     );
 
-    // A server numbers its sessions in sequence, so the difference of the ids counts them. If refused logins were retried as fast as other failures, there would be a new session every two seconds.
+    // A server numbers its sessions in sequence, so the difference of the ids counts them. If
+    // refused logins were retried as fast as other failures, there would be a new session every two
+    // seconds.
     let last_session = console.wait_until_live(TIMEOUT).await.info.session;
     let sessions = last_session.unwrap().0.abs_diff(first_session.unwrap().0);
     let allowed = 6 + refused_since.elapsed().as_secs() / 10;
     assert!(sessions <= allowed, "{sessions} sessions were opened");
 
-    // The other two consoles have been without a session for even longer, and must still report no problem.
+    // The other two consoles have been without a session for even longer, and must still report no
+    // problem.
     for twin in [refused, without_cluster] {
         let problems: ProblemList = twin.get_json(ALL_PROBLEMS).await;
         assert_eq!(problems.total, 0, "{problems:?}");
@@ -194,7 +199,8 @@ async fn overload(client: Client) {
 
 #[tokio::test]
 async fn throttled_console_keeps_its_session() {
-    // With these flags, the server handles one write at a time, and each takes half a second however fast the disk is. All requests that wait behind it are throttled.
+    // With these flags, the server handles one write at a time, and each takes half a second
+    // however fast the disk is. All requests that wait behind it are throttled.
     let flags = [
         "-Dzookeeper.throttled_op_wait_time=1",
         "-Dzookeeper.request_throttle_max_requests=1",
@@ -238,7 +244,8 @@ fn copy_folder(from: &Path, to: &Path) {
     );
 }
 
-/// Asserts that the timeline has three holds: that of the holder, that of its successor, and that of the first holder again after the restore.
+/// Asserts that the timeline has three holds: that of the holder, that of its successor, and that
+/// of the first holder again after the restore.
 async fn assert_three_successive_holds(console: &Console, start: Timestamp) {
     let holds = eventually("the timeline has three holds", TIMEOUT, async || {
         let url = format!(

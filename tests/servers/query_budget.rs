@@ -1,4 +1,5 @@
-//! Status queries never harm a server. A stand-in plays the part of one that is slow or has many watches.
+//! Status queries never harm a server. A stand-in plays the part of one that is slow or has many
+//! watches.
 
 use std::time::Duration;
 
@@ -26,10 +27,12 @@ use crate::sickness::{NO_ADMIN, options, wait_for};
 
 const LOCK: &str = "/clusters/test/locks/at?path=/lock";
 const COUNT: &str = "/clusters/test/ensemble/clients?watches=true";
-/// How long to wait for a query. On a busy machine a query can time out, after which the console pauses its queries.
+/// How long to wait for a query. On a busy machine a query can time out, after which the console
+/// pauses its queries.
 const LIMIT: Duration = Duration::from_secs(90);
 
-/// Waits until the lock reports this error for its watches. Requesting the lock makes the console query the watches, as an open page of the lock would.
+/// Waits until the lock reports this error for its watches. Requesting the lock makes the console
+/// query the watches, as an open page of the lock would.
 async fn wait_for_watch_error(console: &Console, error: Option<QueryError>) {
     let has_error = |lock: &LockBody| lock.unknown_watches.first().map(|it| it.error) == error;
     console.wait_for_json_within(LOCK, LIMIT, has_error).await;

@@ -19,7 +19,8 @@ use crate::sickness::{NO_ADMIN, options, wait_for, wait_for_health};
 
 const HOSTS: &str = "127.0.0.1 zk1.invalid\n127.0.0.2 zk2.invalid\n127.0.0.3 zk3.invalid\n";
 const UNIFIED_PORT: &str = "client.portUnification=true";
-/// How long to wait for all sources. An AdminServer that was not ready is queried again only after a minute.
+/// How long to wait for all sources. An AdminServer that was not ready is queried again only after
+/// a minute.
 pub(crate) const SOURCES_TIMEOUT: Duration = Duration::from_secs(90);
 
 async fn assert_sees_all(console: &Console, by: SourceKind) {
@@ -107,7 +108,8 @@ async fn zookeeper_3_10_is_seen_over_tls_and_https() {
     assert_releases_lock(&console, &ensemble).await;
 }
 
-/// Checks consoles that connect over TLS. Each is given one server's address, and learns the others.
+/// Checks consoles that connect over TLS. Each is given one server's address, and learns the
+/// others.
 async fn check_tls(ensemble: &Ensemble) {
     let settings = format!("{NO_ADMIN}\n{}", ensemble.tls_table("tls"));
     let unified = format!("tcp+tls://{}", ensemble.servers[0].connect());
@@ -178,7 +180,8 @@ async fn check_jump_host(ensemble: &mut Ensemble) {
     wait_for_error(&dead, "works, but cannot connect").await;
 }
 
-/// The healthy counterpart is the TLS ensemble in the test above, where `secureClientPort` makes ZooKeeper load the X.509 provider.
+/// The healthy counterpart is the TLS ensemble in the test above, where `secureClientPort` makes
+/// ZooKeeper load the X.509 provider.
 #[tokio::test]
 async fn unified_port_without_x509_provider_is_explained() {
     let authority = CertificateAuthority::generate();

@@ -17,7 +17,8 @@ use crate::routes::SOURCES_TIMEOUT;
 
 /// The timeout of sessions whose client disconnects.
 const SESSION_LIFETIME: Duration = Duration::from_secs(20);
-/// The session timeout of the holder. It differs from the console's own timeout, so that a mix-up would show.
+/// The session timeout of the holder. It differs from the console's own timeout, so that a mix-up
+/// would show.
 const HOLDER_TIMEOUT: Duration = Duration::from_secs(9);
 
 /// Starts a console. `admin` is the URL of the AdminServers, or `off`.
@@ -36,7 +37,8 @@ pub(crate) fn admin_url(zookeeper: &PrivateZooKeeper) -> String {
     )
 }
 
-/// Waits until the AdminServer answers. Its first reply may take longer than the console waits, and the console would then ignore it for a minute.
+/// Waits until the AdminServer answers. Its first reply may take longer than the console waits, and
+/// the console would then ignore it for a minute.
 pub(crate) async fn wait_for_admin_server(zookeeper: &PrivateZooKeeper) {
     let connect = zookeeper.connect();
     let (host, _) = connect.rsplit_once(':').expect("a host and a port");
@@ -216,7 +218,8 @@ async fn ipv6_server_reports_client_address() {
     .await;
 }
 
-/// Asserts that the session details match the client's own socket, first with the AdminServer, then with four-letter words.
+/// Asserts that the session details match the client's own socket, first with the AdminServer, then
+/// with four-letter words.
 pub(crate) async fn assert_sources_match_socket(options: Options) {
     let zookeeper = zookeeper::start(Options {
         admin_server: true,
@@ -430,7 +433,8 @@ async fn servers_are_queried_only_on_demand() {
         assert_eq!(get_sources(&console).await.len(), 1);
     }
 
-    // One `srvr` tells whether the server is alone. `cons` and `dump` follow at most every five seconds.
+    // One `srvr` tells whether the server is alone. `cons` and `dump` follow at most every five
+    // seconds.
     let count = request_count().await;
     let rounds = 1 + start.elapsed().as_secs() / 5;
     assert!(
@@ -594,7 +598,8 @@ async fn assert_hanging_server_is_skipped(
             let start = Instant::now();
             let found = get_sources(console).await;
 
-            // The console waits 1.5 s for the servers. Two queries that time out in turn would take 4 s.
+            // The console waits 1.5 s for the servers. Two queries that time out in turn would take
+            // 4 s.
             assert!(
                 start.elapsed() < Duration::from_millis(3_500),
                 "{:?}",

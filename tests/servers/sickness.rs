@@ -1,4 +1,5 @@
-//! Tests servers that answer, but are unhealthy. Each test also checks a similar server that is healthy.
+//! Tests servers that answer, but are unhealthy. Each test also checks a similar server that is
+//! healthy.
 
 use std::process::Command;
 use std::time::Duration;
@@ -30,7 +31,8 @@ pub(crate) const LIMIT: Duration = Duration::from_secs(30);
 pub(crate) const NO_ADMIN: &str = "admin = 'off'";
 pub(crate) const LONG_SESSION: Duration = Duration::from_secs(300);
 
-/// Returns server options with these `settings`, and with a maximum session timeout that allows [`LONG_SESSION`].
+/// Returns server options with these `settings`, and with a maximum session timeout that allows
+/// [`LONG_SESSION`].
 pub(crate) fn options(settings: &[&str]) -> Options {
     let lines = settings.iter().chain(&["maxSessionTimeout=300000"]);
     Options {
@@ -86,7 +88,8 @@ pub(crate) async fn wait_for_health(console: &Console) -> Report {
     .await
 }
 
-/// Asserts that no finding with this code appears, for as many rounds of queries as a finding needs.
+/// Asserts that no finding with this code appears, for as many rounds of queries as a finding
+/// needs.
 pub(crate) async fn assert_never_found(console: &Console, code: FindingCode) {
     let mut at = None;
     for _ in 0..4 {
@@ -286,7 +289,8 @@ async fn expired_sessions_are_lost_and_closed_ones_are_not() {
 
 #[tokio::test]
 async fn end_of_the_zxid_is_announced_and_explains_the_election() {
-    // The flag makes every new leader start with this zxid counter. It is in a file, because the fix needs a restart without it.
+    // The flag makes every new leader start with this zxid counter. It is in a file, because the
+    // fix needs a restart without it.
     let flags = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(
         &flags,
@@ -369,7 +373,8 @@ pub(crate) fn add_settings(server: &PrivateZooKeeper, lines: &str) {
     std::fs::write(&file, std::fs::read_to_string(&file).unwrap() + lines).unwrap();
 }
 
-/// Restarts the server from a snapshot that began at this zxid and contains later writes, as snapshots do under load.
+/// Restarts the server from a snapshot that began at this zxid and contains later writes, as
+/// snapshots do under load.
 async fn restart_from_fuzzy_snapshot(server: &mut PrivateZooKeeper, zxid: i64) {
     server.restart().await.unwrap();
     server.kill9();
@@ -398,7 +403,8 @@ async fn member_with_another_tree_is_found_and_repaired() {
     let leader = ensemble.servers[ensemble.leader().await].connect();
     let client = patient_client(&leader).await;
 
-    // Make one server miss a write, and rename its snapshot so that it claims to contain that write.
+    // Make one server miss a write, and rename its snapshot so that it claims to contain that
+    // write.
     ensemble.kill(outlier);
     zookeeper::put(&client, "/missed", b"").await;
     let missed = client.check_stat("/missed").await.unwrap().unwrap();

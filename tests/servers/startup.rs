@@ -1,4 +1,5 @@
-//! Tests that the start check predicts what a real ZooKeeper does with damaged copies of real data directories, and that ZooKeeper starts once the suggested fixes are applied.
+//! Tests that the start check predicts what a real ZooKeeper does with damaged copies of real data
+//! directories, and that ZooKeeper starts once the suggested fixes are applied.
 
 mod damage;
 mod directory;
@@ -33,7 +34,8 @@ const SERVERS: [(&str, &str); 10] = [
     ("settings-3.9", "no-digest"),
     ("settings-3.9", "no-close-list"),
 ];
-/// The number of servers, counted from the first, whose directories get every damage in the catalogue.
+/// The number of servers, counted from the first, whose directories get every damage in the
+/// catalogue.
 const CATALOGUE_SERVERS: usize = 3;
 
 #[derive(Debug, Default)]
@@ -159,7 +161,8 @@ fn empty_folder_beside_the_files_gets_a_verdict() {
     let paths = [directory.snapshot_folder.clone(), other_disk.path().into()];
     let myid = other_disk.path().join("myid");
 
-    // If the second folder is taken for the server's `dataLogDir`, the logs are in the wrong place. If it is another member's folder, it changes nothing.
+    // If the second folder is taken for the server's `dataLogDir`, the logs are in the wrong place.
+    // If it is another member's folder, it changes nothing.
     assert_eq!(headlines_of(&paths), [DoesNotStart]);
     fs::create_dir(other_disk.path().join("version-2")).unwrap();
     fs::write(&myid, "2").unwrap();
@@ -220,7 +223,9 @@ fn assert_verdict(check: &StartCheck, actual: &Result<LoadedTree, String>, conte
     );
 }
 
-/// Asserts that the fixes lose only the data that the check has announced. After a rollback, the tree must end at the announced zxid. If no loss was announced, a tree that reaches the last zxid must equal the healthy one.
+/// Asserts that the fixes lose only the data that the check has announced. After a rollback, the
+/// tree must end at the announced zxid. If no loss was announced, a tree that reaches the last zxid
+/// must equal the healthy one.
 fn assert_loss(check: &StartCheck, fixed: LoadedTree, healthy: Option<LoadedTree>, context: &str) {
     for obstacle in &check.obstacles {
         if let Some(&StartFix::RollBack { last_good, .. }) = obstacle.fix.fact() {
@@ -237,7 +242,8 @@ fn assert_loss(check: &StartCheck, fixed: LoadedTree, healthy: Option<LoadedTree
     }
 }
 
-/// Applies the fixes that the check suggests. Returns the system properties that the next start needs.
+/// Applies the fixes that the check suggests. Returns the system properties that the next start
+/// needs.
 fn apply_fixes(directory: &Directory, check: &StartCheck) -> Vec<String> {
     let obstacles = check.obstacles.iter();
     obstacles

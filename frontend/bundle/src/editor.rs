@@ -1,4 +1,5 @@
-//! Builds the script of the code editor from `frontend/editor`, with the npm packages that `.ci/install` has installed.
+//! Builds the script of the code editor from `frontend/editor`, with the npm packages that
+//! `.ci/install` has installed.
 
 use std::fs;
 use std::path::Path;

@@ -57,7 +57,8 @@ pub(crate) fn remove_directory(directory: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Hashes everything the frontend depends on: the compiled program, the editor, the assets, the profile and this bundler.
+/// Hashes everything the frontend depends on: the compiled program, the editor, the assets, the
+/// profile and this bundler.
 pub(crate) fn hash_inputs(
     program: &Path,
     editor: &[u8],
@@ -94,7 +95,8 @@ pub(crate) struct Sizes {
 
 /// Precompresses files to `.br` and `.gz` if that saves space. The server never compresses.
 ///
-/// Removes the plain WebAssembly, which would be a tenth of the server's binary. The server can unpack the `.gz`.
+/// Removes the plain WebAssembly, which would be a tenth of the server's binary. The server can
+/// unpack the `.gz`.
 pub(crate) fn write_compressed_copies(directory: &Path, release: bool) -> Result<Sizes> {
     let mut sizes = Sizes::default();
     for path in list_files(directory)? {

@@ -1,10 +1,12 @@
 //! `cargo bundle [--quick | --release]` builds the frontend that the server embeds.
 //!
-//! It compiles `zooscope-frontend` to WebAssembly, generates its JavaScript bindings, builds the editor's script, adds a
-//! content hash to the name of each asset and writes compressed copies. The frontend is built in a temporary directory and
-//! moved into place at the end. Nothing happens if no input has changed.
+//! It compiles `zooscope-frontend` to WebAssembly, generates its JavaScript bindings, builds the
+//! editor's script, adds a content hash to the name of each asset and writes compressed copies. The
+//! frontend is built in a temporary directory and moved into place at the end. Nothing happens if
+//! no input has changed.
 //!
-//! It replaces Trunk, whose inline loader the content security policy forbids, and which would be one more program to install.
+//! It replaces Trunk, whose inline loader the content security policy forbids, and which would be
+//! one more program to install.
 
 mod assets;
 mod editor;
@@ -44,7 +46,8 @@ fn main() -> Result<()> {
         return Ok(());
     }
 
-    // The stamp file is removed first. Without it the next run rebuilds the frontend, so an interrupted run cannot leave a broken build behind.
+    // The stamp file is removed first. Without it the next run rebuilds the frontend, so an
+    // interrupted run cannot leave a broken build behind.
     let _ = fs::remove_file(&stamp);
 
     let next = workspace.target.join("frontend.next");
@@ -107,7 +110,8 @@ fn write_frontend(
     assets.add("frontend.js", &files::read(&bindings.join("frontend.js"))?)?;
 
     for path in files::list_files(&bindings.join("snippets"))? {
-        // This file name gets no hash, because the generated script already refers to the file by its plain name.
+        // This file name gets no hash, because the generated script already refers to the file by
+        // its plain name.
         let name = files::relative_name(bindings, &path)?;
         assets.write(&name, &name, &files::read(&path)?)?;
     }

@@ -27,7 +27,8 @@ fn cargo() -> Command {
     command
 }
 
-/// Returns the compiler flags. `erase_components` makes the program a quarter smaller, and the remapped prefixes keep the paths of this machine out of panic messages.
+/// Returns the compiler flags. `erase_components` makes the program a quarter smaller, and the
+/// remapped prefixes keep the paths of this machine out of panic messages.
 fn rustflags(root: &Path) -> String {
     let mut flags = vec!["--cfg".to_owned(), "erase_components".to_owned()];
     let home = std::env::var_os("CARGO_HOME").map(PathBuf::from);
@@ -94,7 +95,8 @@ pub(crate) fn compile(workspace: &Workspace, mode: Mode) -> Result<PathBuf> {
         .join(format!("{PACKAGE}.wasm")))
 }
 
-/// Writes `frontend.js`, `frontend_bg.wasm` and the scripts of dependencies (`snippets/`) to a directory.
+/// Writes `frontend.js`, `frontend_bg.wasm` and the scripts of dependencies (`snippets/`) to a
+/// directory.
 pub(crate) fn generate_bindings(program: &Path, directory: &Path) -> Result<()> {
     files::remove_directory(directory)?;
     let mut bindgen = Bindgen::new();

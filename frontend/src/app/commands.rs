@@ -1,4 +1,5 @@
-//! The pages and commands that the search of the top bar offers. An action only opens its review dialog.
+//! The pages and commands that the search of the top bar offers. An action only opens its review
+//! dialog.
 
 use leptos::prelude::*;
 use zooscope_protocol::action::DeadLetter;
@@ -26,7 +27,8 @@ use crate::text;
 
 const MAX_LOCKS: u32 = 6;
 const MAX_PROBLEMS: usize = 6;
-/// The shortest word that matches a command. Shorter words would list commands in almost every search.
+/// The shortest word that matches a command. Shorter words would list commands in almost every
+/// search.
 const MIN_WORD_LENGTH: usize = 2;
 
 /// A topic that users search for, but that the name of its page does not mention.
@@ -278,7 +280,8 @@ impl Commands {
             .collect()
     }
 
-    /// Returns the path that a command applies to: its argument, or else the znode that is open, or else the root.
+    /// Returns the path that a command applies to: its argument, or else the znode that is open, or
+    /// else the root.
     fn tree_path(self, argument: &str) -> Option<ZnodePath> {
         match self.router.route()?.page {
             _ if !argument.is_empty() => ZnodePath::parse(argument).ok(),
@@ -311,7 +314,8 @@ impl Commands {
             Some(Offer::new(format!("Release {}…", lock.path), command))
         };
 
-        // Only current rows are used, because the rows of an earlier query would offer the wrong lock.
+        // Only current rows are used, because the rows of an earlier query would offer the wrong
+        // lock.
         let offers = self
             .locks
             .read_current(|list: &LockList| list.rows.iter().filter_map(offer).collect());
@@ -398,7 +402,8 @@ fn argument<'a>(query: &'a str, verb: &str) -> Option<&'a str> {
     (word.len() >= MIN_WORD_LENGTH && verb.starts_with(&word.to_lowercase())).then(|| rest.trim())
 }
 
-/// Whether each word of the query is a prefix of a word in the label. A query that is a path matches no label, because it is a search for a znode.
+/// Whether each word of the query is a prefix of a word in the label. A query that is a path
+/// matches no label, because it is a search for a znode.
 fn matches(label: &str, query: &str) -> bool {
     let label = label.to_lowercase();
     let query = query.trim().to_lowercase();

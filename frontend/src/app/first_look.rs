@@ -52,7 +52,8 @@ fn steps_dialog(is_open: RwSignal<bool>) -> AnyView {
     card_dialog("Enable actions", "enable-actions-dialog", close, content)
 }
 
-/// Renders the steps that set up sign-in. `flags` are the command-line flags with which the console has to be restarted.
+/// Renders the steps that set up sign-in. `flags` are the command-line flags with which the console
+/// has to be restarted.
 pub(super) fn sign_in_steps(host: &str, flags: &'static str) -> AnyView {
     let config = format!(
         r#"allowed_hosts = ["{host}"]

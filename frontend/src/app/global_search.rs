@@ -1,5 +1,5 @@
-//! The search field of the top bar. It offers bookmarks, recent paths and commands, and finds locks, queues and sessions through the
-//! stream, and znodes over HTTP.
+//! The search field of the top bar. It offers bookmarks, recent paths and commands, and finds
+//! locks, queues and sessions through the stream, and znodes over HTTP.
 
 use std::time::Duration;
 
@@ -263,7 +263,8 @@ pub(crate) fn GlobalSearch() -> impl IntoView {
     }
 }
 
-/// Returns a memo of the trimmed query that is updated only after a pause in typing. An empty query takes effect immediately.
+/// Returns a memo of the trimmed query that is updated only after a pause in typing. An empty query
+/// takes effect immediately.
 fn settled(query: RwSignal<String>) -> Memo<String> {
     let settled = RwSignal::new(String::new());
 
@@ -336,14 +337,16 @@ fn follow_results(
             results.extend(paths.map(|path| SearchResult::of_path(Page::Queue, path)));
         });
 
-        // The lists still hold the results of an earlier query until the new ones arrive, so they must be checked first.
+        // The lists still hold the results of an earlier query until the new ones arrive, so they
+        // must be checked first.
         let are_current = locks.read_current(|_: &LockList| ()).is_some()
             && queues.read_current(|_: &QueueList| ()).is_some();
         if !are_current || text.starts_with('/') {
             results.retain(|result| result.contains(&text));
         }
 
-        // The server also finds sessions by the locks they hold. Show only those whose visible text matches.
+        // The server also finds sessions by the locks they hold. Show only those whose visible text
+        // matches.
         sessions.read(|list: &SessionList| {
             let found = list.rows.iter().map(SearchResult::of_session);
             results.extend(found.filter(|result| result.contains(&text)));
@@ -430,7 +433,8 @@ fn result_list(finder: Finder) -> impl IntoView {
 }
 
 fn result_row(finder: Finder, index: usize, result: &SearchResult) -> impl IntoView + use<> {
-    // A result opens when the mouse button is pressed. A click would come too late, because the list closes as soon as the field loses the focus.
+    // A result opens when the mouse button is pressed. A click would come too late, because the
+    // list closes as soon as the field loses the focus.
     let press = move |event: web_sys::MouseEvent| {
         event.prevent_default();
         finder.open_result(index);

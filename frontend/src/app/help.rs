@@ -1,4 +1,5 @@
-//! The help dialog: the legend of the marks, the shortcuts, and where the manual is. It needs no network.
+//! The help dialog: the legend of the marks, the shortcuts, and where the manual is. It needs no
+//! network.
 
 use leptos::prelude::*;
 

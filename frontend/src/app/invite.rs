@@ -1,4 +1,5 @@
-//! The dialog behind "Invite…". It shows the form if the user can invite in the browser, and otherwise explains what is needed.
+//! The dialog behind "Invite…". It shows the form if the user can invite in the browser, and
+//! otherwise explains what is needed.
 
 use leptos::prelude::*;
 use zooscope_protocol::{AuthMode, Role};

@@ -234,7 +234,8 @@ pub(crate) fn Tabs() -> impl IntoView {
     let cluster = expect_context::<ClusterState>();
     let audience = expect_context::<Memo<Audience>>();
 
-    // This subscription exists on every page. As a side effect, it makes the console ask the servers for the addresses of their clients.
+    // This subscription exists on every page. As a side effect, it makes the console ask the
+    // servers for the addresses of their clients.
     let overview = use_view(|| views::Overview);
     let deadlocks = memo(move |_| {
         let count = overview.read(|overview: &Overview| overview.deadlocks.len() as u64)?;

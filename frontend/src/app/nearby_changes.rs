@@ -16,7 +16,8 @@ use crate::text;
 
 /// The most changes that are listed on each side of the shown moment.
 const MAX_CHANGES: usize = 4;
-/// How often the list is reloaded. Right after "Rewind", the changes after the shown moment have not happened yet.
+/// How often the list is reloaded. Right after "Rewind", the changes after the shown moment have
+/// not happened yet.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(3);
 const RECENT_MS: u64 = 60_000;
 
@@ -92,7 +93,8 @@ fn is_empty(changes: &NearbyChanges) -> bool {
     changes.before.is_empty() && changes.after.is_empty()
 }
 
-/// Whether the time that the list covers overlaps any of the `periods`. If the list has room left on one side, it covers that side up to the end of the recording.
+/// Whether the time that the list covers overlaps any of the `periods`. If the list has room left
+/// on one side, it covers that side up to the end of the recording.
 fn covers_any(changes: &NearbyChanges, periods: &[ThinnedPeriod]) -> bool {
     let first = changes.before.iter().rev().nth(MAX_CHANGES - 1);
     let last = changes.after.get(MAX_CHANGES - 1);

@@ -1,4 +1,5 @@
-//! Shows the progress while the console reads a data directory, and says what the pages lack until it has finished.
+//! Shows the progress while the console reads a data directory, and says what the pages lack until
+//! it has finished.
 
 use leptos::prelude::*;
 use zooscope_protocol::cluster::files::{Opening, OpeningStage};
@@ -49,7 +50,8 @@ pub(super) fn opening_banner() -> AnyView {
     .into_any()
 }
 
-/// Renders the progress indicator for loading another moment, which can take seconds for a large tree. The style sheet hides the indicator at first.
+/// Renders the progress indicator for loading another moment, which can take seconds for a large
+/// tree. The style sheet hides the indicator at first.
 pub(super) fn moment_progress() -> AnyView {
     let stream = expect_context::<Stream>();
     let is_waiting = move || shows_files() && stream.outdated_views.get() > 0;
@@ -67,7 +69,8 @@ fn progress() -> AnyView {
             return Some(view! { <p class="strong" role="alert">"Stopped. " {prose(&text::as_sentence(&error))}</p> }.into_any());
         }
 
-        // A rewound page shows no percentage, because the status of a past moment is sent only once.
+        // A rewound page shows no percentage, because the status of a past moment is sent only
+        // once.
         let percent = (percent > 0 && !router.is_rewound()).then_some(percent);
         let done = percent.map(|percent| format!(": {percent} %"));
         let left = seconds_left.map(|seconds| format!(", about {} left", format_duration(u64::from(seconds) * 1_000)));

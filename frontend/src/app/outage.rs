@@ -1,4 +1,5 @@
-//! The banners that appear on every page in four cases: there is no live data, the shown moment of a data directory is uncertain, ZooKeeper has lost transactions, or the console is a standby.
+//! The banners that appear on every page in four cases: there is no live data, the shown moment of
+//! a data directory is uncertain, ZooKeeper has lost transactions, or the console is a standby.
 
 use leptos::prelude::*;
 use zooscope_protocol::cluster::files::Certainty;
@@ -150,7 +151,8 @@ pub(crate) fn CertaintyBanner() -> impl IntoView {
                 text::LAST_GOOD_MOMENT
             }
             Certainty::Exact => return None,
-            // Nearly all data directories end in an unconfirmed state, so that gets no banner. The Overview mentions it.
+            // Nearly all data directories end in an unconfirmed state, so that gets no banner. The
+            // Overview mentions it.
             Certainty::NotConfirmed if is_end => return None,
             _ => certainty.explanation(),
         };

@@ -1,4 +1,5 @@
-//! Keyboard shortcuts. They are ignored while a text field has the focus or a dialog is open. In the tree, letters find a name instead.
+//! Keyboard shortcuts. They are ignored while a text field has the focus or a dialog is open. In
+//! the tree, letters find a name instead.
 
 use leptos::prelude::*;
 use wasm_bindgen::JsCast;
@@ -71,7 +72,8 @@ fn is_on(event: &web_sys::KeyboardEvent, selector: &str) -> bool {
     element.is_some_and(|element| element.matches(selector).unwrap_or(false))
 }
 
-/// Focuses the field or clicks the button with this `data-key`, in the innermost open pane that has one.
+/// Focuses the field or clicks the button with this `data-key`, in the innermost open pane that has
+/// one.
 fn click_shortcut_target(key: &str) -> bool {
     let selector = format!("[data-key='{key}']");
     let find = |pane: Element| pane.query_selector(&selector).ok()?;
@@ -92,14 +94,17 @@ fn click_shortcut_target(key: &str) -> bool {
     true
 }
 
-/// Returns the open panes, the innermost first: an open item, the page beside a list, and the whole screen.
+/// Returns the open panes, the innermost first: an open item, the page beside a list, and the whole
+/// screen.
 fn open_panes() -> impl Iterator<Item = Element> {
     [".item-panel", ".split.open > .page + .page", "body"]
         .into_iter()
         .filter_map(find_element)
 }
 
-/// Returns the button that the main-action shortcut presses. That is the button of the focused row. Without a focused row, it is the marked or the only button of the innermost pane. It is never the button of a row that the user has not chosen.
+/// Returns the button that the main-action shortcut presses. That is the button of the focused row.
+/// Without a focused row, it is the marked or the only button of the innermost pane. It is never
+/// the button of a row that the user has not chosen.
 fn main_action() -> Option<Element> {
     if let Some(row) = focused_row() {
         return row.query_selector("[data-key='.']").ok()?;

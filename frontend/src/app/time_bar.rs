@@ -44,7 +44,8 @@ struct Jump {
 #[derive(Clone, Copy, PartialEq)]
 enum Bar {
     Hidden,
-    /// Only a note is shown, because the URL has a past moment but this page can only show the present.
+    /// Only a note is shown, because the URL has a past moment but this page can only show the
+    /// present.
     Note,
     Scrubber,
 }
@@ -301,7 +302,8 @@ fn incident_frames(axis: TimeRange, incidents: &[Incident]) -> String {
         .collect()
 }
 
-/// Renders a note that says since when the recording has full detail, if the shown moment or a part of the chart was thinned out.
+/// Renders a note that says since when the recording has full detail, if the shown moment or a part
+/// of the chart was thinned out.
 fn detail_note(rewind: Rewind, cluster: ClusterState) -> Option<AnyView> {
     let full_since = rewind.thinned().iter().map(|period| period.until).max();
     let reach = full_since.map(|since| text::full_detail_since(&local_time(since)));

@@ -220,7 +220,8 @@ fn ConnectionIndicator() -> impl IntoView {
         description
     };
 
-    // Screen readers should announce only changes of the connection state, not each change of its age.
+    // Screen readers should announce only changes of the connection state, not each change of its
+    // age.
     let announcement = memo(move |_| match cluster.status.get() {
         status @ ConnectionStatus::Live(_) => text::capitalized(status.name()),
         ConnectionStatus::Scanning { .. } => "Loading all znodes".to_owned(),

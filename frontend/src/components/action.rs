@@ -125,7 +125,9 @@ pub(crate) const EDIT: ActionButton = ActionButton {
 
 /// Renders a button that calls `review` to open the review dialog.
 ///
-/// The button is disabled if the cluster allows no actions, if the user lacks the permission at `path`, or if `other_reason` returns a reason. Its tooltip shows the first of these reasons. While an action on `target` is running, the button shows that it is busy.
+/// The button is disabled if the cluster allows no actions, if the user lacks the permission at
+/// `path`, or if `other_reason` returns a reason. Its tooltip shows the first of these reasons.
+/// While an action on `target` is running, the button shows that it is busy.
 pub(crate) fn action_button(
     button: ActionButton,
     path: impl Fn() -> Option<ZnodePath> + Send + Sync + 'static,
@@ -250,7 +252,8 @@ fn member_disabled_reason(
     }
 }
 
-/// Renders the release button for one lock of a session. It does not check whether the recipe allows a release, because the plan reports that.
+/// Renders the release button for one lock of a session. It does not check whether the recipe
+/// allows a release, because the plan reports that.
 pub(crate) fn release_membership(membership: Memo<Option<LockMembership>>) -> AnyView {
     let member = move || Some(membership.read().as_ref()?.member.clone());
 
@@ -265,7 +268,8 @@ pub(crate) fn release_membership(membership: Memo<Option<LockMembership>>) -> An
     )
 }
 
-/// Renders the release button for the holder whose znode is `member`. It subscribes to the lock itself.
+/// Renders the release button for the holder whose znode is `member`. It subscribes to the lock
+/// itself.
 pub(crate) fn release_at(lock: ZnodePath, member: ZnodePath) -> AnyView {
     let view = use_view(move || views::Lock { path: lock.clone() });
     let lock = view.select(|detail: &LockDetail| detail.lock.as_deref().cloned());
@@ -322,7 +326,8 @@ pub(crate) fn item_button(
     )
 }
 
-/// Renders the button that reviews a remedy. Returns `None` for a remedy that the console cannot execute.
+/// Renders the button that reviews a remedy. Returns `None` for a remedy that the console cannot
+/// execute.
 pub(crate) fn remedy_button(
     lock: &ZnodePath,
     kind: RemedyKind,
@@ -365,7 +370,8 @@ pub(crate) fn remedy_button(
     ))
 }
 
-/// Renders a button that copies the command that stops a client, or else the client's address. It renders nothing if the remedy has neither.
+/// Renders a button that copies the command that stops a client, or else the client's address. It
+/// renders nothing if the remedy has neither.
 pub(crate) fn copy_stop_button(remedy: Memo<Option<Remedy>>) -> AnyView {
     let copied = memo(move |_| {
         let remedy = remedy.get()?;
@@ -395,9 +401,11 @@ pub(crate) fn stop_command(remedy: Memo<Option<Remedy>>) -> AnyView {
     .into_any()
 }
 
-/// Renders the button that reviews the fix of a problem. Returns `None` if the fix is not an action.
+/// Renders the button that reviews the fix of a problem. Returns `None` if the fix is not an
+/// action.
 ///
-/// `fix` only chooses the button and its path. The action itself is read from `problem` when the button is pressed, because its target may have changed since the button was drawn.
+/// `fix` only chooses the button and its path. The action itself is read from `problem` when the
+/// button is pressed, because its target may have changed since the button was drawn.
 pub(crate) fn fix_button(fix: &Fix, problem: Memo<Option<ProblemRow>>) -> Option<AnyView> {
     let router = expect_context::<Router>();
     let toasts = expect_context::<Toasts>();
@@ -425,7 +433,8 @@ pub(crate) fn fix_button(fix: &Fix, problem: Memo<Option<ProblemRow>>) -> Option
                 return;
             };
 
-            // An item may have a new znode by now. The plan follows the item, so its znode is not loaded here.
+            // An item may have a new znode by now. The plan follows the item, so its znode is not
+            // loaded here.
             let scope = scope.clone();
             if matches!(action, Action::DeadLetter(_) | Action::GiveBack(_)) {
                 return reviews.start(scope, action, None);
@@ -434,7 +443,8 @@ pub(crate) fn fix_button(fix: &Fix, problem: Memo<Option<ProblemRow>>) -> Option
             let cluster = untrack(|| router.cluster());
             let identity = owner_name(problem, &target);
             toasts.run(async move {
-                // If the znode is gone or was replaced, the dialog opens anyway, and the plan reports it.
+                // If the znode is gone or was replaced, the dialog opens anyway, and the plan
+                // reports it.
                 let seen = load_target(&cluster, &target).await;
                 let seen = seen.map(|seen| ExpectedZnode { identity, ..seen });
 
@@ -456,7 +466,8 @@ fn owner_name(problem: Memo<Option<ProblemRow>>, target: &Target) -> Option<Stri
     owner?.name.clone()
 }
 
-/// Loads the current state of the target znode. Returns `None` if the znode cannot be read or was replaced.
+/// Loads the current state of the target znode. Returns `None` if the znode cannot be read or was
+/// replaced.
 async fn load_target(cluster: &str, target: &Target) -> Option<ExpectedZnode> {
     let request = NodeRequest {
         path: target.path.clone(),
@@ -468,7 +479,8 @@ async fn load_target(cluster: &str, target: &Target) -> Option<ExpectedZnode> {
     (node.stat.czxid == target.czxid).then(|| expected_node(&node))
 }
 
-/// Renders the button that releases all locks of a session. The alphabetically first of those locks stands for all of them in the permission check and in the review.
+/// Renders the button that releases all locks of a session. The alphabetically first of those locks
+/// stands for all of them in the permission check and in the review.
 pub(crate) fn evict_button(session: SessionId, holds: Memo<Vec<LockMembership>>) -> AnyView {
     let lock = move || {
         let holds = holds.read();

@@ -39,7 +39,8 @@ pub(crate) fn finding_item(finding: &Finding, details: impl IntoView + 'static) 
     .into_any()
 }
 
-/// Renders the link from a finding about needless watches to the count of all watches. That count is not available for the past.
+/// Renders the link from a finding about needless watches to the count of all watches. That count
+/// is not available for the past.
 pub(crate) fn watches_link(finding: &Finding) -> Option<AnyView> {
     let code = finding.code();
     if !matches!(code, FindingCode::Herd | FindingCode::PhantomWaiter) {
@@ -55,7 +56,8 @@ pub(crate) fn finding_note(finding: &Finding) -> Option<AnyView> {
     finding.note.as_deref().map(team_note)
 }
 
-/// Renders a team's note with its runbook link. The server accepts only `http` and `https` URLs for runbooks.
+/// Renders a team's note with its runbook link. The server accepts only `http` and `https` URLs for
+/// runbooks.
 pub(crate) fn team_note(note: &TeamNote) -> AnyView {
     let text = note.text.clone().unwrap_or_default();
     let link = note.runbook.clone().map(|url| {
@@ -160,7 +162,8 @@ pub(crate) fn EnvironmentLabel() -> impl IntoView {
     dynamic(move || environment.read().as_ref().and_then(environment_label))
 }
 
-/// Returns the CSS classes of the page's outermost element. They give the colour of the environment, and say whether the data may be outdated. Reactive.
+/// Returns the CSS classes of the page's outermost element. They give the colour of the
+/// environment, and say whether the data may be outdated. Reactive.
 pub(crate) fn frame_class(cluster: ClusterState) -> String {
     let mut class = "app".to_owned();
     if cluster.is_stale() {

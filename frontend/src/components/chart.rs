@@ -26,7 +26,8 @@ pub(crate) enum Unit {
 }
 
 impl Unit {
-    /// Returns the upper end of a scale for values up to `highest`. It is a round number in the unit that its label uses.
+    /// Returns the upper end of a scale for values up to `highest`. It is a round number in the
+    /// unit that its label uses.
     fn top(self, highest: f64) -> f64 {
         let step = match self {
             Self::Microseconds if highest > 60e6 => 60e6,
@@ -55,10 +56,12 @@ pub(crate) struct Series {
     pub(crate) steps: Steps,
 }
 
-/// One panel of a chart. All its series share one scale, which starts at zero. A single series is drawn as an area.
+/// One panel of a chart. All its series share one scale, which starts at zero. A single series is
+/// drawn as an area.
 #[derive(Clone, PartialEq)]
 pub(crate) struct Panel {
-    /// The name of the measured quantity, unless the series are already named after it. A panel with a title shows only values, and leaves the legend to the page.
+    /// The name of the measured quantity, unless the series are already named after it. A panel
+    /// with a title shows only values, and leaves the legend to the page.
     pub(crate) title: Option<&'static str>,
     pub(crate) unit: Unit,
     pub(crate) series: Vec<Series>,
@@ -109,13 +112,15 @@ impl Panel {
             .steps
             .value_at(at)
             .map(|value| self.unit.format(value));
-        // In a panel with a title, the series are named by addresses. Those end in digits, so they need a clear separator from the value.
+        // In a panel with a title, the series are named by addresses. Those end in digits, so they
+        // need a clear separator from the value.
         let separator = if self.title.is_some() { " · " } else { " " };
         format!("{}{separator}{}", series.name, or_unknown(value))
     }
 }
 
-/// Renders a chart. Its legends show the values at the cursor, or else at the moment that the page shows.
+/// Renders a chart. Its legends show the values at the cursor, or else at the moment that the page
+/// shows.
 pub(crate) fn chart(label: String, range: Memo<TimeRange>, data: Memo<ChartData>) -> AnyView {
     let rewind = expect_context::<Rewind>();
 
@@ -218,7 +223,8 @@ fn panel_legend(panel: Panel, highest: Option<f64>) -> AnyView {
     .into_any()
 }
 
-/// Renders the title of a panel with one value for each series. Without a cursor or a past moment, it shows the highest values.
+/// Renders the title of a panel with one value for each series. Without a cursor or a past moment,
+/// it shows the highest values.
 fn title_and_values(title: &'static str, panel: Panel) -> AnyView {
     let rewind = expect_context::<Rewind>();
     let note = panel.note.clone();

@@ -1,4 +1,5 @@
-//! Shows and edits text with CodeMirror. Its script, from `frontend/editor`, is loaded when the first editor is shown.
+//! Shows and edits text with CodeMirror. Its script, from `frontend/editor`, is loaded when the
+//! first editor is shown.
 
 use leptos::html::Div;
 use leptos::prelude::*;
@@ -14,7 +15,8 @@ const NOT_LOADED: &str =
 
 #[wasm_bindgen]
 extern "C" {
-    /// Loads the editor's script, and resolves to a [`Script`]. The function is defined in `assets/js/boot.js`.
+    /// Loads the editor's script, and resolves to a [`Script`]. The function is defined in
+    /// `assets/js/boot.js`.
     #[wasm_bindgen(js_name = loadEditor)]
     fn load_script() -> js_sys::Promise;
 
@@ -52,7 +54,8 @@ pub(crate) struct CodeEditor {
     /// The label of the editor for screen readers.
     pub(crate) label: &'static str,
     pub(crate) testid: &'static str,
-    /// The text to show, in which only `\n` ends a line. If it changes other than by typing, the editor keeps the cursor and clears the undo history.
+    /// The text to show, in which only `\n` ends a line. If it changes other than by typing, the
+    /// editor keeps the cursor and clears the undo history.
     pub(crate) text: Signal<String>,
     /// The original text. The editor marks the lines that differ from it.
     pub(crate) original: Signal<Option<String>>,
@@ -137,7 +140,8 @@ struct Instance {
     host: NodeRef<Div>,
     phase: RwSignal<Phase>,
     mounted: StoredValue<Option<Mounted>, LocalStorage>,
-    /// The content that the script already has. It is kept so that typed text is not sent back to the script.
+    /// The content that the script already has. It is kept so that typed text is not sent back to
+    /// the script.
     shown: StoredValue<Option<Content>>,
 }
 
@@ -197,7 +201,8 @@ impl Instance {
         )
     }
 
-    /// Sends the content to the script. All properties go at once, so that a new text is never compared with an old original. Reactive.
+    /// Sends the content to the script. All properties go at once, so that a new text is never
+    /// compared with an old original. Reactive.
     fn show_content(self) {
         let content = Content {
             text: self.editor.text.get(),
@@ -280,7 +285,8 @@ pub(crate) fn code_editor(editor: CodeEditor) -> AnyView {
     .into_any()
 }
 
-/// Renders "Valid JSON", or the line number of the first error. The error message itself appears in the editor, at that line.
+/// Renders "Valid JSON", or the line number of the first error. The error message itself appears in
+/// the editor, at that line.
 pub(crate) fn syntax_label(status: EditorStatus, language: Signal<Language>) -> AnyView {
     let syntax = memo(move |_| status.syntax.get());
 

@@ -16,7 +16,8 @@ use crate::format::{Charset, format_number};
 use crate::state::{Fetch, Load, use_fetch};
 use crate::text;
 
-/// Renders the totals of a comparison, and a row for each difference on the current page of results.
+/// Renders the totals of a comparison, and a row for each difference on the current page of
+/// results.
 pub(crate) fn comparison_view(trees: ComparedTrees, comparison: &Comparison) -> AnyView {
     let trees = StoredValue::new(trees);
     let rows = comparison.items.iter();
@@ -102,7 +103,8 @@ fn difference_row(trees: StoredValue<ComparedTrees>, difference: &ZnodeDifferenc
     view! { <div class=class>{row}</div> }.into_any()
 }
 
-/// Returns a path at which the znode of a difference really exists. The server names each difference by its path in the target, even if the znode exists only in the source.
+/// Returns a path at which the znode of a difference really exists. The server names each
+/// difference by its path in the target, even if the znode exists only in the source.
 fn existing_path(trees: &ComparedTrees, difference: &ZnodeDifference) -> ZnodePath {
     let in_source = match (&trees.source, difference.kind) {
         (TreeSource::Subtree { path, .. }, DifferenceKind::OnlyInSource) => {
@@ -136,7 +138,8 @@ fn znode_request(trees: ComparedTrees, znode: ZnodePath) -> CompareZnodeRequest 
     }
 }
 
-/// Renders a row that can be expanded. `content` is called when the row is opened for the first time.
+/// Renders a row that can be expanded. `content` is called when the row is opened for the first
+/// time.
 pub(crate) fn znode_row(
     path: &ZnodePath,
     label: String,
@@ -173,7 +176,8 @@ pub(crate) fn loaded<T: Send + Sync + 'static>(
     .into_any()
 }
 
-/// Renders the differences between two versions of a znode. `title` is the heading of the data section if both versions exist.
+/// Renders the differences between two versions of a znode. `title` is the heading of the data
+/// section if both versions exist.
 pub(crate) fn znode_diff(
     before: Option<&ZnodeContent>,
     after: Option<&ZnodeContent>,
@@ -205,7 +209,8 @@ pub(crate) fn znode_diff(
     view! { {dialog_section(title, data)} {acl} }.into_any()
 }
 
-/// Returns the ACL with one line for each entry. The text is empty if the znode does not exist on this side.
+/// Returns the ACL with one line for each entry. The text is empty if the znode does not exist on
+/// this side.
 fn acl_text(side: Option<&ZnodeContent>) -> String {
     let line = |entry: &AclEntry| {
         let permissions = text::permissions(entry.permissions);

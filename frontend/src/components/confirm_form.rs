@@ -18,7 +18,8 @@ pub(crate) fn is_reason_missing(reason: RwSignal<String>) -> bool {
     reason.read().trim().chars().count() < 3
 }
 
-/// The state of the request that a form sends. `is_running` stays set after a success, because the form then closes.
+/// The state of the request that a form sends. `is_running` stays set after a success, because the
+/// form then closes.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Submission {
     pub(crate) is_running: RwSignal<bool>,
@@ -41,7 +42,8 @@ impl Submission {
         });
     }
 
-    /// Clears the running flag and the error. A form that stays open after a success must call this.
+    /// Clears the running flag and the error. A form that stays open after a success must call
+    /// this.
     pub(crate) fn reset(self) {
         self.is_running.try_set(false);
         self.error.try_set(None);
@@ -59,11 +61,13 @@ pub(crate) fn reset_password_field(field: NodeRef<Input>) {
     }
 }
 
-/// Renders the form in which the user confirms their identity. `done` is called after the password was accepted, or when the user clicks Continue after an OIDC step-up.
+/// Renders the form in which the user confirms their identity. `done` is called after the password
+/// was accepted, or when the user clicks Continue after an OIDC step-up.
 pub(crate) fn step_up_form(done: impl Fn() + Copy + 'static) -> AnyView {
     let user = expect_context::<CurrentUser>();
 
-    // A step-up reloads the user. Tracking that would replace the form, and `done` would never be called.
+    // A step-up reloads the user. Tracking that would replace the form, and `done` would never be
+    // called.
     untrack(|| match user.with(|session| session.mode) {
         Some(AuthMode::Oidc) => provider_form(done),
         _ => password_form(done),
@@ -133,7 +137,8 @@ fn password_form(done: impl Fn() + Copy + 'static) -> AnyView {
 
 const PROVIDER_URL: &str = "/oidc/start?again=true";
 
-/// Renders the step-up form for an identity provider. The provider opens in a new tab, so that the dialog stays open.
+/// Renders the step-up form for an identity provider. The provider opens in a new tab, so that the
+/// dialog stays open.
 fn provider_form(done: impl Fn() + Copy + 'static) -> AnyView {
     let provider = view! {
         <a class="button solid" href=console_url(PROVIDER_URL) target="_blank" rel="noopener">"Open identity provider"</a>

@@ -34,7 +34,8 @@ pub(crate) fn FilterField(
     /// Whether the filter accepts terms such as `path:/a/b`. The field then completes their paths.
     #[prop(optional)]
     path_terms: bool,
-    /// Called to open a text that begins with a slash. If this is set, the field completes such a text as a path.
+    /// Called to open a text that begins with a slash. If this is set, the field completes such a
+    /// text as a path.
     #[prop(optional)]
     open_path: Option<Callback<String>>,
 ) -> impl IntoView {
@@ -117,7 +118,8 @@ pub(crate) fn FilterField(
     }
 }
 
-/// Returns the first row on the page of a filter field. A matching row is preferred, because a tree also shows the ancestors of its matches.
+/// Returns the first row on the page of a filter field. A matching row is preferred, because a tree
+/// also shows the ancestors of its matches.
 fn first_row(event: &web_sys::KeyboardEvent) -> Option<web_sys::Element> {
     let page = closest_target(event, ".page")?;
     ["[data-row][data-match]", "[data-row]"]
@@ -184,7 +186,8 @@ pub(crate) fn icon_button(
     .into_any()
 }
 
-/// Renders the number of rows that are not shown. If those rows are already loaded, the number is a button that shows them.
+/// Renders the number of rows that are not shown. If those rows are already loaded, the number is a
+/// button that shows them.
 pub(crate) fn show_more(rest: usize, all: RwSignal<bool>, is_loaded: bool) -> AnyView {
     let label = text::more(rest);
     if !is_loaded {
@@ -257,7 +260,8 @@ pub(crate) fn checkbox(
     }
 }
 
-/// Renders a drop-down list. Each option consists of its value, its name in the configuration, and its label.
+/// Renders a drop-down list. Each option consists of its value, its name in the configuration, and
+/// its label.
 pub(crate) fn select_field<T: Clone + PartialEq + Send + Sync + 'static>(
     label: &'static str,
     options: &'static [(T, &'static str, &'static str)],
@@ -408,7 +412,8 @@ pub(crate) fn command_line_copies(path: &str) -> impl IntoView + use<> {
     }
 }
 
-/// Copies `text` to the clipboard. A toast then shows `confirmation`, or says that the browser has refused.
+/// Copies `text` to the clipboard. A toast then shows `confirmation`, or says that the browser has
+/// refused.
 pub(crate) async fn copy_text(toasts: Toasts, text: &str, confirmation: &str) {
     let (level, message) = match write_clipboard(text).await {
         true => (Level::Ok, confirmation),
@@ -417,7 +422,8 @@ pub(crate) async fn copy_text(toasts: Toasts, text: &str, confirmation: &str) {
     toasts.show_message(level, message.to_owned());
 }
 
-/// Copies a link to the current page. If the page's URL changes its meaning over time, the permanent link in `data-permalink` is copied instead.
+/// Copies a link to the current page. If the page's URL changes its meaning over time, the
+/// permanent link in `data-permalink` is copied instead.
 pub(crate) fn copy_page_link(toasts: Toasts) {
     let page = crate::browser::find_element("[data-permalink]");
     copy_link(
@@ -426,7 +432,8 @@ pub(crate) fn copy_page_link(toasts: Toasts) {
     );
 }
 
-/// Copies the full URL for `path`, which is a URL path within the console. Without a path, it copies the current URL.
+/// Copies the full URL for `path`, which is a URL path within the console. Without a path, it
+/// copies the current URL.
 pub(crate) fn copy_link(toasts: Toasts, path: Option<String>) {
     let location = window().location();
     let url = match path {
@@ -437,7 +444,8 @@ pub(crate) fn copy_link(toasts: Toasts, path: Option<String>) {
     spawn_local(async move { copy_text(toasts, &url, "Copied the link.").await });
 }
 
-/// Writes `value` to the clipboard, and returns whether that worked. On plain HTTP the clipboard API is missing, so a hidden field is selected and copied instead.
+/// Writes `value` to the clipboard, and returns whether that worked. On plain HTTP the clipboard
+/// API is missing, so a hidden field is selected and copied instead.
 pub(crate) async fn write_clipboard(value: &str) -> bool {
     let has_clipboard =
         js_sys::Reflect::has(&window().navigator(), &"clipboard".into()).unwrap_or(false);

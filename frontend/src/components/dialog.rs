@@ -71,7 +71,8 @@ pub(crate) fn popup_menu_at(
     dialog_element(kind, inset, close, choices)
 }
 
-/// Returns the CSS `inset` that places a menu. The menu opens towards the larger part of the window.
+/// Returns the CSS `inset` that places a menu. The menu opens towards the larger part of the
+/// window.
 fn menu_inset(pointer: Option<Point>) -> Option<String> {
     /// The width of a menu in the style sheet, plus a margin.
     const MENU_WIDTH: f64 = 288.0;
@@ -115,7 +116,8 @@ fn dialog_element(
         dialog.is_some_and(|dialog| is_on_backdrop(&dialog, event))
     };
 
-    // The browser also reports a click when a text selection ends outside the dialog, so the press must have begun outside too.
+    // The browser also reports a click when a text selection ends outside the dialog, so the press
+    // must have begun outside too.
     let began_outside = StoredValue::new(false);
     let handle_click = move |event: web_sys::MouseEvent| {
         if is_outside(&event) && began_outside.get_value() {
@@ -166,7 +168,8 @@ fn open_on_mount() -> NodeRef<DialogElement> {
     dialog
 }
 
-/// Whether a click was on the backdrop. Browsers report such clicks as clicks on the dialog, so the position decides.
+/// Whether a click was on the backdrop. Browsers report such clicks as clicks on the dialog, so the
+/// position decides.
 fn is_on_backdrop(dialog: &web_sys::Element, click: &web_sys::MouseEvent) -> bool {
     let bounds = dialog.get_bounding_client_rect();
     let x = f64::from(click.client_x());
@@ -174,7 +177,8 @@ fn is_on_backdrop(dialog: &web_sys::Element, click: &web_sys::MouseEvent) -> boo
     let inside = (bounds.left()..=bounds.right()).contains(&x)
         && (bounds.top()..=bounds.bottom()).contains(&y);
 
-    // Two kinds of click outside the dialog's box are not on the backdrop: a keyboard click, which has the position 0, 0, and a click on an option of a drop-down list.
+    // Two kinds of click outside the dialog's box are not on the backdrop: a keyboard click, which
+    // has the position 0, 0, and a click on an option of a drop-down list.
     !inside && click.detail() > 0 && click.target() == click.current_target()
 }
 
@@ -211,7 +215,8 @@ pub(crate) fn path_dialog(
 
 /// Renders the last row of every dialog and form.
 ///
-/// `note` is on the left, and says why the `main` button is disabled or has failed. The `main` button is on the far right. The `others` come before it, beginning with Cancel.
+/// `note` is on the left, and says why the `main` button is disabled or has failed. The `main`
+/// button is on the far right. The `others` come before it, beginning with Cancel.
 pub(crate) fn form_footer(
     note: impl IntoView + 'static,
     others: impl IntoView + 'static,
@@ -236,7 +241,8 @@ pub(crate) struct InputLabels {
     pub(crate) submit_label: &'static str,
 }
 
-/// Asks for the input of an action on `path`, and passes it to `review` on submit. `name` is the prefix of the test IDs.
+/// Asks for the input of an action on `path`, and passes it to `review` on submit. `name` is the
+/// prefix of the test IDs.
 pub(crate) fn input_dialog<T: Clone + Send + Sync + 'static>(
     InputLabels {
         title,
@@ -284,7 +290,8 @@ pub(crate) fn dialog_section(title: &'static str, content: impl IntoView + 'stat
     view! { <section class="sheet-part"><h3>{title}</h3> {content.into_any()}</section> }.into_any()
 }
 
-/// Renders the head of a dialog. If the dialog is about a `path`, the head also names the cluster and its environment.
+/// Renders the head of a dialog. If the dialog is about a `path`, the head also names the cluster
+/// and its environment.
 pub(crate) fn dialog_head(title: &str, path: Option<&str>, close: impl Fn() + 'static) -> AnyView {
     let subject = path.map(|path| view! { <span class="mono">{path_text(path)}</span> });
     let cluster = path.map(|_| {
@@ -301,14 +308,16 @@ pub(crate) fn dialog_head(title: &str, path: Option<&str>, close: impl Fn() + 's
     .into_any()
 }
 
-/// Focuses the field when it is mounted, except on touch screens, where the keyboard would cover the text.
+/// Focuses the field when it is mounted, except on touch screens, where the keyboard would cover
+/// the text.
 pub(crate) fn focus_field_on_mount(field: NodeRef<Input>) {
     if !is_touch_screen() {
         focus_without_scrolling(field);
     }
 }
 
-/// Returns the focus to the element that had it `before`, or to the page if that element has been removed.
+/// Returns the focus to the element that had it `before`, or to the page if that element has been
+/// removed.
 fn restore_focus(before: Option<web_sys::Element>) {
     // Another dialog may have opened in the meantime.
     if open_dialog().is_none() {

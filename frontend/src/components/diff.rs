@@ -50,13 +50,15 @@ pub(crate) fn diff_line(
     .into_any()
 }
 
-/// Renders the differences between two values. Text is compared as text, even if it is compressed. Other data is compared in hexadecimal.
+/// Renders the differences between two values. Text is compared as text, even if it is compressed.
+/// Other data is compared in hexadecimal.
 pub(crate) fn data_diff(before: &[u8], after: &[u8]) -> AnyView {
     data_diff_in(Charset::Utf8, before, after)
 }
 
 pub(crate) fn data_diff_in(charset: Charset, before: &[u8], after: &[u8]) -> AnyView {
-    // The values are decompressed only if both use the same compression. Otherwise equal texts would hide the change of compression.
+    // The values are decompressed only if both use the same compression. Otherwise equal texts
+    // would hide the change of compression.
     let texts = match (Compression::remove(before), Compression::remove(after)) {
         (Some((old, before)), Some((new, after))) if old == new && before != after => {
             (charset.decode(&before), charset.decode(&after))
@@ -87,7 +89,8 @@ fn binary_diff(before: &[u8], after: &[u8]) -> AnyView {
     (diff, sizes).into_any()
 }
 
-/// Renders the differences between two values, or the value itself if there is only one. A note says so if a value is null or truncated.
+/// Renders the differences between two values, or the value itself if there is only one. A note
+/// says so if a value is null or truncated.
 pub(crate) fn data_change(
     charset: Charset,
     before: Option<&ShownData>,
@@ -201,7 +204,8 @@ fn number_lines(lines: Vec<DiffLine>, is_json: bool) -> Vec<NumberedLine> {
     lines.into_iter().map(number).collect()
 }
 
-/// Renders a fold for unchanged lines. The lines themselves are rendered only when the fold is opened.
+/// Renders a fold for unchanged lines. The lines themselves are rendered only when the fold is
+/// opened.
 fn folded_lines(lines: Vec<NumberedLine>) -> Option<AnyView> {
     let (one, several) = match lines.first()?.line.kind {
         DiffKind::Same => ("unchanged line", "unchanged lines"),

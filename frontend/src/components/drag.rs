@@ -8,9 +8,11 @@ use leptos::prelude::*;
 /// A pointer movement of more pixels than this is a drag instead of a click.
 const THRESHOLD: f64 = 4.0;
 
-/// Follows a drag until the pointer is released. `moved` gets the distance from the start, in pixels to the right and down.
+/// Follows a drag until the pointer is released. `moved` gets the distance from the start, in
+/// pixels to the right and down.
 ///
-/// Browsers send a click after a drag. `dragged` is true at that point, so that the caller can ignore the click.
+/// Browsers send a click after a drag. `dragged` is true at that point, so that the caller can
+/// ignore the click.
 pub(crate) fn track_drag(
     event: &web_sys::PointerEvent,
     dragged: StoredValue<bool>,

@@ -6,7 +6,8 @@ use crate::components::dynamic;
 use crate::format::{JsonToken, json_tokens, looks_like_json};
 use crate::memo::memo;
 
-/// The most tokens that are coloured. More elements would slow down the page, so the rest stays plain.
+/// The most tokens that are coloured. More elements would slow down the page, so the rest stays
+/// plain.
 const MAX_TOKENS: usize = 4_000;
 
 /// Renders JSON in colours. The text may be any fragment of JSON, such as one line of a diff.

@@ -28,7 +28,8 @@ pub(crate) fn left_out_children(left_out: &LeftOut) -> AnyView {
     left_out_state(title, text::LEFT_OUT_BODY, ().into_any())
 }
 
-/// Shows `absence`, unless the path is in a left-out subtree, where the console cannot know what exists.
+/// Shows `absence`, unless the path is in a left-out subtree, where the console cannot know what
+/// exists.
 pub(crate) fn unless_left_out(
     path: ZnodePath,
     absence: impl Fn() -> AnyView + Send + 'static,
@@ -62,7 +63,8 @@ pub(crate) fn unless_lock_left_out(path: ZnodePath, absence: fn() -> AnyView) ->
     .into_any()
 }
 
-/// Handles a recorded moment. The recording has no tree, so only the server's refusal of the lock view tells that the path was left out.
+/// Handles a recorded moment. The recording has no tree, so only the server's refusal of the lock
+/// view tells that the path was left out.
 fn unless_left_out_then(path: ZnodePath, absence: fn() -> AnyView) -> AnyView {
     let moment = expect_context::<Stream>().clock.moment;
     let lock = use_request(move || {

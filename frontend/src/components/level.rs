@@ -96,7 +96,8 @@ pub(crate) fn level_mark(level: Level) -> impl IntoView + use<> {
     })
 }
 
-/// Renders the icon for something that the console could not check. `reason` is the tooltip, such as "not checked".
+/// Renders the icon for something that the console could not check. `reason` is the tooltip, such
+/// as "not checked".
 pub(crate) fn unknown_mark(reason: &'static str) -> AnyView {
     view! {
         <span class="mark unknown" title=reason>

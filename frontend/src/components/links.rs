@@ -17,7 +17,8 @@ pub(crate) struct LinkSubject {
     pub(crate) until: Option<Timestamp>,
 }
 
-/// Renders the configured links for `subject`, which may read signals. It renders nothing if no link applies.
+/// Renders the configured links for `subject`, which may read signals. It renders nothing if no
+/// link applies.
 pub(crate) fn configured_links(
     subject: impl Fn() -> Option<LinkSubject> + Send + Sync + 'static,
 ) -> AnyView {
@@ -43,7 +44,8 @@ pub(crate) fn configured_links(
     link_buttons(memo(move |_| current().unwrap_or_default()))
 }
 
-/// Renders a button for each link. The buttons are keyed by their label, so that one keeps the focus while the period in its URL changes.
+/// Renders a button for each link. The buttons are keyed by their label, so that one keeps the
+/// focus while the period in its URL changes.
 fn link_buttons(links: Memo<Vec<Link>>) -> AnyView {
     let labels = move || -> Vec<(usize, String)> {
         links.read().iter().map(Link::label).enumerate().collect()

@@ -24,7 +24,8 @@ pub(crate) fn age(moment: Timestamp) -> impl IntoView {
     elapsed(move || Some(moment))
 }
 
-/// Renders a sentence in which the last `{age}` is replaced by the live age. Only the last one counts, because a name earlier in the sentence may contain any text.
+/// Renders a sentence in which the last `{age}` is replaced by the live age. Only the last one
+/// counts, because a name earlier in the sentence may contain any text.
 pub(crate) fn with_age(sentence: &str, moment: Timestamp) -> AnyView {
     let (before, after) = sentence.rsplit_once("{age}").unwrap_or((sentence, ""));
     let before = before.to_owned();
@@ -33,7 +34,8 @@ pub(crate) fn with_age(sentence: &str, moment: Timestamp) -> AnyView {
     view! { {before} {age(moment)} {after} }.into_any()
 }
 
-/// Renders the time since a moment in the colour of a level. The server decides which durations are too long.
+/// Renders the time since a moment in the colour of a level. The server decides which durations are
+/// too long.
 pub(crate) fn elapsed_with_level(
     moment: impl Fn() -> Option<Timestamp> + Send + Sync + 'static,
     level: impl Fn() -> Level + Send + Sync + 'static,
@@ -44,7 +46,8 @@ pub(crate) fn elapsed_with_level(
     )
 }
 
-/// Renders a running duration. All running durations go through this function, so that the same duration has the same text everywhere on the screen.
+/// Renders a running duration. All running durations go through this function, so that the same
+/// duration has the same text everywhere on the screen.
 pub(crate) fn duration(
     elapsed: impl Fn() -> Option<Elapsed> + Send + Sync + 'static,
     level: impl Fn() -> Level + Send + Sync + 'static,
@@ -56,7 +59,8 @@ pub(crate) fn duration(
     )
 }
 
-/// Renders a time that counts up. Its tooltip shows the start and, if the duration is only a bound, the reason.
+/// Renders a time that counts up. Its tooltip shows the start and, if the duration is only a bound,
+/// the reason.
 fn live_time(
     elapsed: Memo<Option<Elapsed>>,
     level: Memo<Level>,
@@ -129,7 +133,8 @@ pub(crate) fn local_seconds(moment: Timestamp) -> String {
         .collect()
 }
 
-/// Formats a moment for a tooltip, with one line for local time and one for UTC. If the browser uses UTC, there is only one line.
+/// Formats a moment for a tooltip, with one line for local time and one for UTC. If the browser
+/// uses UTC, there is only one line.
 pub(crate) fn local_and_utc(moment: Timestamp) -> String {
     match utc_offset_minutes(moment) {
         0 => utc_time(moment),
@@ -159,7 +164,8 @@ pub(crate) fn time_of_day(moment: Timestamp) -> impl IntoView + use<> {
     view! { <time class="num" title=local_and_utc(moment)>{text}</time> }
 }
 
-/// Renders a sentence from the server. Text between backticks becomes code, and timestamps become local times.
+/// Renders a sentence from the server. Text between backticks becomes code, and timestamps become
+/// local times.
 pub(crate) fn prose(sentence: &str) -> impl IntoView + use<> {
     let part = |(index, part): (usize, &str)| {
         if index % 2 == 1 {
@@ -182,7 +188,8 @@ fn with_local_times(text: &str) -> AnyView {
     parts.collect_view().into_any()
 }
 
-/// Renders a time and how long ago it was. The date is left out if it is the day that the page shows.
+/// Renders a time and how long ago it was. The date is left out if it is the day that the page
+/// shows.
 fn time_and_age(timestamp: Timestamp) -> AnyView {
     // The clock is read untracked, so that the sentence is not redrawn every second.
     let now = untrack(|| expect_context::<Stream>().clock.now());
@@ -234,7 +241,8 @@ fn highlight_class(value: Memo<String>) -> impl Fn() -> &'static str + Copy + Se
 const SPARKLINE_WIDTH: f64 = 72.0;
 const SPARKLINE_HEIGHT: f64 = 18.0;
 
-/// Renders a tiny line chart. It has no room for a scale, so `describe` must name the quantity and the scale for the tooltip.
+/// Renders a tiny line chart. It has no room for a scale, so `describe` must name the quantity and
+/// the scale for the tooltip.
 pub(crate) fn sparkline(
     values: impl Fn() -> Vec<u32> + Send + Sync + 'static,
     describe: impl Fn(&[u32]) -> String + Send + Sync + 'static,

@@ -1,4 +1,5 @@
-//! Offers a way forward from a path that does not exist in the open cluster, for example after the user has switched clusters.
+//! Offers a way forward from a path that does not exist in the open cluster, for example after the
+//! user has switched clusters.
 
 use leptos::prelude::*;
 use zooscope_protocol::{Node, View, ZnodePath};

@@ -26,14 +26,16 @@ pub(crate) fn path_text(path: &str) -> impl IntoView + use<> {
     }
 }
 
-/// A path or a setting in running text. Lines break after `/`, `,`, `#` and `=` instead of inside a name.
+/// A path or a setting in running text. Lines break after `/`, `,`, `#` and `=` instead of inside a
+/// name.
 pub(crate) fn wrapping_code(path: &str) -> AnyView {
     let segment = |segment: &str| (segment.to_owned(), leptos::html::wbr());
     let segments = path.split_inclusive(['/', ',', '#', '=']).map(segment);
     segments.collect::<Vec<_>>().into_any()
 }
 
-/// Whether a path is too long to open. The console lists such a znode, but refuses requests that name it.
+/// Whether a path is too long to open. The console lists such a znode, but refuses requests that
+/// name it.
 pub(crate) fn is_too_long(path: &str) -> bool {
     path.len() > ZnodePath::MAX_OPEN_BYTES
 }

@@ -1,4 +1,5 @@
-//! Completes paths in fields and filters with the children of the directory typed so far. The server leaves out hidden znodes.
+//! Completes paths in fields and filters with the children of the directory typed so far. The
+//! server leaves out hidden znodes.
 
 use leptos::html::Input;
 use leptos::prelude::*;
@@ -11,7 +12,8 @@ use crate::memo::memo;
 use crate::router::Router;
 use crate::state::{use_cluster_view, views};
 
-/// The number of names to request. It is larger than the number of suggestions, because the server also returns names that have the text in their middle.
+/// The number of names to request. It is larger than the number of suggestions, because the server
+/// also returns names that have the text in their middle.
 const MAX_NAMES: u32 = 200;
 const MAX_SUGGESTIONS: usize = 6;
 
@@ -25,7 +27,8 @@ struct TypedPath {
 }
 
 impl TypedPath {
-    /// Splits the typed text into a directory and the start of a name. Returns `None` for a relative path without a `base`.
+    /// Splits the typed text into a directory and the start of a name. Returns `None` for a
+    /// relative path without a `base`.
     fn parse(cluster: String, base: Option<&str>, text: &str) -> Option<Self> {
         let (head, name) = text.split_at(text.rfind('/').map_or(0, |slash| slash + 1));
         let directory = match head.strip_suffix('/') {
@@ -59,7 +62,8 @@ impl TypedPath {
         (self.cluster, views::Children(range))
     }
 
-    /// Returns the completions of the typed name. There are none if a znode has exactly that name, so that the list does not cover the form once the path is complete.
+    /// Returns the completions of the typed name. There are none if a znode has exactly that name,
+    /// so that the list does not cover the form once the path is complete.
     fn suggestions(&self, children: &ChildList) -> Vec<String> {
         let names = children.rows.iter().map(|child| &child.name);
         if names.clone().any(|name| *name == self.name) {
@@ -83,7 +87,8 @@ pub(crate) enum PathSyntax {
     FilterTerm,
 }
 
-/// Returns the completions for the text of a field. The paths come from `cluster`, or else from the cluster of the page.
+/// Returns the completions for the text of a field. The paths come from `cluster`, or else from the
+/// cluster of the page.
 pub(crate) fn follow_suggestions(
     syntax: PathSyntax,
     cluster: Option<RwSignal<String>>,
@@ -101,7 +106,8 @@ pub(crate) fn follow_suggestions(
     });
     let children = use_cluster_view(move || typed.get().map(TypedPath::children_view));
 
-    // While the next children are loading, the previous ones are still used if they are from the same directory.
+    // While the next children are loading, the previous ones are still used if they are from the
+    // same directory.
     let suggestions = move || {
         let typed = typed.get()?;
         let (cluster, View::Children(range)) = children.source()? else {
@@ -115,7 +121,8 @@ pub(crate) fn follow_suggestions(
     memo(move |_| suggestions().unwrap_or_default())
 }
 
-/// The suggestions of a combobox. No suggestion is selected at first, so Enter keeps its usual meaning until an arrow key is pressed.
+/// The suggestions of a combobox. No suggestion is selected at first, so Enter keeps its usual
+/// meaning until an arrow key is pressed.
 #[derive(Clone, Copy)]
 pub(super) struct PathCompletion {
     testid: &'static str,
@@ -147,7 +154,8 @@ impl PathCompletion {
         }
     }
 
-    /// Records whether the user is typing. The signals may be disposed already, because a field also loses the focus when it is removed.
+    /// Records whether the user is typing. The signals may be disposed already, because a field
+    /// also loses the focus when it is removed.
     pub(super) fn set_typing(self, is_typing: bool) {
         self.is_typing.try_set(is_typing);
         self.selected.try_set(None);
@@ -208,7 +216,8 @@ impl PathCompletion {
     }
 
     fn option(self, index: usize, text: &str) -> impl IntoView + use<> {
-        // A suggestion is chosen when the mouse button is pressed. A click would come too late, because the list closes as soon as the field loses the focus.
+        // A suggestion is chosen when the mouse button is pressed. A click would come too late,
+        // because the list closes as soon as the field loses the focus.
         let press = move |event: web_sys::MouseEvent| {
             event.prevent_default();
             self.accept(index);

@@ -11,7 +11,8 @@ use crate::router::{RECIPES_PANEL, Route, Router};
 use crate::state::{ClusterState, Subscription, shows_files};
 use crate::text;
 
-/// The state of a list: loading, empty, or with rows. Keep it in a memo, so that the list is not redrawn whenever a row changes.
+/// The state of a list: loading, empty, or with rows. Keep it in a memo, so that the list is not
+/// redrawn whenever a row changes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ListState {
     Loading,

@@ -182,7 +182,8 @@ pub(crate) fn warning_list(
     (notes.iter().map(team_note).collect_view(), risks)
 }
 
-/// Renders the team's notes and a short form of the risks. The dialog must also show the full [`warning_list`] in its details.
+/// Renders the team's notes and a short form of the risks. The dialog must also show the full
+/// [`warning_list`] in its details.
 pub(crate) fn risk_summary(warnings: &[Statement<Warning>], notes: &[TeamNote]) -> AnyView {
     let risks = risk_sentences(warnings);
     let risks = (!risks.is_empty()).then(|| {
@@ -192,7 +193,8 @@ pub(crate) fn risk_summary(warnings: &[Statement<Warning>], notes: &[TeamNote]) 
     (risks, notes.iter().map(team_note).collect_view()).into_any()
 }
 
-/// Renders one sentence for each risk. The first is emphasised, because plans list their main risk first.
+/// Renders one sentence for each risk. The first is emphasised, because plans list their main risk
+/// first.
 pub(crate) fn risk_sentences(warnings: &[Statement<Warning>]) -> Vec<AnyView> {
     let risks = warnings.iter().filter_map(|warning| {
         let risk = prose(text::risk(warning.code(), &warning.to_string())?);
@@ -205,7 +207,8 @@ pub(crate) fn risk_sentences(warnings: &[Statement<Warning>]) -> Vec<AnyView> {
     risks.enumerate().map(sentence).collect()
 }
 
-/// Renders the result of an action that has failed or is incomplete. `done` says what the action has achieved.
+/// Renders the result of an action that has failed or is incomplete. `done` says what the action
+/// has achieved.
 pub(crate) fn result_panel(result: &ExecutionResult, done: String, excluded: u32) -> AnyView {
     let router = expect_context::<Router>();
     let (level, title) = match result.outcome {
@@ -279,7 +282,8 @@ fn znode_rows(old: &[ExpectedZnode], now: &[ExpectedZnode]) -> Vec<ZnodeRow> {
     rows
 }
 
-/// Renders the table of a plan's znodes. `now` holds the znodes of the new plan, if the plan has changed.
+/// Renders the table of a plan's znodes. `now` holds the znodes of the new plan, if the plan has
+/// changed.
 pub(crate) fn znode_table(
     old: &[ExpectedZnode],
     now: Option<&[ExpectedZnode]>,

@@ -1,4 +1,5 @@
-//! The parts of charts over time: shapes, the axis, and the area that follows the pointer and the keyboard.
+//! The parts of charts over time: shapes, the axis, and the area that follows the pointer and the
+//! keyboard.
 
 use std::sync::Arc;
 
@@ -43,7 +44,8 @@ pub(crate) fn hatch_pattern() -> AnyView {
     .into_any()
 }
 
-/// Renders the shapes of a chart, and hatches the periods without data. `marks` are drawn on top of the other shapes.
+/// Renders the shapes of a chart, and hatches the periods without data. `marks` are drawn on top of
+/// the other shapes.
 pub(crate) fn time_shapes(
     gaps: impl Fn() -> Vec<(f64, f64)> + Send + 'static,
     shapes: impl Fn() -> Vec<Shape> + Send + 'static,
@@ -132,7 +134,8 @@ pub(crate) fn reset_zoom_button() -> AnyView {
     .into_any()
 }
 
-/// The area of a chart that the user can point at, click and drag over. For the keyboard it is a slider.
+/// The area of a chart that the user can point at, click and drag over. For the keyboard it is a
+/// slider.
 #[derive(Clone)]
 pub(crate) struct Plot {
     pub(crate) testid: &'static str,
@@ -152,7 +155,8 @@ impl Plot {
         self.selecting_view(content, None)
     }
 
-    /// Like [`Self::view`]. If `select` is given, a drag or Shift with an arrow key selects a period instead of zooming, and Escape calls `select` with `None`.
+    /// Like [`Self::view`]. If `select` is given, a drag or Shift with an arrow key selects a
+    /// period instead of zooming, and Escape calls `select` with `None`.
     pub(crate) fn selecting_view(
         self,
         content: AnyView,
@@ -179,7 +183,8 @@ impl Plot {
             )
         };
 
-        // A drag covers the time between its start and the cursor. At the end of a drag the browser sends a click for a mouse, but not for a finger.
+        // A drag covers the time between its start and the cursor. At the end of a drag the browser
+        // sends a click for a mouse, but not for a finger.
         let anchor = RwSignal::new(None::<Timestamp>);
         let dragged = StoredValue::new(false);
         let start_drag = move |event: web_sys::PointerEvent| {
@@ -296,7 +301,8 @@ impl Plot {
                 on:pointerup=end_drag
                 on:pointermove=move |event| pointed.set(time(&event))
                 on:pointerleave=move |event| {
-                    // Only a mouse clears the cursor here. For a finger, the browser sends this event before the click.
+                    // Only a mouse clears the cursor here. For a finger, the browser sends this
+                    // event before the click.
                     if event.pointer_type() == "mouse" {
                         leave();
                     }
@@ -315,7 +321,8 @@ impl Plot {
     }
 }
 
-/// Renders two vertical lines: the cursor that the page's charts share, and the moment that the page shows.
+/// Renders two vertical lines: the cursor that the page's charts share, and the moment that the
+/// page shows.
 fn cursor_lines(range: Memo<TimeRange>) -> AnyView {
     let rewind = expect_context::<Rewind>();
 

@@ -8,14 +8,16 @@ use leptos::prelude::*;
 use crate::browser::keep_focus;
 use crate::memo::memo;
 
-/// A part of the page that updates itself. All such parts have this one type to keep the program small, because each closure type would add its own rendering code.
+/// A part of the page that updates itself. All such parts have this one type to keep the program
+/// small, because each closure type would add its own rendering code.
 pub(crate) type Dynamic = Arc<Mutex<dyn FnMut() -> AnyView + Send>>;
 
 pub(crate) fn dynamic<V: IntoView + 'static>(render: impl Fn() -> V + Send + 'static) -> Dynamic {
     Arc::new(Mutex::new(move || render().into_any()))
 }
 
-/// Renders the content each time the condition becomes true. While the condition stays true, the content is not rendered again, so it keeps its focus and its input.
+/// Renders the content each time the condition becomes true. While the condition stays true, the
+/// content is not rendered again, so it keeps its focus and its input.
 pub(crate) fn when<V: IntoView + 'static>(
     condition: impl Fn() -> bool + Send + Sync + 'static,
     content: impl Fn() -> V + Send + 'static,
@@ -32,7 +34,8 @@ fn conditional(
     dynamic(move || is_shown.get().then(|| untrack(&content)))
 }
 
-/// Renders one row for each key. The rows are converted to `AnyView`, so that the rendering code is not compiled again for each row type.
+/// Renders one row for each key. The rows are converted to `AnyView`, so that the rendering code is
+/// not compiled again for each row type.
 pub(crate) fn keyed_rows<K, V>(
     keys: impl Fn() -> Vec<K> + Send + Sync + 'static,
     render: impl Fn(K, ReadSignal<usize>) -> V + Send + Sync + 'static,
@@ -60,14 +63,16 @@ fn rows<K: Clone + Eq + Hash + Send + Sync + 'static>(keys: Keys<K>, render: Ren
         .into_any()
 }
 
-/// Returns a memo that keeps its last value when `current` returns `None`, for example while a deleted row is still shown.
+/// Returns a memo that keeps its last value when `current` returns `None`, for example while a
+/// deleted row is still shown.
 pub(crate) fn latest<T: Clone + PartialEq + Send + Sync + 'static>(
     current: impl Fn() -> Option<T> + Send + Sync + 'static,
 ) -> Memo<Option<T>> {
     memo(move |before: Option<&Option<T>>| current().or_else(|| before.cloned().flatten()))
 }
 
-/// Returns a signal with a text made from the data of a row. The text is empty while there is no data.
+/// Returns a signal with a text made from the data of a row. The text is empty while there is no
+/// data.
 pub(crate) fn text_of<T: Send + Sync + 'static>(
     value: Memo<Option<T>>,
     text: fn(&T) -> String,

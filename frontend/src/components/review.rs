@@ -1,6 +1,7 @@
 //! The review dialog, which shows the plan of an action or a job and executes it.
 //!
-//! The result of an action is shown here only if it is not a complete success. A complete success closes the dialog and becomes a toast.
+//! The result of an action is shown here only if it is not a complete success. A complete success
+//! closes the dialog and becomes a toast.
 
 mod action;
 mod approval;
@@ -45,15 +46,18 @@ struct Dialog {
     stage: RwSignal<Stage>,
     fields: ConfirmFields,
     choice: ReleaseChoice,
-    /// The key that is sent with each execution. A retry uses the same key, so that the server executes the plan only once.
+    /// The key that is sent with each execution. A retry uses the same key, so that the server
+    /// executes the plan only once.
     idempotency_key: StoredValue<String>,
-    /// The plan that the dialog shows. If the plan has changed since the user read it, this is the new plan.
+    /// The plan that the dialog shows. If the plan has changed since the user read it, this is the
+    /// new plan.
     shown_plan: Memo<Option<OperationPlanBody>>,
     /// Whether the plan or its target has changed since the user read it.
     has_changed: Memo<bool>,
     /// The user's request for approval that matches this plan, reason and ticket, if there is one.
     approval: Memo<Option<Operation>>,
-    /// The state of the input fields, if the dialog has its own fields from which the review is built.
+    /// The state of the input fields, if the dialog has its own fields from which the review is
+    /// built.
     input: Option<InputState>,
     on_close: Callback<()>,
 }
@@ -77,7 +81,9 @@ struct Content {
 
 /// Renders the dialog for `review`.
 ///
-/// It first requests the plan, unless the review is of a job that has already started. A requeue has a dialog of its own. For everything else, the body follows the [`Stage`]: a skeleton while the plan loads, then the plan with its confirmation form, and finally the result.
+/// It first requests the plan, unless the review is of a job that has already started. A requeue
+/// has a dialog of its own. For everything else, the body follows the [`Stage`]: a skeleton while
+/// the plan loads, then the plan with its confirmation form, and finally the result.
 pub(crate) fn review_dialog(review: Review) -> AnyView {
     let title = review.title();
     let subject = review.subject();
@@ -97,7 +103,8 @@ pub(crate) fn review_dialog(review: Review) -> AnyView {
     }
 
     let action_kind = review.kind().to_string();
-    // An action needs the content of a job too, because the server may answer it with the plan of a job.
+    // An action needs the content of a job too, because the server may answer it with the plan of a
+    // job.
     let job = job::content(dialog);
     let content = match review {
         Review::Action(review) => action::content(dialog, review, job),
@@ -117,7 +124,8 @@ pub(crate) fn review_dialog(review: Review) -> AnyView {
 
     let replacement = content.replacement;
     let body = view! {
-        // The body takes the focus until the form is there, so that an early Enter does not press Close.
+        // The body takes the focus until the form is there, so that an early Enter does not press
+        // Close.
         <div class="sheet-body" tabindex="-1" autofocus=true class:changed=dialog.has_changed data-action=action_kind>
             {dialog_head(title, Some(&subject), move || dialog.close())}
             {dynamic(move || stage_banner(dialog, replacement))}
@@ -169,7 +177,8 @@ impl Dialog {
         }
     }
 
-    /// Requests the first plan. An undo or a copy is then executed at once, if the server says that one click is enough.
+    /// Requests the first plan. An undo or a copy is then executed at once, if the server says that
+    /// one click is enough.
     fn start(self) {
         let is_copy = matches!(&*self.review.read_value(), Review::Action(review) if review.action.kind() == ActionKind::Copy);
         let may_skip_review = self.reviews.take_is_undo() || is_copy;
@@ -209,14 +218,16 @@ impl Dialog {
             .execute(self.review.get_value(), self.stage, request, self.on_close);
     }
 
-    /// Returns to the plan after a refusal or a change. The next execution is a new request, so it gets a new idempotency key.
+    /// Returns to the plan after a refusal or a change. The next execution is a new request, so it
+    /// gets a new idempotency key.
     fn review_again(self) {
         self.idempotency_key.set_value(api::new_idempotency_key());
 
         let next = match self.stage.get_untracked() {
             // Only the input was refused, so the typed confirmation stays.
             Stage::NotExecuted(plan, _) => return self.stage.set(Stage::Ready(plan)),
-            // A refusal includes the new plan but not its requirements, so the plan is requested again.
+            // A refusal includes the new plan but not its requirements, so the plan is requested
+            // again.
             Stage::Changed(_, Ok(new)) => {
                 self.plan();
                 Stage::Ready(new)
@@ -244,7 +255,8 @@ impl Dialog {
         }
     }
 
-    /// Handles Escape and a click on the backdrop. They don't close the dialog while the action is running or its result is unknown.
+    /// Handles Escape and a click on the backdrop. They don't close the dialog while the action is
+    /// running or its result is unknown.
     fn dismiss(self) {
         let is_pending = matches!(
             *self.stage.read_untracked(),
@@ -257,7 +269,8 @@ impl Dialog {
     }
 }
 
-/// Renders the banner that says why the plan cannot be executed now, and offers the next step. Reactive.
+/// Renders the banner that says why the plan cannot be executed now, and offers the next step.
+/// Reactive.
 fn stage_banner(dialog: Dialog, replacement: Callback<(), Option<Review>>) -> Option<AnyView> {
     let again = |label| button("plan-look-again", label, move || dialog.review_again());
 
@@ -330,7 +343,8 @@ fn stage_banner(dialog: Dialog, replacement: Callback<(), Option<Review>>) -> Op
     })
 }
 
-/// Renders the banner for a job whose request for approval the console no longer has. Returns `None` in any other case.
+/// Renders the banner for a job whose request for approval the console no longer has. Returns
+/// `None` in any other case.
 fn expired_request(dialog: Dialog, error: &ApiError) -> Option<AnyView> {
     let Review::Job(JobReview {
         source: JobSource::Requested { digest, .. },

@@ -27,7 +27,8 @@ impl SettingStart {
     }
 }
 
-/// The state of the open setting dialog. It lives in the frame around the page, because the problem from which it was opened may end while it is open.
+/// The state of the open setting dialog. It lives in the frame around the page, because the problem
+/// from which it was opened may end while it is open.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct SettingDialog(pub(crate) RwSignal<Option<SettingStart>>);
 
@@ -74,7 +75,8 @@ pub(crate) fn guess_buttons(path: &ZnodePath, guess: DeclaredKind) -> AnyView {
         .into_any()
 }
 
-/// Renders a button for each lock of a deadlock that may really be an election. The button declares it as one.
+/// Renders a button for each lock of a deadlock that may really be an election. The button declares
+/// it as one.
 pub(crate) fn election_buttons(locks: &[ZnodePath]) -> Vec<AnyView> {
     let button = |lock: &ZnodePath| {
         let start = SettingStart {

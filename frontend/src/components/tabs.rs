@@ -6,7 +6,8 @@ use crate::browser::{find_element, set_focus};
 use crate::components::reactive::dynamic;
 use crate::router::UrlOption;
 
-/// Renders a row of tabs. Each tab's element ID is `tab-` followed by its name in the URL. `badge` renders what follows a tab's label, and may read signals.
+/// Renders a row of tabs. Each tab's element ID is `tab-` followed by its name in the URL. `badge`
+/// renders what follows a tab's label, and may read signals.
 pub(crate) fn tab_bar<T: Copy + PartialEq + Send + Sync + 'static>(
     label: &'static str,
     tabs: &'static [UrlOption<T>],

@@ -48,7 +48,8 @@ impl Trend {
         scale_top(self.steps.highest().unwrap_or_default())
     }
 
-    /// Describes the ranges of both axes. The text names no peak, because the live figure beside the chart can exceed the highest column.
+    /// Describes the ranges of both axes. The text names no peak, because the live figure beside
+    /// the chart can exceed the highest column.
     fn scale(&self) -> String {
         let top = self.quantity.format(self.top());
         format!("0–{top} · {}", text::chart_span(self.range.span_ms()))
@@ -98,7 +99,8 @@ pub(crate) fn trend_chart(trend: Signal<Trend>) -> AnyView {
     .into_any()
 }
 
-/// A tile with a key figure. Its level colours the figure and the chart. The tile is left out while its figure is unknown.
+/// A tile with a key figure. Its level colours the figure and the chart. The tile is left out while
+/// its figure is unknown.
 #[derive(Clone, Copy)]
 pub(crate) struct Tile {
     pub(crate) label: &'static str,

@@ -8,7 +8,8 @@ use crate::memo::memo;
 use crate::state::Permissions;
 use crate::text;
 
-/// Explains why the data of a znode cannot be read. A masked znode is unreadable too, but its ACL needs no repair.
+/// Explains why the data of a znode cannot be read. A masked znode is unreadable too, but its ACL
+/// needs no repair.
 pub(crate) fn unreadable_note(path: &ZnodePath) -> AnyView {
     let permissions = expect_context::<Permissions>();
     let path = path.clone();

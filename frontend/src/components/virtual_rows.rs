@@ -117,7 +117,8 @@ impl ListHandle {
         order
     }
 
-    /// Returns the attributes for the list's container. They pause [`Self::stable_order`] while the pointer or the focus is inside it.
+    /// Returns the attributes for the list's container. They pause [`Self::stable_order`] while the
+    /// pointer or the focus is inside it.
     pub(crate) fn attributes(self) -> impl Attribute {
         let focus_left = move |event: web_sys::FocusEvent| {
             // The list may lose the focus after it was removed.
@@ -186,7 +187,8 @@ pub(crate) enum Lines {
     Lane,
 }
 
-/// Renders the visible rows of a long list. `slice` returns the keys of a range of rows. Each row is rendered only once, so it must read its data from signals.
+/// Renders the visible rows of a long list. `slice` returns the keys of a range of rows. Each row
+/// is rendered only once, so it must read its data from signals.
 pub(crate) fn virtual_rows<K: Clone + Eq + Hash + Send + Sync + 'static>(
     handle: ListHandle,
     kind: ListKind,
@@ -206,7 +208,8 @@ pub(crate) fn virtual_rows<K: Clone + Eq + Hash + Send + Sync + 'static>(
     scroll_container(handle, kind, head, count, Box::new(rows))
 }
 
-/// Renders the scrolling container, in which `rows` renders the visible range. This function is not generic over the rows, to keep the program small.
+/// Renders the scrolling container, in which `rows` renders the visible range. This function is not
+/// generic over the rows, to keep the program small.
 fn scroll_container(
     handle: ListHandle,
     kind: ListKind,
@@ -246,7 +249,8 @@ fn scroll_container(
     };
 
     let tabindex = match kind.role {
-        // If the rows take no focus, the container must take it, so that the keyboard can scroll it.
+        // If the rows take no focus, the container must take it, so that the keyboard can scroll
+        // it.
         "group" => Some("0"),
         // The container of a tree holds the focus while the tree scrolls to another row.
         "tree" => Some("-1"),
@@ -282,7 +286,8 @@ fn scroll_container(
     }
 }
 
-/// Wraps a list that is on a scrolling page. The box grows with its rows, up to a limit in the style sheet.
+/// Wraps a list that is on a scrolling page. The box grows with its rows, up to a limit in the
+/// style sheet.
 pub(crate) fn rows_box(
     class: &'static str,
     count: Memo<usize>,
@@ -346,7 +351,8 @@ pub(crate) fn focused_row() -> Option<web_sys::Element> {
         .flatten()
 }
 
-/// Moves the focus to the next or previous row. If no row has the focus, it focuses the selected row, or else the first.
+/// Moves the focus to the next or previous row. If no row has the focus, it focuses the selected
+/// row, or else the first.
 pub(crate) fn focus_next_row(forward: bool) -> bool {
     let current = focused_row();
     let next = match &current {
@@ -361,7 +367,8 @@ pub(crate) fn focus_next_row(forward: bool) -> bool {
     has_rows
 }
 
-/// Moves the focus to the selected row if another row of the list beside the open page has it. Otherwise shortcuts would act on that other row.
+/// Moves the focus to the selected row if another row of the list beside the open page has it.
+/// Otherwise shortcuts would act on that other row.
 pub(crate) fn focus_selected_row() {
     let is_other = |row: &web_sys::Element| {
         let selector = ".split.open > .page:first-child [aria-selected=false]";
@@ -374,7 +381,8 @@ pub(crate) fn focus_selected_row() {
     }
 }
 
-/// Returns the first visible row that matches `selector`. Narrow screens hide the list while a page is open beside it.
+/// Returns the first visible row that matches `selector`. Narrow screens hide the list while a page
+/// is open beside it.
 fn visible_row(selector: &str) -> Option<web_sys::Element> {
     let rows = document().query_selector_all(selector).ok()?;
     let mut rows = (0..rows.length()).filter_map(|index| rows.item(index)?.dyn_into().ok());

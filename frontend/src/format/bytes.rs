@@ -46,7 +46,8 @@ impl DataFormat {
 /// The data of a znode, either as it is stored or with its outer encodings removed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ZnodeData {
-    /// The name of the znode, whose extension may reveal the language. It is empty if the name is unknown.
+    /// The name of the znode, whose extension may reveal the language. It is empty if the name is
+    /// unknown.
     pub name: String,
     pub bytes: Vec<u8>,
     /// Whether `bytes` is only the beginning of the data.
@@ -98,7 +99,8 @@ impl ZnodeData {
             .is_some_and(|text| !text.contains(is_unprintable))
     }
 
-    /// Renders the data in `format`, and stops soon after `max` bytes of text. The result is empty if the data is not valid in that format.
+    /// Renders the data in `format`, and stops soon after `max` bytes of text. The result is empty
+    /// if the data is not valid in that format.
     pub fn render(&self, format: DataFormat, max: usize) -> String {
         let text = self.text().unwrap_or_default();
 
@@ -132,7 +134,8 @@ pub(super) fn base64_lines(data: &[u8]) -> String {
     lines.collect::<Vec<_>>().join("\n")
 }
 
-/// Formats a value as a quoted string if it is text, and otherwise as at most `max` bytes in hexadecimal.
+/// Formats a value as a quoted string if it is text, and otherwise as at most `max` bytes in
+/// hexadecimal.
 fn quoted_or_hex(bytes: &[u8], max: usize) -> String {
     match str::from_utf8(bytes) {
         Ok(string) if !string.contains(char::is_control) => {

@@ -1,4 +1,6 @@
-//! Decodes and encodes text in other character sets. The browser has their tables, so the frontend need not include them. But the browser can only decode, so the encoding tables are derived from its decoder.
+//! Decodes and encodes text in other character sets. The browser has their tables, so the frontend
+//! need not include them. But the browser can only decode, so the encoding tables are derived from
+//! its decoder.
 
 use std::cell::RefCell;
 use std::collections::HashMap;
@@ -41,7 +43,8 @@ impl Charset {
         }
     }
 
-    /// Decodes `bytes`, and keeps a byte order mark. Invalid bytes become U+FFFD, except that invalid UTF-8 returns `None`.
+    /// Decodes `bytes`, and keeps a byte order mark. Invalid bytes become U+FFFD, except that
+    /// invalid UTF-8 returns `None`.
     pub fn decode(self, bytes: &[u8]) -> Option<String> {
         let units = |unit: fn([u8; 2]) -> u16| {
             let units: Vec<u16> = bytes.as_chunks().0.iter().copied().map(unit).collect();
@@ -58,7 +61,8 @@ impl Charset {
         }
     }
 
-    /// Encodes `text`, or returns `None` if the character set lacks one of its characters. For GB18030, only the GBK subset can be written.
+    /// Encodes `text`, or returns `None` if the character set lacks one of its characters. For
+    /// GB18030, only the GBK subset can be written.
     pub fn encode(self, text: &str) -> Option<Vec<u8>> {
         match self {
             Self::Utf8 => Some(text.into()),
@@ -76,7 +80,9 @@ impl Charset {
         }
     }
 
-    /// Whether `code` must never be written, because browsers decode it to a character that other applications encode differently. For example, browsers read the byte 0x80 as the euro sign, but Java 17 treats it as invalid.
+    /// Whether `code` must never be written, because browsers decode it to a character that other
+    /// applications encode differently. For example, browsers read the byte 0x80 as the euro sign,
+    /// but Java 17 treats it as invalid.
     fn is_only_read(self, code: &[u8]) -> bool {
         matches!(
             (self, code),
@@ -84,7 +90,8 @@ impl Charset {
         )
     }
 
-    /// Builds the table from characters to their bytes. If a character has several codes, the lowest is used.
+    /// Builds the table from characters to their bytes. If a character has several codes, the
+    /// lowest is used.
     fn codes(self) -> HashMap<char, Vec<u8>> {
         let single = (0..=u8::MAX).map(|byte| vec![byte]);
         let double =
@@ -111,7 +118,8 @@ fn decode_in_browser(label: &str, bytes: &[u8]) -> Option<String> {
     decoder.decode_with_u8_array(bytes).ok()
 }
 
-/// Stands in for the browser's decoder in native tests. The crate that it uses implements the same standard as browsers.
+/// Stands in for the browser's decoder in native tests. The crate that it uses implements the same
+/// standard as browsers.
 #[cfg(all(not(target_arch = "wasm32"), test))]
 fn decode_in_browser(label: &str, bytes: &[u8]) -> Option<String> {
     let encoding = encoding_rs::Encoding::for_label(label.as_bytes())?;

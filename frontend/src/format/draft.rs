@@ -33,7 +33,8 @@ enum Layout {
     AsTyped,
     /// The text is shown indented, but is saved on one line with the spacing of this stored JSON.
     OneLine(Arc<str>),
-    /// The text could not be put back on one line, because it was invalid JSON. It is saved as typed, until it is edited as JSON again.
+    /// The text could not be put back on one line, because it was invalid JSON. It is saved as
+    /// typed, until it is edited as JSON again.
     WasOneLine(Arc<str>),
 }
 
@@ -63,12 +64,14 @@ impl Draft {
         Self::in_charset(data, Charset::Utf8)
     }
 
-    /// Creates a draft from data in `charset`. Compressed text is decompressed for editing, and JSON on one line is indented.
+    /// Creates a draft from data in `charset`. Compressed text is decompressed for editing, and
+    /// JSON on one line is indented.
     pub fn in_charset(data: &[u8], charset: Charset) -> Self {
         Self::as_stored(data, charset).with_indentation()
     }
 
-    /// Creates a draft from another version of the data, with the same character set and indentation as this draft.
+    /// Creates a draft from another version of the data, with the same character set and
+    /// indentation as this draft.
     pub fn of_version(&self, data: &[u8]) -> Self {
         let draft = Self::as_stored(data, self.charset());
         match self.is_indented() {
@@ -106,7 +109,8 @@ impl Draft {
         };
 
         let is_binary = text.contains(|c: char| c.is_control() && !matches!(c, '\n' | '\r' | '\t'));
-        // The data is edited as text only if saving it would give the same bytes. That fails for invalid bytes, and for the rarer code of a character that has two.
+        // The data is edited as text only if saving it would give the same bytes. That fails for
+        // invalid bytes, and for the rarer code of a character that has two.
         (!is_binary && draft.uncompressed_data().ok()? == plain).then_some(draft)
     }
 
@@ -137,7 +141,8 @@ impl Draft {
         self
     }
 
-    /// Returns the draft with its text as it would be saved. Invalid JSON keeps its indentation, and is then saved with it.
+    /// Returns the draft with its text as it would be saved. Invalid JSON keeps its indentation,
+    /// and is then saved with it.
     #[must_use]
     pub fn without_indentation(mut self) -> Self {
         let saved = self.saved_text();
@@ -165,7 +170,8 @@ impl Draft {
         })
     }
 
-    /// Whether two values have the same content. If this draft is compressed, they are compared after decompression, because another compressor may pack the same content differently.
+    /// Whether two values have the same content. If this draft is compressed, they are compared
+    /// after decompression, because another compressor may pack the same content differently.
     pub fn has_same_content(&self, data: &[u8], other: &[u8]) -> bool {
         match self.compression() {
             Some(_) => Compression::remove(data) == Compression::remove(other),
@@ -253,7 +259,8 @@ impl Draft {
         self.text.trim_start().starts_with(['{', '[']) && json::is_valid(&self.text, false)
     }
 
-    /// Returns the JSON with one value on each line, changing only white space. Returns `None` if the text is not a JSON object or array, or would become too large to save.
+    /// Returns the JSON with one value on each line, changing only white space. Returns `None` if
+    /// the text is not a JSON object or array, or would become too large to save.
     pub fn formatted(&self) -> Option<String> {
         if !self.is_json() {
             return None;
@@ -278,7 +285,8 @@ pub struct Merge {
 }
 
 impl Merge {
-    /// Merges `theirs` and `yours`, which both started from `original`. Returns `None` if `yours` is invalid base64.
+    /// Merges `theirs` and `yours`, which both started from `original`. Returns `None` if `yours`
+    /// is invalid base64.
     pub fn new(original: &Draft, theirs: &Draft, yours: &Draft) -> Option<Self> {
         if original.is_text() && theirs.is_text() && yours.is_text() {
             let is_unchanged = yours.encoding == original.encoding;
@@ -312,7 +320,8 @@ impl Merge {
         })
     }
 
-    /// Returns the merged draft. `choose` returns the version to use for a region that both sides have changed. The result is `None` until every such region has a choice.
+    /// Returns the merged draft. `choose` returns the version to use for a region that both sides
+    /// have changed. The result is `None` until every such region has a choice.
     pub fn result(&self, choose: impl Fn(&MergeRegion) -> Option<RegionText>) -> Option<Draft> {
         let text =
             |region: &MergeRegion| Some(region.merged().cloned().or_else(|| choose(region))?.text);
@@ -498,7 +507,8 @@ mod tests {
         "t: |\n  x\r\n",
     ];
 
-    /// Generates the members of a JSON object. `space` is the regular expression for each gap between tokens.
+    /// Generates the members of a JSON object. `space` is the regular expression for each gap
+    /// between tokens.
     fn json_members(space: &'static str) -> impl Strategy<Value = Vec<String>> {
         let key = prop::sample::select(vec!["b", "a", "a b"]);
         let items = prop::collection::vec(prop::sample::select(JSON_VALUES), 0..3);

@@ -27,7 +27,8 @@ impl Language {
         }
     }
 
-    /// Guesses the language of `text`, which may be truncated or have syntax errors. `name` is the name or the path of its znode, and may be empty.
+    /// Guesses the language of `text`, which may be truncated or have syntax errors. `name` is the
+    /// name or the path of its znode, and may be empty.
     pub fn detect(name: &str, text: &str) -> Self {
         let text = text.trim_start_matches('\u{feff}').trim();
 
@@ -68,7 +69,8 @@ impl Language {
     }
 }
 
-/// Whether the text begins like JSON. An opening bracket alone is not enough, because INI files and templates begin with one too.
+/// Whether the text begins like JSON. An opening bracket alone is not enough, because INI files and
+/// templates begin with one too.
 fn begins_like_json(text: &str) -> bool {
     let is_opening = |c: char| c.is_whitespace() || matches!(c, '{' | '[');
 

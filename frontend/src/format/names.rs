@@ -11,13 +11,16 @@ use crate::format::escape_invisible;
 
 /// Two path segments of up to this length fit everywhere, so they need no truncation.
 const SHORT_PATH_LENGTH: usize = 24;
-/// The longest suffix that is never truncated. It is long enough for a sequence number or the last block of a UUID.
+/// The longest suffix that is never truncated. It is long enough for a sequence number or the last
+/// block of a UUID.
 const MAX_SUFFIX_LENGTH: usize = 12;
 const MAX_VISIBLE_BYTES: usize = 1_000;
 
-/// Splits a path so that it can be truncated in the middle. Paths mostly differ at their end, so the end must stay visible.
+/// Splits a path so that it can be truncated in the middle. Paths mostly differ at their end, so
+/// the end must stay visible.
 ///
-/// Returns three parts: the start, which is truncated first, the last two segments, and the suffix that always stays.
+/// Returns three parts: the start, which is truncated first, the last two segments, and the suffix
+/// that always stays.
 pub fn split_path(path: &str) -> (&str, &str, &str) {
     let second_last_slash = path.rmatch_indices('/').nth(1);
     let (head, tail) = path.split_at(second_last_slash.map_or(0, |(at, _)| at));
@@ -46,7 +49,8 @@ pub fn split_name(name: &str) -> (&str, &str) {
     }
 }
 
-/// Curator and kazoo begin a znode's name with a random ID. This function shortens that ID to its first four digits.
+/// Curator and kazoo begin a znode's name with a random ID. This function shortens that ID to its
+/// first four digits.
 pub fn without_random_id(name: &str) -> String {
     const UUID_LENGTH: usize = 36;
     const HEX_LENGTH: usize = 32;
@@ -66,7 +70,8 @@ pub fn without_random_id(name: &str) -> String {
     }
 }
 
-/// Prepares a name or a path for display. White space at the ends of each name becomes `␣`, because it would be invisible. A text of more than 1,000 bytes loses its middle.
+/// Prepares a name or a path for display. White space at the ends of each name becomes `␣`, because
+/// it would be invisible. A text of more than 1,000 bytes loses its middle.
 pub fn visible_name(text: &str) -> String {
     let mut visible = String::new();
 
@@ -100,7 +105,8 @@ pub fn readable_name(name: &str) -> String {
     }
 }
 
-/// Returns a distinct short name for each server: the first label of its host name, or else its `myid`, or else its address.
+/// Returns a distinct short name for each server: the first label of its host name, or else its
+/// `myid`, or else its address.
 pub fn server_labels(servers: &[EnsembleServer]) -> Vec<String> {
     type Label = fn(&EnsembleServer) -> Option<String>;
 
@@ -122,7 +128,8 @@ pub fn server_labels(servers: &[EnsembleServer]) -> Vec<String> {
         .unwrap_or_else(addresses)
 }
 
-/// Separates a name such as `broker 1 (kafka-1:9092)` from its address, so that they can be shown side by side.
+/// Separates a name such as `broker 1 (kafka-1:9092)` from its address, so that they can be shown
+/// side by side.
 pub fn split_address(name: &str) -> (&str, Option<&str>) {
     let parts = name
         .strip_suffix(')')
@@ -144,7 +151,8 @@ pub fn identity_name(identity: Option<&str>) -> Option<String> {
         .map(escape_invisible)
 }
 
-/// Returns the name to show for a member: the client's own name, or else its address, its session or its znode.
+/// Returns the name to show for a member: the client's own name, or else its address, its session
+/// or its znode.
 pub fn member_name(member: &Member) -> String {
     // The znode of a lease is named after the lock, so its name says nothing about the owner.
     let is_lease = member.mode == LockMode::Lease && member.sequence.is_none();
@@ -184,7 +192,8 @@ fn client_name(
         .unwrap_or_else(|| znode.to_owned())
 }
 
-/// Returns labels and values that say where a client runs. A value that is already shown as the client's `name` is left out.
+/// Returns labels and values that say where a client runs. A value that is already shown as the
+/// client's `name` is left out.
 pub fn location_facts(location: Option<&Location>, name: &str) -> Vec<(&'static str, String)> {
     let pod = location.and_then(|location| location.pod.as_ref());
     let facts = [
@@ -205,7 +214,8 @@ pub fn location_facts(location: Option<&Location>, name: &str) -> Vec<(&'static 
         .collect()
 }
 
-/// Returns the library of the first recipe followed by `kind`, such as `Curator mutex`. A declared recipe keeps its whole name.
+/// Returns the library of the first recipe followed by `kind`, such as `Curator mutex`. A declared
+/// recipe keeps its whole name.
 pub fn recipe_title(recipe: &RecipeNames, kind: &str) -> String {
     let Some(name) = recipe.0.first() else {
         return kind.to_owned();
@@ -231,7 +241,8 @@ pub fn recipe_summary(recipe: &RecipeNames) -> String {
     }
 }
 
-/// The user-agent tokens of known browsers. The first match wins, because other browsers mention `Chrome` and `Safari` too.
+/// The user-agent tokens of known browsers. The first match wins, because other browsers mention
+/// `Chrome` and `Safari` too.
 const BROWSERS: [(&str, &str); 7] = [
     ("Edg/", "Edge"),
     ("OPR/", "Opera"),
@@ -251,7 +262,8 @@ const SYSTEMS: [(&str, &str); 7] = [
     ("Linux", "Linux"),
 ];
 
-/// Returns a name such as `Chrome 156 on Linux`, or the unchanged user agent if the browser is unknown.
+/// Returns a name such as `Chrome 156 on Linux`, or the unchanged user agent if the browser is
+/// unknown.
 pub fn browser_name(agent: &str) -> String {
     let browser = BROWSERS.iter().find_map(|(token, name)| {
         let (_, version) = agent.split_once(token)?;

@@ -70,7 +70,8 @@ impl<'a> Tokens<'a> {
             style.entry(self.gap_before(index)).or_insert(*space);
         }
 
-        // `{"a": 1}` has no comma and `[1, 2]` has no colon, so the spacing after one stands in for the other.
+        // `{"a": 1}` has no comma and `[1, 2]` has no colon, so the spacing after one stands in for
+        // the other.
         for (known, missing) in [
             (Gap::AfterColon, Gap::AfterComma),
             (Gap::AfterComma, Gap::AfterColon),
@@ -96,7 +97,8 @@ fn token_length(text: &str) -> usize {
     }
 }
 
-/// Returns the tokens of `edited` with the white space of `stored`. New members are spaced like the first stored members. Both texts must be valid JSON.
+/// Returns the tokens of `edited` with the white space of `stored`. New members are spaced like the
+/// first stored members. Both texts must be valid JSON.
 pub(super) fn with_spacing_of(stored: &str, edited: &str) -> String {
     let stored = Tokens::of(stored);
     let edited = Tokens::of(edited);

@@ -5,7 +5,8 @@ use zooscope_protocol::stream::view::Overview;
 
 use crate::lists::{LockLine, is_in_use};
 
-/// Returns at most `limit` rows, in the same order as the list of locks: first the locks with a problem, then the `ranked` ones, then other locks that are in use.
+/// Returns at most `limit` rows, in the same order as the list of locks: first the locks with a
+/// problem, then the `ranked` ones, then other locks that are in use.
 pub fn contention_lines(
     overview: &Overview,
     ranked: &[LockLine],

@@ -1,7 +1,8 @@
-//! Decides when a changed value is highlighted. Values that change constantly are not, because a flickering page is
-//! hard to read and slow to draw.
+//! Decides when a changed value is highlighted. Values that change constantly are not, because a
+//! flickering page is hard to read and slow to draw.
 
-/// A change is highlighted only if the value was unchanged for this long. The value must match `--fade` in the style sheet.
+/// A change is highlighted only if the value was unchanged for this long. The value must match
+/// `--fade` in the style sheet.
 const MIN_QUIET_MS: i64 = 600;
 
 /// Counts the highlights of a value.
@@ -19,7 +20,8 @@ impl Highlight {
         }
     }
 
-    /// Records a change of the value. It starts a highlight only if the value was quiet before and the page is not busy.
+    /// Records a change of the value. It starts a highlight only if the value was quiet before and
+    /// the page is not busy.
     #[must_use]
     pub fn changed(self, now: i64, is_page_busy: bool) -> Self {
         let was_quiet = !is_page_busy && !(0..MIN_QUIET_MS).contains(&(now - self.changed_at));

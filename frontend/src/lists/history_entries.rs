@@ -10,7 +10,8 @@ use zooscope_protocol::cluster::ensemble::EnsembleMark;
 use zooscope_protocol::history::RecordingGap;
 use zooscope_protocol::history::problem::ProblemRow;
 
-/// The actions that change znodes or their settings, each with the verb that stands between the user and the path in its entry.
+/// The actions that change znodes or their settings, each with the verb that stands between the
+/// user and the path in its entry.
 pub const ACTION_VERBS: [(AuditKind, &str); 20] = [
     (AuditKind::Release, "force-released"),
     (AuditKind::Revoke, "asked for the release of"),
@@ -71,7 +72,9 @@ impl HistoryEntry {
     }
 }
 
-/// Merges the summary and the actions into one list, the newest first. The server has already applied `filter` to incidents and actions. The batches of a job are combined into one entry for each outcome.
+/// Merges the summary and the actions into one list, the newest first. The server has already
+/// applied `filter` to incidents and actions. The batches of a job are combined into one entry for
+/// each outcome.
 pub fn history_entries(
     summary: HistorySummary,
     mut actions: Vec<AuditEntry>,

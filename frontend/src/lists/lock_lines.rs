@@ -6,14 +6,16 @@ use zooscope_protocol::stream::view::LockList;
 use zooscope_protocol::tree::lock::LockSection;
 use zooscope_protocol::{Lock, LockFamily, Timestamp, ZnodePath};
 
-/// How long a lock must have been held or waited for to count as in use. Otherwise a lock with short holds would enter and leave the list with each hold.
+/// How long a lock must have been held or waited for to count as in use. Otherwise a lock with
+/// short holds would enter and leave the list with each hold.
 const MIN_USE_MS: u64 = 2_000;
 
 /// The groups of the list of locks, in the order in which they appear.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum LockGroup {
     Attention,
-    /// The locks and families at which clients have waited, followed by other locks that are in use.
+    /// The locks and families at which clients have waited, followed by other locks that are in
+    /// use.
     Ranked,
     Other,
     Elections,
@@ -22,7 +24,8 @@ pub enum LockGroup {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum LockLine {
     Heading(LockGroup),
-    /// The row of a lock. It does not include the lock's group, so that a change of group is a reordering like any other.
+    /// The row of a lock. It does not include the lock's group, so that a change of group is a
+    /// reordering like any other.
     Lock(ZnodePath),
     Family(ZnodePath),
     /// A hot or contended key of the open family.
@@ -50,7 +53,8 @@ pub struct ListParts {
     pub ranked: Vec<LockLine>,
     /// Locks that are in use, and may be missing from the live rows.
     pub in_use: Vec<ZnodePath>,
-    /// The time at which to judge whether a lock is in use. It is set only if locks in use belong to [`LockGroup::Ranked`].
+    /// The time at which to judge whether a lock is in use. It is set only if locks in use belong
+    /// to [`LockGroup::Ranked`].
     pub in_use_at: Option<Timestamp>,
 }
 
@@ -87,7 +91,8 @@ fn is_family_in_use(family: &LockFamily) -> bool {
 }
 
 impl LockLayout {
-    /// Lays out the list. A row that is in the earlier layout `pinned` stays in its old group, so that it does not move away from under the pointer.
+    /// Lays out the list. A row that is in the earlier layout `pinned` stays in its old group, so
+    /// that it does not move away from under the pointer.
     pub fn of(list: &LockList, parts: &ListParts, pinned: Option<&Self>) -> Self {
         let ranked: HashSet<&LockLine> = parts.ranked.iter().collect();
         let families = list.families.iter().map(|family| {
@@ -146,7 +151,8 @@ impl LockLayout {
         layout
     }
 
-    /// Lays out the keys of one family, without group headings: first the keys with a problem, then the `ranked` ones, then the others.
+    /// Lays out the keys of one family, without group headings: first the keys with a problem, then
+    /// the `ranked` ones, then the others.
     pub fn of_keys(list: &LockList, ranked: &[LockLine]) -> Self {
         let (mut troubled, mut others, mut groups) = (Vec::new(), Vec::new(), HashMap::new());
         for lock in &list.rows {
@@ -172,7 +178,8 @@ impl LockLayout {
         self.groups.contains_key(line)
     }
 
-    /// Adds the locks that are not loaded to the sizes of their groups. A ranked lock that is missing from the list is assumed to be one of the unloaded locks.
+    /// Adds the locks that are not loaded to the sizes of their groups. A ranked lock that is
+    /// missing from the list is assumed to be one of the unloaded locks.
     fn add_unloaded(&mut self, list: &LockList, ranked: &[&LockLine]) {
         for group in LockGroup::ALL {
             self.sizes[group as usize] += unloaded(list, group);
@@ -191,7 +198,8 @@ impl LockLayout {
             return;
         }
 
-        // The hottest keys are preferred. Keys that are contended only for a moment would keep shifting the rows below them.
+        // The hottest keys are preferred. Keys that are contended only for a moment would keep
+        // shifting the rows below them.
         let mut keys = parts.keys.clone();
         if keys.is_empty() {
             let family = list.families.iter().filter(|it| it.pattern == *pattern);

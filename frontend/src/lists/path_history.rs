@@ -5,7 +5,8 @@ use zooscope_protocol::{Timestamp, ZnodePath};
 
 pub const MAX_BOOKMARKS: usize = 50;
 const MAX_VISITS: usize = 12;
-/// If the user goes from a directory to a znode below it within this time, they were only passing through the directory.
+/// If the user goes from a directory to a znode below it within this time, they were only passing
+/// through the directory.
 const PASSING_MS: i64 = 10_000;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -56,7 +57,8 @@ impl PathHistory {
         &self.bookmarks
     }
 
-    /// Returns the recent visits, the newest first. Bookmarked paths and the open znode are left out.
+    /// Returns the recent visits, the newest first. Bookmarked paths and the open znode are left
+    /// out.
     pub fn recent(&self, open_path: Option<&str>) -> impl Iterator<Item = &Visit> {
         self.visits.iter().filter(move |visit| {
             Some(visit.path.as_str()) != open_path && !self.bookmarks.contains(&visit.path)

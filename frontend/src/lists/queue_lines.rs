@@ -52,7 +52,8 @@ fn origin_path(queue: &Queue) -> Option<&str> {
     origin.filter(|_| queue.kind == QueueKind::DeadLetter)
 }
 
-/// Returns the queues that get a row of their own. A dead-letter queue without a problem gets none if its origin is listed, because the origin's row links to it.
+/// Returns the queues that get a row of their own. A dead-letter queue without a problem gets none
+/// if its origin is listed, because the origin's row links to it.
 pub fn queues_with_own_row(queues: &[Queue]) -> impl Iterator<Item = &Queue> {
     let listed: HashSet<&str> = queues.iter().map(|queue| queue.path.as_str()).collect();
 
@@ -61,7 +62,8 @@ pub fn queues_with_own_row(queues: &[Queue]) -> impl Iterator<Item = &Queue> {
     })
 }
 
-/// Returns the number of dead letters of the queue at `path`, or 0 if its dead-letter queue is not among `queues`.
+/// Returns the number of dead letters of the queue at `path`, or 0 if its dead-letter queue is not
+/// among `queues`.
 pub fn dead_letter_count(queues: &[Queue], path: &ZnodePath) -> u32 {
     let letters = queues
         .iter()
@@ -69,7 +71,9 @@ pub fn dead_letter_count(queues: &[Queue], path: &ZnodePath) -> u32 {
     letters.map_or(0, |letters| letters.depth)
 }
 
-/// Returns the lines of the list, which has groups only in the default order. A queue that is in the earlier lines `pinned` stays in its old group, so that it does not move away from under the pointer.
+/// Returns the lines of the list, which has groups only in the default order. A queue that is in
+/// the earlier lines `pinned` stays in its old group, so that it does not move away from under the
+/// pointer.
 pub fn queue_lines(list: &QueueList, pinned: &[QueueLine]) -> Vec<QueueLine> {
     let line = |queue: &Queue| QueueLine::Queue(queue.path.clone());
     if list.sort != QueueSort::Worst {

@@ -15,7 +15,9 @@ pub struct Ranking {
 }
 
 impl Ranking {
-    /// Returns the ranking for new `weights`, which are sorted by their exact value. If `keeps_order` is set, a name overtakes another only if it has clearly more waiting. A name keeps its colour while it is among the first four.
+    /// Returns the ranking for new `weights`, which are sorted by their exact value. If
+    /// `keeps_order` is set, a name overtakes another only if it has clearly more waiting. A name
+    /// keeps its colour while it is among the first four.
     #[must_use]
     pub fn next(&self, weights: &[(String, u64)], keeps_order: bool) -> Self {
         let mut order = Vec::from_iter(weights);

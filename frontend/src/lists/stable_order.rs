@@ -1,7 +1,8 @@
 //! Keeps the order of list rows stable while they are read.
 //!
-//! Rows are not reordered while the pointer is over the list, otherwise at most once a second and a few rows per
-//! frame, because new rows are slow to draw. A reordering that replaces many rows is followed by a longer pause.
+//! Rows are not reordered while the pointer is over the list, otherwise at most once a second and a
+//! few rows per frame, because new rows are slow to draw. A reordering that replaces many rows is
+//! followed by a longer pause.
 
 use std::collections::{HashMap, HashSet};
 use std::hash::Hash;
@@ -10,8 +11,8 @@ use std::ops::Range;
 const REORDER_INTERVAL_MS: i64 = 1_000;
 /// The pause after a reordering, for each row that it brought into the visible part.
 const PAUSE_PER_ENTERING_ROW_MS: i64 = 125;
-/// The pause between the steps of a reordering on a busy page. Steps in every frame would keep a slow browser from
-/// reading its updates.
+/// The pause between the steps of a reordering on a busy page. Steps in every frame would keep a
+/// slow browser from reading its updates.
 const BUSY_STEP_PAUSE_MS: i64 = 400;
 
 /// Rows that may enter the visible part per frame.
@@ -23,12 +24,14 @@ pub struct OrderInput<'a, K, S> {
     /// Identifies where the rows come from. If it changes, the rows are reordered immediately.
     pub source: S,
     pub paused: bool,
-    /// Whether some keys are headings. A new row then belongs below its own heading, not at the end of the list.
+    /// Whether some keys are headings. A new row then belongs below its own heading, not at the end
+    /// of the list.
     pub has_groups: bool,
     pub is_page_busy: bool,
     pub visible: Range<usize>,
     pub now: i64,
-    /// A number that changes with each scheduled update. Updates between two ticks bring no new rows into view.
+    /// A number that changes with each scheduled update. Updates between two ticks bring no new
+    /// rows into view.
     pub tick: u32,
 }
 
@@ -179,11 +182,13 @@ fn merge_order<K: Clone + Eq + Hash>(old_keys: &[K], new_keys: &[K]) -> Vec<K> {
     remaining.chain(added).cloned().collect()
 }
 
-/// Merges two orders. Existing rows keep their order, and each new row follows the row that precedes it in `new_keys`.
+/// Merges two orders. Existing rows keep their order, and each new row follows the row that
+/// precedes it in `new_keys`.
 fn merge_in_place<K: Clone + Eq + Hash>(old_keys: &[K], new_keys: &[K]) -> Vec<K> {
     let old: HashSet<&K> = old_keys.iter().collect();
 
-    // Each run consists of an existing row and the new rows after it. Only the first run may begin with a new row.
+    // Each run consists of an existing row and the new rows after it. Only the first run may begin
+    // with a new row.
     let runs = new_keys.chunk_by(|_, next| !old.contains(next));
     let runs: HashMap<Option<&K>, &[K]> = runs
         .map(|run| (run.first().filter(|key| old.contains(key)), run))
@@ -197,8 +202,8 @@ fn merge_in_place<K: Clone + Eq + Hash>(old_keys: &[K], new_keys: &[K]) -> Vec<K
         .collect()
 }
 
-/// Returns the target order, but lets at most [`MAX_ENTERING_ROWS`] rows enter the visible part. The others swap
-/// places with rows that should leave it.
+/// Returns the target order, but lets at most [`MAX_ENTERING_ROWS`] rows enter the visible part.
+/// The others swap places with rows that should leave it.
 fn step_towards<K: Clone + Eq + Hash>(shown: &[K], target: &[K], visible: Range<usize>) -> Vec<K> {
     let length = shown.len().min(target.len());
     let visible = visible.start.min(length)..visible.end.min(length);

@@ -1,6 +1,7 @@
 //! Computes the rows of one open directory of the tree.
 //!
-//! The server sends a *window*: the part of the directory's children that is loaded. The rows normally equal that window, with two exceptions that keep the tree readable while it changes:
+//! The server sends a *window*: the part of the directory's children that is loaded. The rows
+//! normally equal that window, with two exceptions that keep the tree readable while it changes:
 //!
 //! - A deleted child keeps its row for a few seconds, so that the user sees the deletion.
 //! - *Pinned* rows, those from the top down to the mouse pointer, are neither moved nor removed.
@@ -12,13 +13,16 @@ use zooscope_protocol::tree::znode::ChildSort;
 
 /// How long a deleted child keeps its row.
 const DELETED_ROW_MS: i64 = 5_000;
-/// The most rows of deleted children that a directory keeps, not counting pinned rows. Without a limit, a busy queue would show nothing else.
+/// The most rows of deleted children that a directory keeps, not counting pinned rows. Without a
+/// limit, a busy queue would show nothing else.
 const MAX_DELETED_ROWS: usize = 3;
 
-/// The loaded part of an open directory: either a window from the server, or the rows that are shown for it.
+/// The loaded part of an open directory: either a window from the server, or the rows that are
+/// shown for it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Directory {
-    /// The subscription that the children come from, or `None` while they are unknown. Rows are compared only with a window of the same subscription.
+    /// The subscription that the children come from, or `None` while they are unknown. Rows are
+    /// compared only with a window of the same subscription.
     pub source: Option<SubscriptionId>,
     pub sort: ChildSort,
     pub total: usize,
@@ -44,14 +48,18 @@ pub enum Absence {
 pub enum Pinned {
     /// This many rows at the top are pinned. The rows below them follow the window.
     First(usize),
-    /// All rows are pinned and no row may be added, because a new row would move the rows below the directory.
+    /// All rows are pinned and no row may be added, because a new row would move the rows below the
+    /// directory.
     All,
 }
 
 impl Directory {
-    /// Returns the rows to show after the window `loaded` has arrived. `self` holds the rows that are shown now.
+    /// Returns the rows to show after the window `loaded` has arrived. `self` holds the rows that
+    /// are shown now.
     ///
-    /// It first finds out which shown children are missing from the window, and why. If all rows are pinned, those children are only marked. Otherwise the shown rows are merged with the window.
+    /// It first finds out which shown children are missing from the window, and why. If all rows
+    /// are pinned, those children are only marked. Otherwise the shown rows are merged with the
+    /// window.
     #[must_use]
     pub fn next(&self, loaded: Self, pinned: Pinned, now: i64) -> Self {
         let is_comparable = loaded.source.is_some() && loaded.source == self.source;
@@ -70,7 +78,8 @@ impl Directory {
         }
     }
 
-    /// Keeps the first `pinned_count` rows, and takes the rows below them from the window `loaded`. Recently deleted children are then put back among those lower rows.
+    /// Keeps the first `pinned_count` rows, and takes the rows below them from the window `loaded`.
+    /// Recently deleted children are then put back among those lower rows.
     fn merge(
         &self,
         loaded: Self,
@@ -88,7 +97,8 @@ impl Directory {
             .filter(|name| !top_names.contains(name))
             .collect();
 
-        // Deleted neighbours get the same insertion point. Inserting the last one first keeps them in their old order.
+        // Deleted neighbours get the same insertion point. Inserting the last one first keeps them
+        // in their old order.
         let deleted_indexes = recently_deleted(old_lower_rows, &absent, now);
         for &index in deleted_indexes.iter().rev() {
             let position = insertion_point(&lower_rows, &old_lower_rows[..index], &absent);
@@ -126,7 +136,9 @@ impl Directory {
 
     /// Returns the shown children that `loaded` lacks, each with the reason.
     ///
-    /// A missing child was either deleted, or has moved out of the window. It counts as deleted if the window holds the whole directory, or if the sort order is stable and the child's place is still inside the window.
+    /// A missing child was either deleted, or has moved out of the window. It counts as deleted if
+    /// the window holds the whole directory, or if the sort order is stable and the child's place
+    /// is still inside the window.
     fn absences(&self, loaded: &Self, now: i64) -> BTreeMap<String, Absence> {
         let present: HashSet<&String> = loaded.names.iter().collect();
         let first_present = self.names.iter().position(|name| present.contains(name));
@@ -143,12 +155,14 @@ impl Directory {
                 continue;
             }
 
-            // The child's place is inside the window if each side has either a child that is still present, or the end of the directory.
+            // The child's place is inside the window if each side has either a child that is still
+            // present, or the end of the directory.
             let is_inside = (reaches_start || first_present.is_some_and(|first| first < index))
                 && (reaches_end || last_present.is_some_and(|last| index < last));
             let is_deleted = is_whole_directory || (is_order_stable && is_inside);
 
-            // A child that was already missing keeps its reason, and with it the time of its deletion.
+            // A child that was already missing keeps its reason, and with it the time of its
+            // deletion.
             let absence = match self.absent.get(name) {
                 Some(known) => *known,
                 None if is_deleted => Absence::Deleted { at: now },
@@ -161,7 +175,9 @@ impl Directory {
     }
 }
 
-/// Returns the index in `rows` at which the row of a deleted child belongs. `old_rows_above` are the rows that were above it. The row goes below the nearest of them that is not absent, or else to the top.
+/// Returns the index in `rows` at which the row of a deleted child belongs. `old_rows_above` are
+/// the rows that were above it. The row goes below the nearest of them that is not absent, or else
+/// to the top.
 fn insertion_point(
     rows: &[&String],
     old_rows_above: &[String],
@@ -183,7 +199,8 @@ fn is_stable(sort: ChildSort) -> bool {
     }
 }
 
-/// Returns the indexes in `names` of the deleted children that keep their row: the newest few of those deleted within [`DELETED_ROW_MS`].
+/// Returns the indexes in `names` of the deleted children that keep their row: the newest few of
+/// those deleted within [`DELETED_ROW_MS`].
 fn recently_deleted(
     names: &[String],
     absent: &BTreeMap<String, Absence>,

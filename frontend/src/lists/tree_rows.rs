@@ -1,7 +1,7 @@
 //! The visible rows of the tree. The first is the root.
 //!
-//! A directory may have a million children, of which a few hundred are loaded. Rows are therefore stored as runs of
-//! neighbouring children without an open directory between them.
+//! A directory may have a million children, of which a few hundred are loaded. Rows are therefore
+//! stored as runs of neighbouring children without an open directory between them.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -75,7 +75,8 @@ impl Row {
         self.name.as_ref().map(|name| join_path(&self.parent, name))
     }
 
-    /// The path, or a placeholder for an unloaded row. Placeholders contain `\0`, so they never equal a path.
+    /// The path, or a placeholder for an unloaded row. Placeholders contain `\0`, so they never
+    /// equal a path.
     pub fn key(&self) -> String {
         self.path()
             .unwrap_or_else(|| format!("{}\0{}", self.parent, self.index))
@@ -94,7 +95,9 @@ impl TreeRows {
         tree
     }
 
-    /// Returns the rows to show after the windows `loaded` have arrived. The row `pointed`, which is under the mouse pointer, must keep its position, so all rows above it are pinned. The rows below it are free to change.
+    /// Returns the rows to show after the windows `loaded` have arrived. The row `pointed`, which
+    /// is under the mouse pointer, must keep its position, so all rows above it are pinned. The
+    /// rows below it are free to change.
     #[must_use]
     pub fn next(
         &self,
@@ -115,7 +118,8 @@ impl TreeRows {
         Self::new(loaded.into_iter().map(next).collect())
     }
 
-    /// Returns which rows of `directory` must be pinned to keep the row `pointed` in place. Returns `None` unless the directory is above that row.
+    /// Returns which rows of `directory` must be pinned to keep the row `pointed` in place. Returns
+    /// `None` unless the directory is above that row.
     fn rows_to_pin(&self, directory: &str, pointed: &str) -> Option<Pinned> {
         if self.position(directory)? >= self.position(pointed)? {
             return None;
@@ -130,7 +134,8 @@ impl TreeRows {
         Some(Pinned::First(index + 1))
     }
 
-    /// Returns why the znode of a row is missing, if the row is only kept because it is pinned or its znode has just been deleted.
+    /// Returns why the znode of a row is missing, if the row is only kept because it is pinned or
+    /// its znode has just been deleted.
     pub fn absence(&self, path: &str) -> Option<Absence> {
         let directory = self.directories.get(parent_path(path)?)?;
         directory.absent.get(path.rsplit('/').next()?).copied()
@@ -165,7 +170,8 @@ impl TreeRows {
                 continue;
             }
 
-            // An open directory outside the loaded part has no position, so it is skipped. It appears again when that part is loaded.
+            // An open directory outside the loaded part has no position, so it is skipped. It
+            // appears again when that part is loaded.
             if let Some(index) = directory.names.iter().position(|loaded| loaded == name) {
                 open_children.push((directory.start + index, child.clone()));
             }
@@ -223,9 +229,11 @@ impl TreeRows {
         self.rows(index..index.saturating_add(1)).pop()
     }
 
-    /// Returns the next loaded row whose name begins with `typed`, ignoring case. The search wraps around.
+    /// Returns the next loaded row whose name begins with `typed`, ignoring case. The search wraps
+    /// around.
     ///
-    /// For a single letter, or the same letter typed repeatedly, the search begins after the row `from`. A longer text may match the row `from` itself.
+    /// For a single letter, or the same letter typed repeatedly, the search begins after the row
+    /// `from`. A longer text may match the row `from` itself.
     pub fn find_typed(&self, typed: &str, from: Option<usize>) -> Option<usize> {
         let next_match = |prefix: &str, start: usize| {
             let matches = self
@@ -282,7 +290,8 @@ impl TreeRows {
         }
     }
 
-    /// Returns the index of the row for `path`, or `None` if it is in a closed directory or not loaded.
+    /// Returns the index of the row for `path`, or `None` if it is in a closed directory or not
+    /// loaded.
     pub fn position(&self, path: &str) -> Option<usize> {
         if path == "/" {
             return Some(0);
@@ -317,7 +326,8 @@ impl TreeRows {
     }
 }
 
-/// Returns the start of a new window that includes the visible rows, or `None` if the current window already includes them.
+/// Returns the start of a new window that includes the visible rows, or `None` if the current
+/// window already includes them.
 pub fn next_window_start(
     shown: &Range<usize>,
     start: usize,

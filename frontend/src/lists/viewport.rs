@@ -22,7 +22,8 @@ pub fn visible(count: usize, row_height: f64, top: f64, height: f64) -> Range<us
     first.saturating_sub(OVERSCAN)..end
 }
 
-/// Returns the scroll position that brings a row into view, or `None` if the row is already visible.
+/// Returns the scroll position that brings a row into view, or `None` if the row is already
+/// visible.
 pub fn scroll_to(index: usize, row_height: f64, top: f64, height: f64) -> Option<f64> {
     let start = index as f64 * row_height;
     let end = (index + 1) as f64 * row_height;

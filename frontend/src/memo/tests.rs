@@ -35,7 +35,8 @@ impl Page {
         }
     }
 
-    /// Starts an effect that calls `read`, and returns a signal with the last value that the effect has read.
+    /// Starts an effect that calls `read`, and returns a signal with the last value that the effect
+    /// has read.
     fn show<T: Send + Sync + 'static>(
         &self,
         read: impl Fn() -> T + 'static,
@@ -100,7 +101,8 @@ fn memo_runs_only_after_a_change_of_its_inputs() {
     }
 }
 
-/// The three inputs of a generated memo. The memo reads the first, and depending on its value one of the other two.
+/// The three inputs of a generated memo. The memo reads the first, and depending on its value one
+/// of the other two.
 type Choice = [Index; 3];
 
 fn choose(choice: &Choice, inputs: usize, read: impl Fn(usize) -> bool) -> bool {

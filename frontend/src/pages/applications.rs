@@ -117,7 +117,8 @@ pub(crate) fn Applications() -> impl IntoView {
     let content = data.view.select(ApplicationList::clone);
     let shares = memo(move |_| shares(&content.read(), router.option("share", &MEASURES)));
 
-    // The keys are sorted, so that two applications keep their colours when one overtakes the other.
+    // The keys are sorted, so that two applications keep their colours when one overtakes the
+    // other.
     let largest = LargestApplications(memo(move |_| {
         let mut keys: Vec<String> = shares
             .get()
@@ -155,7 +156,8 @@ fn summary_line(data: ListData<ApplicationList>) -> AnyView {
     .into_any()
 }
 
-/// Renders a bar with the shares of the largest applications, by the chosen measure, and of the rest.
+/// Renders a bar with the shares of the largest applications, by the chosen measure, and of the
+/// rest.
 fn share_bar(shares: Memo<Vec<Share>>, largest: LargestApplications) -> AnyView {
     let segment = move |Share {
                             key,
@@ -180,7 +182,8 @@ fn share_bar(shares: Memo<Vec<Share>>, largest: LargestApplications) -> AnyView 
     .into_any()
 }
 
-/// Returns the shares of the largest applications and of the rest. The list is empty if the total is zero.
+/// Returns the shares of the largest applications and of the rest. The list is empty if the total
+/// is zero.
 fn shares(list: &ApplicationList, measure: Measure) -> Vec<Share> {
     const MAX_NAMED: usize = 4;
 

@@ -49,7 +49,8 @@ impl Group {
         }
     }
 
-    /// Returns the group in which the page lists an operation, or `None` if the page does not list it.
+    /// Returns the group in which the page lists an operation, or `None` if the page does not list
+    /// it.
     fn of(operations: Operations, operation: &Operation) -> Option<Self> {
         match operation.state {
             OperationState::Running => operation.decided_by.as_ref().map(|_| Self::Running),
@@ -69,7 +70,8 @@ enum ListState {
     Cards,
 }
 
-/// The card of one request for approval. Its state comes from the stream, and its plan from the HTTP API.
+/// The card of one request for approval. Its state comes from the stream, and its plan from the
+/// HTTP API.
 #[derive(Clone, Copy)]
 struct Card {
     /// The request as it was when the card appeared.
@@ -264,7 +266,8 @@ impl Card {
             .into_any();
         }
 
-        // The buttons wait for the plan, so that nobody decides on or executes a request without having seen it.
+        // The buttons wait for the plan, so that nobody decides on or executes a request without
+        // having seen it.
         let has_plan = move || self.plan.with(Option::is_some);
         if expect_context::<Operations>().is_own(&request) {
             return when(has_plan, move || self.own_actions(reviews)).into_any();

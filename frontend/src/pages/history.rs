@@ -1,4 +1,5 @@
-//! The page "What happened". It shows incidents, elections and gaps from the recording, and actions from the audit log.
+//! The page "What happened". It shows incidents, elections and gaps from the recording, and actions
+//! from the audit log.
 
 pub(crate) mod audit;
 mod audit_entry;

@@ -84,7 +84,8 @@ pub(crate) fn Locks() -> impl IntoView {
     }
 }
 
-/// Renders the headline, which is about the problems or else about the first lock of the ranking. A sentence below it gives the remaining facts.
+/// Renders the headline, which is about the problems or else about the first lock of the ranking. A
+/// sentence below it gives the remaining facts.
 fn answer(table: LockTable, problems: Memo<Option<((String, String), Level)>>) -> AnyView {
     let profile = table.profile;
     let first = memo(move |_| {

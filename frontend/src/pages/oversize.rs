@@ -1,4 +1,5 @@
-//! The page for a cluster whose tree does not fit into the console's memory. It replaces the usual pages, lists the largest subtrees, and suggests what to leave out.
+//! The page for a cluster whose tree does not fit into the console's memory. It replaces the usual
+//! pages, lists the largest subtrees, and suggests what to leave out.
 
 use leptos::prelude::*;
 use zooscope_protocol::api::command;
@@ -34,7 +35,8 @@ pub(crate) fn oversize_page() -> AnyView {
     let router = expect_context::<Router>();
     let cluster = expect_context::<ClusterState>();
 
-    // The revision is part of the key, because each step of the measurement produces a new revision.
+    // The revision is part of the key, because each step of the measurement produces a new
+    // revision.
     let answer = use_fetch(
         move || Some((router.cluster(), cluster.info.read().as_ref()?.revision)),
         |(cluster, _)| async move { api::read(&cluster, &OversizeRequest {}).await },
@@ -223,7 +225,9 @@ fn size_table(subject: &'static str, rows: Vec<AnyView>) -> AnyView {
     .into_any()
 }
 
-/// Renders the size of one subtree. `is_partial` says that the counts are lower bounds. The number of locks is a lower bound only if some znodes were not listed, or if `may_have_more_locks` is set.
+/// Renders the size of one subtree. `is_partial` says that the counts are lower bounds. The number
+/// of locks is a lower bound only if some znodes were not listed, or if `may_have_more_locks` is
+/// set.
 fn size_row(
     subject: &str,
     size: SubtreeSize,
@@ -280,7 +284,8 @@ fn alternative(sizes: &TreeSizes) -> String {
     }
 }
 
-/// Formats a memory size with a non-breaking space, so that the unit stays on the same line as the number.
+/// Formats a memory size with a non-breaking space, so that the unit stays on the same line as the
+/// number.
 fn memory(bytes: u64) -> String {
     format_memory(bytes).replace(' ', "\u{a0}")
 }

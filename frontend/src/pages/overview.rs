@@ -91,7 +91,8 @@ fn verdict(has_deadlocks: bool) -> impl IntoView + use<> {
     let problems = expect_context::<OpenProblems>();
     let cluster = expect_context::<ClusterState>();
 
-    // Deadlocks are checked separately, because a deadlock becomes a problem only once it is confirmed.
+    // Deadlocks are checked separately, because a deadlock becomes a problem only once it is
+    // confirmed.
     let no_problems = problems.current(|list| list.open == 0 && !list.incomplete) == Some(true)
         && !has_deadlocks
         && !cluster.has_start_problem();

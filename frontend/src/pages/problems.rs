@@ -1,4 +1,5 @@
-//! The list of problems, with one row for each cause. Open problems come first, sorted by their harm, followed by those that have ended.
+//! The list of problems, with one row for each cause. Open problems come first, sorted by their
+//! harm, followed by those that have ended.
 
 mod problem;
 
@@ -100,7 +101,8 @@ fn list_page() -> AnyView {
     .into_any()
 }
 
-/// Counts the open problems in the list, and returns the level of the worst. Returns `None` if no problem is open.
+/// Counts the open problems in the list, and returns the level of the worst. Returns `None` if no
+/// problem is open.
 fn open_count(list: &ProblemList, is_filtered: bool) -> Option<(text::OpenCount, Level)> {
     let open = list
         .items
@@ -140,7 +142,8 @@ fn problem_list(
 ) -> AnyView {
     let cluster = expect_context::<ClusterState>();
 
-    // Old rows may stay while the next ones load. But an old empty list is no proof that there are no problems.
+    // Old rows may stay while the next ones load. But an old empty list is no proof that there are
+    // no problems.
     let error = memo(move |_| list.refusal());
     let state = memo(move |_| {
         let is_complete = list.read_current(|list: &ProblemList| !list.incomplete) == Some(true);
@@ -231,7 +234,8 @@ fn more_rows(list: ViewHandle<ProblemList>, limit: RwSignal<u32>) -> AnyView {
     .into_any()
 }
 
-/// Renders the table of the open problems if `is_open` is set, and otherwise the table of the ended ones.
+/// Renders the table of the open problems if `is_open` is set, and otherwise the table of the ended
+/// ones.
 fn problem_table(list: ViewHandle<ProblemList>, is_open: bool) -> AnyView {
     let keys: Memo<Vec<String>> = memo(move |_| {
         let keys = |list: &ProblemList| {

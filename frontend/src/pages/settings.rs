@@ -75,7 +75,8 @@ fn panels() -> AnyView {
         )
     };
 
-    // Scrolling to the linked panel waits until the first panels have loaded, because they push it down.
+    // Scrolling to the linked panel waits until the first panels have loaded, because they push it
+    // down.
     let linked = memo(move |_| {
         [CLUSTERS_PANEL, RECIPES_PANEL]
             .into_iter()

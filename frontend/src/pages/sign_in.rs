@@ -35,7 +35,8 @@ pub(crate) fn SignIn() -> impl IntoView {
     let try_again = move || attempt.update(|attempt| *attempt += 1);
     let visitor = use_fetch(move || Some(attempt.get()), |_| load_visitor());
 
-    // The browser does not reload the page for a link that differs only in its fragment, so that change must be handled here.
+    // The browser does not reload the page for a link that differs only in its fragment, so that
+    // change must be handled here.
     let _ = window_event_listener_untyped("hashchange", move |_| try_again());
 
     let content = move || {

@@ -145,7 +145,8 @@ pub(crate) fn Tree() -> impl IntoView {
         Page::Tree(path) => path,
         _ => None,
     });
-    // The root is not selected by default on a narrow screen, because its details would replace the tree.
+    // The root is not selected by default on a narrow screen, because its details would replace the
+    // tree.
     let is_wide = follow_width();
     let selected = memo(move |_| {
         linked
@@ -269,7 +270,8 @@ fn follow_width() -> Memo<bool> {
     })
 }
 
-/// Returns the name filter from the URL. It is empty while the user types a path into the filter field. Reactive.
+/// Returns the name filter from the URL. It is empty while the user types a path into the filter
+/// field. Reactive.
 fn name_filter(router: Router) -> String {
     match router.query("q").trim() {
         path if path.starts_with('/') => String::new(),
@@ -290,7 +292,8 @@ struct FilterScope {
     directory: Option<String>,
 }
 
-/// Returns the directory that the filter applies to: the selected znode, or its parent if it has no children. The memo is `None` until that is known.
+/// Returns the directory that the filter applies to: the selected znode, or its parent if it has no
+/// children. The memo is `None` until that is known.
 fn filtered_directory(
     directories: OpenDirectories,
     selected: Memo<Option<String>>,
@@ -338,7 +341,8 @@ fn filtered_directory(
     directory
 }
 
-/// Reveals the znode that the URL names. A lock or queue is also expanded if a link has led to it, but not if its row was clicked.
+/// Reveals the znode that the URL names. A lock or queue is also expanded if a link has led to it,
+/// but not if its row was clicked.
 fn follow_links(linked: Memo<Option<String>>, cursor: Cursor, directories: OpenDirectories) {
     let to_expand = RwSignal::new(None);
     Effect::new(move || {
@@ -364,7 +368,8 @@ fn load_visible_rows(tree: TreeState, handle: ListHandle) {
     } = tree;
 
     Effect::new(move || {
-        // Nothing is loaded while the list is about to scroll. Loading the rows at its old position would unload the row that is to be focused.
+        // Nothing is loaded while the list is about to scroll. Loading the rows at its old position
+        // would unload the row that is to be focused.
         if tree.cursor.is_travelling() {
             return;
         }

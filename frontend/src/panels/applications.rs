@@ -15,7 +15,8 @@ use crate::text;
 pub(crate) struct LargestApplications(pub(crate) Memo<Vec<String>>);
 
 impl LargestApplications {
-    /// Returns the CSS class of an application's colour. It is empty unless the application is among the largest. Reactive.
+    /// Returns the CSS class of an application's colour. It is empty unless the application is
+    /// among the largest. Reactive.
     pub(crate) fn class(self, key: &str) -> &'static str {
         let keys = self.0.read();
         let mut colours = keys

@@ -49,7 +49,8 @@ pub(crate) fn depth_trend(queue: Row<Queue>) -> AnyView {
     sparkline(depths, crate::text::depth_trend).into_any()
 }
 
-/// Returns the number of blocked clients. It is 0 for an election, because standbys are not blocked.
+/// Returns the number of blocked clients. It is 0 for an election, because standbys are not
+/// blocked.
 pub(crate) fn blocked_waiters(lock: &Lock) -> u64 {
     match lock.kind {
         LockKind::Election => 0,
@@ -80,7 +81,8 @@ pub(crate) fn holder_names(lock: &Lock) -> String {
     }
 }
 
-/// Returns where a member runs: its location, or else the host of its connection. A value that is already shown as the member's name is left out.
+/// Returns where a member runs: its location, or else the host of its connection. A value that is
+/// already shown as the member's name is left out.
 pub(crate) fn places_beside_name(member: &Member) -> Vec<(&'static str, String)> {
     let name = member_name(member);
     let facts = location_facts(member.location.as_deref(), &name);

@@ -1,6 +1,7 @@
 //! The trends of queues and locks, from the recording.
 //!
-//! A trend is loaded again whenever its range changes. A range that follows the present should therefore end at [`Rewind::recent`], which moves only in steps.
+//! A trend is loaded again whenever its range changes. A range that follows the present should
+//! therefore end at [`Rewind::recent`], which moves only in steps.
 
 use std::sync::Arc;
 
@@ -41,7 +42,8 @@ pub(crate) fn zoomed(range: Signal<TimeRange>) -> Memo<TimeRange> {
     memo(move |_| rewind.zoom.get().unwrap_or_else(|| range.get()))
 }
 
-/// Renders the note below a chart. It says why the chart is missing or outdated, or else how to use it.
+/// Renders the note below a chart. It says why the chart is missing or outdated, or else how to use
+/// it.
 pub(crate) fn chart_note<T: Send + Sync + 'static>(history: Fetch<T>) -> AnyView {
     let note = move || match history.last_error() {
         Some(error) => format!("The history is not available. {}", error.message()),
@@ -51,7 +53,8 @@ pub(crate) fn chart_note<T: Send + Sync + 'static>(history: Fetch<T>) -> AnyView
     view! { <p class="chart-note quiet">{dynamic(move || prose(&note()))}</p> }.into_any()
 }
 
-/// Loads the history of a range. Each answer is kept with its range, so that a chart moves only when it has the values to fill its width.
+/// Loads the history of a range. Each answer is kept with its range, so that a chart moves only
+/// when it has the values to fill its width.
 pub(crate) fn use_history<R>(
     range: Memo<TimeRange>,
     request: impl Fn(TimeRange) -> Option<R> + Send + Sync + 'static,
@@ -81,7 +84,8 @@ fn use_queue_history(path: String, range: Memo<TimeRange>) -> Fetch<(TimeRange, 
     })
 }
 
-/// Returns the trend of a queue's depth over the page's time span. The trend has no values until they are loaded.
+/// Returns the trend of a queue's depth over the page's time span. The trend has no values until
+/// they are loaded.
 fn depth_trend(path: String) -> Signal<Trend> {
     let rewind = expect_context::<Rewind>();
     let history = use_queue_history(path, memo(move |_| rewind.axis()));

@@ -55,7 +55,8 @@ pub(crate) fn verdict(ensemble: &Ensemble) -> String {
     }
 }
 
-/// Sums up the ensemble's health in one line. It names the failed checks, or else states the redundancy, and counts the checks that lack evidence.
+/// Sums up the ensemble's health in one line. It names the failed checks, or else states the
+/// redundancy, and counts the checks that lack evidence.
 fn conclusion(ensemble: &Ensemble) -> String {
     let checks = || ensemble.checks.iter();
     let failed: Vec<String> = checks()

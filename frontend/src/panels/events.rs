@@ -1,4 +1,5 @@
-//! The list of watch events at and below a znode, the newest first. The server filters the events, and this module only decides when the list is updated.
+//! The list of watch events at and below a znode, the newest first. The server filters the events,
+//! and this module only decides when the list is updated.
 
 mod row;
 
@@ -26,7 +27,8 @@ const MAX_ROWS: u32 = 1_000;
 /// This many new events replace all visible rows, even on a tall screen.
 const SCREEN_ROWS: u64 = 50;
 
-/// The key of an event's row. The event number alone is not enough: numbers start again when the console restarts, and a deletion may get its cause later.
+/// The key of an event's row. The event number alone is not enough: numbers start again when the
+/// console restarts, and a deletion may get its cause later.
 type RowKey = (u64, Timestamp, Option<ContenderEnd>);
 
 #[derive(Clone, Copy)]
@@ -42,7 +44,8 @@ struct EventList {
     selected: RwSignal<Option<Event>>,
 }
 
-/// The copy of the stream's content that the list shows. It keeps its events even if the server drops them.
+/// The copy of the stream's content that the list shows. It keeps its events even if the server
+/// drops them.
 #[derive(Clone, PartialEq)]
 struct ShownContent {
     /// The cluster and the filter that the events belong to.
@@ -55,7 +58,8 @@ struct ShownContent {
 }
 
 impl ShownContent {
-    /// Whether this copy is too recent to be replaced on a busy page. A copy stays for one tick of the clock, or for two if it has replaced all rows.
+    /// Whether this copy is too recent to be replaced on a busy page. A copy stays for one tick of
+    /// the clock, or for two if it has replaced all rows.
     fn is_recent(&self, now: Timestamp) -> bool {
         let ticks = (now.0.abs_diff(self.copied_at.0) + 500) / 1_000;
         ticks < if self.new_count > SCREEN_ROWS { 2 } else { 1 }
@@ -84,11 +88,13 @@ impl EventList {
             let before = before.filter(|before| before.source == source);
 
             if let Some(before) = before {
-                // In an empty list there is nothing to point at, so only an explicit pause holds new events back.
+                // In an empty list there is nothing to point at, so only an explicit pause holds
+                // new events back.
                 let has_rows = !before.journal.events.is_empty();
                 let stands_still = is_paused.get() || (has_rows && is_held.get());
 
-                // A busy page updates the list less often, because rows that change with each update could not be read.
+                // A busy page updates the list less often, because rows that change with each
+                // update could not be read.
                 let is_recent = || stream.is_busy() && before.is_recent(stream.clock.present());
                 if stands_still || is_recent() {
                     return Some(before.clone());
@@ -132,7 +138,8 @@ impl EventList {
         self.keys.read().is_empty()
     }
 
-    /// Returns the number of matching events that have arrived while the list stands still. Reactive.
+    /// Returns the number of matching events that have arrived while the list stands still.
+    /// Reactive.
     fn new_count(self) -> Option<u64> {
         let held = self.shown.get().filter(|_| self.is_held.get())?.journal;
         let newest = held.events.last().map(row_key);
@@ -250,7 +257,8 @@ pub(crate) fn watch_events(top: ZnodePath) -> AnyView {
     .into_any()
 }
 
-/// Renders only the newest events. It renders nothing while the page shows the past, because events are not recorded.
+/// Renders only the newest events. It renders nothing while the page shows the past, because events
+/// are not recorded.
 pub(crate) fn recent_events(top: ZnodePath, limit: u32) -> AnyView {
     let router = expect_context::<Router>();
     let clock = expect_context::<Stream>().clock;

@@ -1,4 +1,5 @@
-//! The sections that only the files of a data directory have: their summary, and the changes in their logs.
+//! The sections that only the files of a data directory have: their summary, and the changes in
+//! their logs.
 
 pub(crate) mod activity;
 pub(crate) mod deletions;
@@ -22,7 +23,8 @@ use crate::state::{Load, use_request};
 
 const PAGE_SIZE: u32 = 50;
 
-/// Renders the summary of the files: their period, the result of the digest check, and any gaps or damage.
+/// Renders the summary of the files: their period, the result of the digest check, and any gaps or
+/// damage.
 fn files_summary() -> AnyView {
     let summary = use_request(|| Some(FilesSentencesRequest {}));
 
@@ -62,11 +64,13 @@ pub(crate) enum ChangesOf<'a> {
     Session(SessionId),
 }
 
-/// Renders the logged changes, the newest first. They come from all files, whatever moment the page shows.
+/// Renders the logged changes, the newest first. They come from all files, whatever moment the page
+/// shows.
 pub(crate) fn logged_changes(subject: ChangesOf<'_>) -> AnyView {
     let router = expect_context::<Router>();
 
-    // On the page of a znode, each row names the session. On the page of a session, each row names the znode.
+    // On the page of a znode, each row names the session. On the page of a session, each row names
+    // the znode.
     let other_party: fn(Router, &LoggedChange) -> AnyView = match subject {
         ChangesOf::Znode(_) => |router, change| {
             session_link(
@@ -166,7 +170,8 @@ fn session_link(
     moment_link(router, page, at, "link mono", label.into_any())
 }
 
-/// Renders a table that shows its first few rows, and the rest on request. Each heading consists of a CSS class and a title.
+/// Renders a table that shows its first few rows, and the rest on request. Each heading consists of
+/// a CSS class and a title.
 fn short_table<T: Send + 'static>(
     label: &'static str,
     headings: &'static [(&'static str, &'static str)],
@@ -230,7 +235,8 @@ fn change_row(router: Router, change: &LoggedChange, other_party: AnyView) -> An
     .into_any()
 }
 
-/// Renders a fold with the diff of a change, which is computed when the fold is opened. Returns `None` if the change has no data to show.
+/// Renders a fold with the diff of a change, which is computed when the fold is opened. Returns
+/// `None` if the change has no data to show.
 fn data_fold(change: &LoggedChange) -> Option<AnyView> {
     let is_cut = |data: &Bytes| data.0.len() >= LoggedChange::DATA_BYTES;
     let sides = [&change.before, &change.after];

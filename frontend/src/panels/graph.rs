@@ -22,7 +22,8 @@ use crate::wait_graph::{
     outline_height, outline_position, transitive_waiters, truncate_middle,
 };
 
-/// The smallest scale at which a diagram is first shown. A diagram that does not fit at this scale must be scrolled.
+/// The smallest scale at which a diagram is first shown. A diagram that does not fit at this scale
+/// must be scrolled.
 const MIN_INITIAL_SCALE: f64 = 0.85;
 /// In a window narrower than this, the diagram is drawn as an outline that needs no panning.
 const OUTLINE_WIDTH: f64 = 560.0;
@@ -39,7 +40,8 @@ struct GraphView {
     diagram: Memo<Diagram>,
     layout: Memo<Layout>,
     is_outline: Memo<bool>,
-    /// Whether the diagram shows the cycle of one deadlock. Such a diagram never grows, so it may be enlarged to fill the panel.
+    /// Whether the diagram shows the cycle of one deadlock. Such a diagram never grows, so it may
+    /// be enlarged to fill the panel.
     is_cycle: bool,
     /// The selected session and everything that waits for it.
     highlighted: Memo<Option<BTreeSet<Node>>>,
@@ -158,7 +160,8 @@ impl GraphView {
         focused.or_else(|| self.diagram.read().nodes.first().cloned())
     }
 
-    /// Returns the data of a session's node. Returns `None` for a group, and for a session that has left the graph. Reactive.
+    /// Returns the data of a session's node. Returns `None` for a group, and for a session that has
+    /// left the graph. Reactive.
     fn wait_node(self, session: Option<SessionId>) -> Option<WaitNode> {
         let waits = self.waits.read();
         let mut nodes = waits.sessions.iter();
@@ -424,7 +427,8 @@ fn node_level(node: &WaitNode) -> Level {
     }
 }
 
-/// Whether a session is the root of a chain and also causes a problem. The holder at the head of a healthy chain does not count, because it is only doing its work.
+/// Whether a session is the root of a chain and also causes a problem. The holder at the head of a
+/// healthy chain does not count, because it is only doing its work.
 fn is_root_blocker(node: &WaitNode) -> bool {
     node.root && node_level(node) >= Level::Warn
 }
@@ -448,7 +452,8 @@ fn second_line(node: Option<&WaitNode>) -> String {
     }
 }
 
-/// Returns the accessible name of a node. It must start with the node's visible text, so that voice control can find it.
+/// Returns the accessible name of a node. It must start with the node's visible text, so that voice
+/// control can find it.
 fn node_label(first_line: String, node: Option<&WaitNode>) -> String {
     let mut parts = vec![first_line, second_line(node)];
 
@@ -638,7 +643,8 @@ fn handle_key(graph: GraphView, event: &web_sys::KeyboardEvent) {
     event.stop_propagation();
 }
 
-/// Handles the mouse wheel. Vertical scrolling is left to the page, horizontal scrolling moves the diagram, and Ctrl or a pinch zooms it.
+/// Handles the mouse wheel. Vertical scrolling is left to the page, horizontal scrolling moves the
+/// diagram, and Ctrl or a pinch zooms it.
 fn handle_wheel(graph: GraphView, event: &web_sys::WheelEvent) {
     if event.ctrl_key() || event.meta_key() {
         event.prevent_default();
@@ -671,7 +677,8 @@ fn handle_drag(graph: GraphView, event: &web_sys::PointerEvent) {
     });
 }
 
-/// Returns the name of a node: the client's own name, or else its address, or else the end of its session ID.
+/// Returns the name of a node: the client's own name, or else its address, or else the end of its
+/// session ID.
 pub(crate) fn node_name(node: &WaitNode) -> String {
     identity_name(node.identity.as_deref())
         .or_else(|| node.client.clone())

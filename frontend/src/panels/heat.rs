@@ -1,4 +1,5 @@
-//! Draws strips and trends from the contention map that [`Rewind`] has loaded. A row of that map is named by the path of a lock, the pattern of a family, or the name of a client.
+//! Draws strips and trends from the contention map that [`Rewind`] has loaded. A row of that map is
+//! named by the path of a lock, the pattern of a family, or the name of a client.
 
 use std::sync::Arc;
 
@@ -23,7 +24,8 @@ use crate::{api, text};
 /// The number of contenders to load for finding the busiest moment of a cell.
 const MAX_CONTENDERS: u32 = 1_000;
 
-/// Returns the average waiters of the row `name` over time. Returns `None` if the map may have left that row out, or is grouped by another kind of row.
+/// Returns the average waiters of the row `name` over time. Returns `None` if the map may have left
+/// that row out, or is grouped by another kind of row.
 fn waiters_of(map: &ContentionMap, by: ContentionBy, name: &str) -> Option<Steps> {
     let is_complete =
         !map.may_have_left_out(name) && (by == ContentionBy::Lock) == name.starts_with('/');
@@ -34,7 +36,8 @@ fn waiters_of(map: &ContentionMap, by: ContentionBy, name: &str) -> Option<Steps
     }
 }
 
-/// Returns a trend on the time axis of the contention map. The trend has no values until the map is loaded.
+/// Returns a trend on the time axis of the contention map. The trend has no values until the map is
+/// loaded.
 pub(crate) fn map_trend(
     quantity: Quantity,
     steps: impl Fn(&ContentionMap) -> Option<Steps> + Send + Sync + 'static,
@@ -77,7 +80,8 @@ pub(crate) fn heat_legend() -> AnyView {
     .into_any()
 }
 
-/// Returns a band that covers the time since the lock's worst open problem began. It is drawn behind the bars, because their colours must match the legend. Reactive.
+/// Returns a band that covers the time since the lock's worst open problem began. It is drawn
+/// behind the bars, because their colours must match the legend. Reactive.
 fn problem_band(problems: OpenProblems, lock: &str, range: TimeRange) -> Option<Shape> {
     let problem = problems.find(|problem| {
         let mut findings = problem.symptoms.iter().chain([&problem.finding]);
@@ -93,7 +97,8 @@ fn problem_band(problems: OpenProblems, lock: &str, range: TimeRange) -> Option<
     Some((class, frame((left, CHART_WIDTH))))
 }
 
-/// Renders a strip that shows the waiters over time. All strips of a page share their scale and their cursor.
+/// Renders a strip that shows the waiters over time. All strips of a page share their scale and
+/// their cursor.
 pub(crate) fn heat_strip(name: String) -> AnyView {
     let rewind = expect_context::<Rewind>();
     let router = expect_context::<Router>();
@@ -146,7 +151,8 @@ pub(crate) fn heat_strip(name: String) -> AnyView {
         .into_any()
 }
 
-/// Rewinds to the time `at`. For the row of a lock, it chooses the moment within that cell at which the most clients waited.
+/// Rewinds to the time `at`. For the row of a lock, it chooses the moment within that cell at which
+/// the most clients waited.
 fn open_busiest(rewind: Rewind, router: Router, toasts: Toasts, name: &str, at: Timestamp) {
     let is_lock = |map: &ContentionMap| {
         let mut rows = map.rows.iter().chain(&map.possible_elections);
@@ -179,7 +185,8 @@ fn open_busiest(rewind: Rewind, router: Router, toasts: Toasts, name: &str, at: 
     });
 }
 
-/// Builds the tile with the rate of acquisitions. `live` is the current number of acquisitions per second of all locks.
+/// Builds the tile with the rate of acquisitions. `live` is the current number of acquisitions per
+/// second of all locks.
 pub(crate) fn rate_tile(live: Signal<Option<f64>>) -> Tile {
     let rewind = expect_context::<Rewind>();
     let recorded = map_trend(Quantity::Acquisitions, |map| {

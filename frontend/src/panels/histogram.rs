@@ -9,7 +9,8 @@ use crate::memo::memo;
 use crate::text;
 use crate::timeline::{CHART_WIDTH, HistogramScale};
 
-/// Renders the percentiles. `text` and `note` each get a function that selects one percentile. `text` formats it, and `note` may add a line below it.
+/// Renders the percentiles. `text` and `note` each get a function that selects one percentile.
+/// `text` formats it, and `note` may add a line below it.
 pub(crate) fn percentile_figures(
     text: impl Fn(fn(&Percentiles) -> u64) -> String + Copy + Send + 'static,
     note: impl Fn(fn(&Percentiles) -> u64) -> Option<String> + Copy + Send + 'static,
@@ -33,7 +34,8 @@ pub(crate) fn scale_labels(scale: Memo<HistogramScale>) -> AnyView {
     dynamic(move || scale.get().labels().into_iter().map(label).collect_view()).into_any()
 }
 
-/// Formats a percentile. A lower bound is rounded down, so that it does not look like a second, different figure for the current hold.
+/// Formats a percentile. A lower bound is rounded down, so that it does not look like a second,
+/// different figure for the current hold.
 pub(crate) fn percentile_text(all: &Percentiles, millis: u64) -> String {
     if all.lower_bounds_from_ms.is_none_or(|from| millis < from) {
         return format_latency(millis);
@@ -49,7 +51,8 @@ pub(crate) fn percentile_text(all: &Percentiles, millis: u64) -> String {
     format!("≥\u{202f}{rounded}")
 }
 
-/// Renders a histogram with a mark for each of the `present` durations. The longest one gets the label.
+/// Renders a histogram with a mark for each of the `present` durations. The longest one gets the
+/// label.
 pub(crate) fn marked_histogram(
     counts: Memo<Vec<u32>>,
     present: Memo<Vec<u64>>,
@@ -59,7 +62,8 @@ pub(crate) fn marked_histogram(
     let longest = memo(move |_| present.read().iter().copied().max());
     let scale = memo(move |_| HistogramScale::new(&counts.read(), longest.get().unwrap_or(0)));
 
-    // `bars` and `marks` must be memos. An effect misses the change of a memo if it first reads an unchanged memo that is derived from it.
+    // `bars` and `marks` must be memos. An effect misses the change of a memo if it first reads an
+    // unchanged memo that is derived from it.
     let bars = memo(move |_| vec![("buckets", scale.get().bars(&counts.read()))]);
     let marks = memo(move |_| {
         let line = |millis: &u64| format!("M{:.1} 20V2", scale.get().position(*millis));

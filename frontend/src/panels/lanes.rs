@@ -1,4 +1,5 @@
-//! The timeline of a lock: its throughput, and one lane for each client. At their right end, the lanes show the current holders and waiters in their order.
+//! The timeline of a lock: its throughput, and one lane for each client. At their right end, the
+//! lanes show the current holders and waiters in their order.
 
 mod axis;
 mod recording;
@@ -43,11 +44,13 @@ const KEY_STEPS: usize = 100;
 pub(crate) struct LanesOptions {
     /// Whether the user chooses the span.
     pub(crate) has_span_control: bool,
-    /// The marks and blockers of a problem. Without a story, the timeline marks forced releases instead.
+    /// The marks and blockers of a problem. Without a story, the timeline marks forced releases
+    /// instead.
     pub(crate) story: Option<Story>,
 }
 
-/// Renders the timeline of a lock for another page, with its own subscription and requests. If the range ends in the past, the current holders and waiters are not shown.
+/// Renders the timeline of a lock for another page, with its own subscription and requests. If the
+/// range ends in the past, the current holders and waiters are not shown.
 pub(crate) fn lock_lanes_in(path: String, range: Signal<TimeRange>, story: Story) -> AnyView {
     let Ok(path) = ZnodePath::parse(&path) else {
         return ().into_any();
@@ -274,7 +277,8 @@ fn panel_head(state: LockState, lanes: Memo<Vec<Lane>>, has_span_control: bool) 
     .into_any()
 }
 
-/// Renders a button that zooms to the start of a long hang. Without the zoom, the normal turns before the hang and the arrival of the waiters are squeezed into a few pixels.
+/// Renders a button that zooms to the start of a long hang. Without the zoom, the normal turns
+/// before the hang and the arrival of the waiters are squeezed into a few pixels.
 fn onset_button(state: LockState) -> AnyView {
     const SPAN_MS: i64 = 40_000;
 
@@ -295,7 +299,8 @@ fn onset_button(state: LockState) -> AnyView {
     dynamic(button).into_any()
 }
 
-/// Renders the head of the chart, which stays above the lanes while they scroll. Its interactive plot area covers all lanes.
+/// Renders the head of the chart, which stays above the lanes while they scroll. Its interactive
+/// plot area covers all lanes.
 fn chart_head(state: LockState, axis: Axis, is_by_name: Memo<bool>, path: &ZnodePath) -> AnyView {
     let rewind = expect_context::<Rewind>();
     let throughput = use_throughput(state);

@@ -1,4 +1,5 @@
-//! Tables and list pages with a detail pane. A new column needs only an entry in the list's `COLUMNS`.
+//! Tables and list pages with a detail pane. A new column needs only an entry in the list's
+//! `COLUMNS`.
 
 use std::hash::Hash;
 
@@ -18,7 +19,9 @@ use crate::state::views::{TypedView, ViewContent};
 use crate::state::{ClusterState, ViewHandle, use_view};
 use crate::text;
 
-/// The number of rows that a list loads at first, which fills two screens or more. It should stay small, because a busy list receives all loaded rows with each update, even those that are not visible.
+/// The number of rows that a list loads at first, which fills two screens or more. It should stay
+/// small, because a busy list receives all loaded rows with each update, even those that are not
+/// visible.
 pub(crate) const FIRST_ROWS: u32 = 100;
 pub(crate) const MAX_ROWS: u32 = View::MAX_ROWS;
 /// More rows are loaded when fewer than this many are left below the visible ones.
@@ -31,7 +34,8 @@ pub(crate) type Row<T> = Memo<Option<T>>;
 
 /// One column of a table. `R` is the data of a row, either a plain value or a signal.
 pub(crate) struct Column<R: 'static> {
-    /// The CSS classes of the column. With `fill`, it takes a share of the remaining width. Special widths are defined in `lists.css`.
+    /// The CSS classes of the column. With `fill`, it takes a share of the remaining width. Special
+    /// widths are defined in `lists.css`.
     class: &'static str,
     title: &'static str,
     hint: Option<&'static str>,
@@ -285,7 +289,8 @@ pub(crate) fn split_page(
     selected: Memo<Option<String>>,
     detail: fn(String) -> AnyView,
 ) -> AnyView {
-    // When the search dialog closes, it returns the focus to the row that had it before. That row may no longer be the selected one.
+    // When the search dialog closes, it returns the focus to the row that had it before. That row
+    // may no longer be the selected one.
     Effect::new(move || {
         selected.with(|_| ());
         after_dialog_closes(focus_selected_row);
@@ -399,7 +404,8 @@ pub(crate) fn cells<R: Clone>(columns: &[Column<R>], row: R) -> Vec<AnyView> {
     columns.iter().map(cell).collect()
 }
 
-/// Returns the attributes of a row that opens on a click or on Enter. Links inside the row keep their own target.
+/// Returns the attributes of a row that opens on a click or on Enter. Links inside the row keep
+/// their own target.
 pub(crate) fn row_attributes(
     testid: &'static str,
     index: Signal<usize>,
@@ -457,7 +463,8 @@ pub(crate) fn load_more_rows(
     });
 }
 
-/// Renders a column title that sorts the table. A second click returns to the default order, which is the first of `sorts`. Only paths are sorted in ascending order.
+/// Renders a column title that sorts the table. A second click returns to the default order, which
+/// is the first of `sorts`. Only paths are sorted in ascending order.
 pub(crate) fn sortable_title<T: Copy + PartialEq + Send + Sync + 'static>(
     class: &'static str,
     title: &'static str,

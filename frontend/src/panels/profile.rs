@@ -1,4 +1,5 @@
-//! Loads the contention profile of all locks, of one lock or family, or of one client, and keeps it up to date.
+//! Loads the contention profile of all locks, of one lock or family, or of one client, and keeps it
+//! up to date.
 
 use std::time::Duration;
 
@@ -19,7 +20,8 @@ use crate::state::{
 use crate::text::{self, ChartTimes};
 use crate::timeline::{Selection, TimeRange};
 
-/// The longest ranking that is requested. Long rankings are costly, because the console explains each ranked lock again for each answer.
+/// The longest ranking that is requested. Long rankings are costly, because the console explains
+/// each ranked lock again for each answer.
 const MAX_RANKED: u32 = 300;
 const MIN_PAUSE_MS: i64 = 2_000;
 const MAX_PAUSE_MS: i64 = 10_000;
@@ -33,7 +35,8 @@ const MAX_FIRST_WAIT: Duration = Duration::from_secs(2);
 
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub(crate) enum Period {
-    /// The span or the zoom of the page's charts. In the past, the figures end at the moment that the page shows.
+    /// The span or the zoom of the page's charts. In the past, the figures end at the moment that
+    /// the page shows.
     #[default]
     Page,
     /// The period of this many milliseconds that ends at the moment that the page shows.
@@ -66,13 +69,15 @@ struct Loaded {
     profile: ContentionProfile,
 }
 
-/// A contention profile that is kept up to date. The last answer stays while the next one loads. All methods read signals.
+/// A contention profile that is kept up to date. The last answer stays while the next one loads.
+/// All methods read signals.
 #[derive(Clone, Copy)]
 pub(crate) struct Profile {
     fetch: Fetch<Loaded>,
     /// Whether the last answer is about this cluster, and no later request has failed.
     pub(crate) is_loaded: Memo<bool>,
-    /// Whether the page should keep waiting for the first answer, instead of showing itself without one.
+    /// Whether the page should keep waiting for the first answer, instead of showing itself without
+    /// one.
     pub(crate) is_awaited: Memo<bool>,
     /// A counter that increases when the first answer for a new [`ProfileChoice`] arrives.
     pub(crate) choice_number: Memo<u32>,
@@ -134,7 +139,8 @@ impl Profile {
         )))
     }
 
-    /// Returns a ranking with a stable order and stable colours for the names that `weights` returns. The ranking does not change while `is_read` is true.
+    /// Returns a ranking with a stable order and stable colours for the names that `weights`
+    /// returns. The ranking does not change while `is_read` is true.
     pub(crate) fn ranking(
         self,
         weights: impl Fn(&ContentionProfile) -> Vec<(String, u64)> + Send + Sync + 'static,
@@ -162,7 +168,8 @@ fn load(choice: impl Fn() -> Option<ProfileChoice> + Send + Sync + 'static) -> F
     let rewind = expect_context::<Rewind>();
     let clock = expect_context::<Stream>().clock;
 
-    // Loading waits for the cluster's status. Only the status tells whether "the present" is the end of a data directory's files.
+    // Loading waits for the cluster's status. Only the status tells whether "the present" is the
+    // end of a data directory's files.
     let info = expect_context::<ClusterState>().info;
     let key = memo(move |_| {
         let choice = choice().filter(|_| info.read().is_some() || clock.files().is_some())?;

@@ -65,7 +65,8 @@ const COLUMNS: &[Column<QueueRow>] = &[
     ),
 ];
 
-/// Renders the table of queues, which grows with its rows. If `sorts` is given, a click on a column title sorts the table.
+/// Renders the table of queues, which grows with its rows. If `sorts` is given, a click on a column
+/// title sorts the table.
 pub(crate) fn queue_table<K: Clone + Eq + Hash + Send + Sync + 'static>(
     handle: ListHandle,
     sorts: Option<&'static [UrlOption<QueueSort>]>,
@@ -226,7 +227,8 @@ fn state(QueueRow { queue, problem, .. }: QueueRow) -> AnyView {
     .into_any()
 }
 
-/// Renders the trend of a queue's depth, with a band over the time of its open problem. A click on it opens the row, not a past moment.
+/// Renders the trend of a queue's depth, with a band over the time of its open problem. A click on
+/// it opens the row, not a past moment.
 fn trend(QueueRow { path, problem, .. }: QueueRow) -> AnyView {
     let rewind = expect_context::<Rewind>();
     let inset = move || {
@@ -254,7 +256,8 @@ fn oldest(QueueRow { queue, .. }: QueueRow) -> AnyView {
     oldest_item_age(memo(move |_| queue.get().filter(is_due)))
 }
 
-/// Renders the rate at which items leave. The figure is dimmed while the queue is stalled, because the rate is an average that hides stopped consumers.
+/// Renders the rate at which items leave. The figure is dimmed while the queue is stalled, because
+/// the rate is an average that hides stopped consumers.
 fn out_rate(queue: Row<Queue>) -> AnyView {
     let is_stalled = memo(move |_| {
         let queue = queue.read();

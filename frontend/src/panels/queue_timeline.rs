@@ -1,4 +1,5 @@
-//! The timeline of a queue: its depth, and below it one lane for each consumer, or one dot for each item that has left.
+//! The timeline of a queue: its depth, and below it one lane for each consumer, or one dot for each
+//! item that has left.
 
 mod consumers;
 mod depth;
@@ -26,7 +27,8 @@ pub(crate) use self::state::{QueuePicture, SampledQueue};
 
 const KEY_STEPS: usize = 100;
 
-/// Renders the timeline of a queue for the page of a problem, with its own subscription and requests.
+/// Renders the timeline of a queue for the page of a problem, with its own subscription and
+/// requests.
 pub(crate) fn queue_timeline_in(path: &str, range: Signal<TimeRange>, story: Story) -> AnyView {
     let Ok(path) = ZnodePath::parse(path) else {
         return ().into_any();
@@ -36,7 +38,8 @@ pub(crate) fn queue_timeline_in(path: &str, range: Signal<TimeRange>, story: Sto
     timeline_panel(picture, Some(story), None)
 }
 
-/// Renders the timeline of a queue. If it shows the `story` of a problem, the user cannot choose the time span.
+/// Renders the timeline of a queue. If it shows the `story` of a problem, the user cannot choose
+/// the time span.
 pub(crate) fn timeline_panel(
     picture: QueuePicture,
     story: Option<Story>,
@@ -86,7 +89,8 @@ pub(crate) fn timeline_panel(
     .into_any()
 }
 
-/// Returns a mark for each action on the queue, the newest first. The requeue of a dead letter is recorded at the dead-letter queue, so that queue is loaded too.
+/// Returns a mark for each action on the queue, the newest first. The requeue of a dead letter is
+/// recorded at the dead-letter queue, so that queue is loaded too.
 fn action_marks(picture: QueuePicture, dead_letters: Option<SampledQueue>) -> Memo<Vec<ChartMark>> {
     let recording = picture.recording;
     let dead_waits = dead_letters.map(|queue| {
@@ -105,7 +109,8 @@ fn action_marks(picture: QueuePicture, dead_letters: Option<SampledQueue>) -> Me
             .waits
             .last_value(|waits| removals.extend_from_slice(&waits.removals));
 
-        // Requeues of taken items are removed here, because the end of their claim already gets a mark.
+        // Requeues of taken items are removed here, because the end of their claim already gets a
+        // mark.
         removals.retain(|removal| removal.action.kind != ActionKind::GiveBack);
         let claims = recording
             .timeline

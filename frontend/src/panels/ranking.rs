@@ -23,7 +23,9 @@ pub(crate) fn lock_weights(profile: &ContentionProfile) -> Vec<(String, u64)> {
     weights.collect()
 }
 
-/// Returns the time at which to judge whether a lock is in use. For a past moment it is far in the future, so that every hold counts: the picture stands still, and short holds cannot make it flicker. Reactive.
+/// Returns the time at which to judge whether a lock is in use. For a past moment it is far in the
+/// future, so that every hold counts: the picture stands still, and short holds cannot make it
+/// flicker. Reactive.
 pub(crate) fn in_use_at(clock: Clock) -> Timestamp {
     match clock.moment.get().is_some() || clock.files().is_some() {
         true => Timestamp(i64::MAX),
@@ -47,7 +49,8 @@ pub(crate) fn ranked_lines(ranking: &Ranking, profile: Profile) -> Vec<LockLine>
     lines.collect()
 }
 
-/// The current state of the ranked locks that are missing from the page's other subscriptions. Its methods read signals.
+/// The current state of the ranked locks that are missing from the page's other subscriptions. Its
+/// methods read signals.
 #[derive(Clone, Copy)]
 pub(crate) struct ChosenLocks {
     view: ViewHandle<LockList>,
@@ -60,7 +63,8 @@ impl ChosenLocks {
             let mut paths = paths();
             paths.truncate(View::MAX_CHOSEN_LOCKS);
 
-            // The paths are sorted, so that a new order of the same locks needs no new subscription.
+            // The paths are sorted, so that a new order of the same locks needs no new
+            // subscription.
             paths.sort_unstable();
             (!paths.is_empty()).then_some(views::ChosenLocks { paths })
         });
@@ -71,7 +75,8 @@ impl ChosenLocks {
         }
     }
 
-    /// Returns the current state of a lock, or `None` if it is unknown. A lock whose directory is gone is reported as free.
+    /// Returns the current state of a lock, or `None` if it is unknown. A lock whose directory is
+    /// gone is reported as free.
     pub(crate) fn lock(self, path: &ZnodePath) -> Option<Lock> {
         let found =
             (self.view).read(|list| list.rows.iter().find(|it| it.path == *path).cloned())?;
@@ -99,14 +104,16 @@ impl ChosenLocks {
         })
     }
 
-    /// Whether a lock is known not to exist. That cannot be known for a thinned moment, which lacks the locks with short holds.
+    /// Whether a lock is known not to exist. That cannot be known for a thinned moment, which lacks
+    /// the locks with short holds.
     fn is_absent(self, path: &ZnodePath) -> bool {
         let is_asked = matches!(self.view.source(), Some((_, View::ChosenLocks { paths })) if paths.contains(path));
         is_asked && self.cluster.has_evidence.get() && self.cluster.thinned().is_none()
     }
 }
 
-/// Returns the share of the profile's waiting that occurred at a lock or family, or `None` if it is unknown. Reactive.
+/// Returns the share of the profile's waiting that occurred at a lock or family, or `None` if it is
+/// unknown. Reactive.
 pub(crate) fn share_of(profile: Profile, path: &ZnodePath, shows_waiters: bool) -> Option<f64> {
     profile.with(|profile| {
         let mut rows = profile.locks.iter().chain(&profile.keys);
@@ -114,7 +121,8 @@ pub(crate) fn share_of(profile: Profile, path: &ZnodePath, shows_waiters: bool) 
             return Some(row.figures.waiting_ms? as f64 / profile.seen_waiting_ms().max(1) as f64);
         }
 
-        // The recording may group locks into a family where the live data does not, or the other way round.
+        // The recording may group locks into a family where the live data does not, or the other
+        // way round.
         let is_within = |lock: &ZnodePath, pattern: &ZnodePath| {
             let start = pattern.as_str().split_once('*');
             start.is_some_and(|(start, _)| lock.as_str().starts_with(start))
@@ -128,7 +136,8 @@ pub(crate) fn share_of(profile: Profile, path: &ZnodePath, shows_waiters: bool) 
     })
 }
 
-/// Renders a percentage with a bar. The bar takes its colour from the CSS variable `--series` of its row.
+/// Renders a percentage with a bar. The bar takes its colour from the CSS variable `--series` of
+/// its row.
 pub(crate) fn share_bar(share: impl Fn() -> Option<f64> + Send + Sync + 'static) -> AnyView {
     let percent = memo(move |_| share().map(|share| (text::share(share), (share * 100.0).round())));
     let width = move || format!("{}%", percent.get().map_or(0.0, |it| it.1));
@@ -152,7 +161,8 @@ pub(crate) struct Cause {
 }
 
 impl Cause {
-    /// Returns the cause for the lock at `path`, or `None` if there is nothing to say about it. Reactive.
+    /// Returns the cause for the lock at `path`, or `None` if there is nothing to say about it.
+    /// Reactive.
     pub(crate) fn of(profile: Profile, path: &ZnodePath) -> Option<Self> {
         const MIN_GIVE_UP_SHARE: f64 = 0.005;
 

@@ -90,7 +90,8 @@ fn remedies_of<'a>(detail: &'a LockDetail, holder: &ZnodePath) -> Option<&'a [Re
     Some(&of_holder.remedies)
 }
 
-/// Renders the remedies for one holder. Only the first holder, at `index` 0, starts unfolded. If there is only one holder, its name is shown in the panel's title instead of here.
+/// Renders the remedies for one holder. Only the first holder, at `index` 0, starts unfolded. If
+/// there is only one holder, its name is shown in the panel's title instead of here.
 fn holder_remedies(
     line: Line,
     lock: ZnodePath,
@@ -202,7 +203,8 @@ fn remedy_row(
     .into_any()
 }
 
-/// Renders a link to the holder's session. That page shows the session's server, and everything else that would end with the session.
+/// Renders a link to the holder's session. That page shows the session's server, and everything
+/// else that would end with the session.
 fn client_link(remedy: Memo<Option<Remedy>>, member: Memo<Option<Member>>) -> AnyView {
     let router = expect_context::<Router>();
     let client = memo(move |_| {

@@ -91,7 +91,8 @@ impl ZnodeSelection {
         self.anchor.set_value(None);
     }
 
-    /// Toggles the selection of a row. With `is_range`, it selects all rows between this row and the one clicked before.
+    /// Toggles the selection of a row. With `is_range`, it selects all rows between this row and
+    /// the one clicked before.
     pub(crate) fn select(self, path: &str, is_range: bool, rows: &dyn SelectableRows) {
         let Some(path) = ZnodePath::parse(path).ok().filter(|path| !path.is_root()) else {
             return;
@@ -132,7 +133,8 @@ impl ZnodeSelection {
             return Vec::new();
         }
 
-        // Ancestors of the range's first or last row are skipped. Selecting one would also select rows outside the range.
+        // Ancestors of the range's first or last row are skipped. Selecting one would also select
+        // rows outside the range.
         let is_inside = |path: &ZnodePath| {
             path == from || path == to || !from.is_within(path) && !to.is_within(path)
         };
@@ -140,7 +142,8 @@ impl ZnodeSelection {
         paths.filter(is_inside).collect()
     }
 
-    /// Handles a key that was pressed on the row of `path`. Returns whether it was one of the keys that act on the selection.
+    /// Handles a key that was pressed on the row of `path`. Returns whether it was one of the keys
+    /// that act on the selection.
     pub(crate) fn handle_key(
         self,
         event: &web_sys::KeyboardEvent,
@@ -170,7 +173,8 @@ impl ZnodeSelection {
         true
     }
 
-    /// Returns why none of the `paths` may be deleted. One allowed path is enough to enable the action, because the plan leaves out the others.
+    /// Returns why none of the `paths` may be deleted. One allowed path is enough to enable the
+    /// action, because the plan leaves out the others.
     fn deletion_disabled_reason(self, paths: &[ZnodePath]) -> Option<String> {
         let mut reason = None;
         for path in paths {

@@ -133,7 +133,8 @@ impl ViewState {
         self.charset.get() != Charset::Utf8 || !self.data.with(ZnodeData::is_printable)
     }
 
-    /// Selects the most readable format again. `as_stored` chooses between the stored and the decoded data.
+    /// Selects the most readable format again. `as_stored` chooses between the stored and the
+    /// decoded data.
     pub(crate) fn reset(self, as_stored: bool) {
         self.as_stored.set(as_stored);
         self.selected_format.set(None);
@@ -152,7 +153,8 @@ impl ViewState {
     }
 }
 
-/// Shows data that cannot be edited. `load_rest` is called if the user wants to see more than the beginning.
+/// Shows data that cannot be edited. `load_rest` is called if the user wants to see more than the
+/// beginning.
 pub(crate) fn data_view(stored: Signal<ZnodeData>, load_rest: Option<Callback<()>>) -> AnyView {
     let state = ViewState::new(stored);
     let is_empty = memo(move |_| state.is_empty());
@@ -190,7 +192,8 @@ pub(crate) fn data_view(stored: Signal<ZnodeData>, load_rest: Option<Callback<()
     dynamic(content).into_any()
 }
 
-/// Renders the encodings that were removed, such as `gzip → JSON`, with a button that switches between decoded and stored data.
+/// Renders the encodings that were removed, such as `gzip → JSON`, with a button that switches
+/// between decoded and stored data.
 pub(crate) fn layers_note(state: ViewState) -> Option<impl IntoView> {
     let layers = state.data.with(|data| data.layers.join(" → "));
     let (label, button) = if state.as_stored.get() {

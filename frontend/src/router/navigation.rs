@@ -78,7 +78,8 @@ impl Router {
         self.link(page).href()
     }
 
-    /// Returns a closure for an `href` attribute, so that the link follows the moment that the page shows.
+    /// Returns a closure for an `href` attribute, so that the link follows the moment that the page
+    /// shows.
     pub(crate) fn live_href(self, page: Page) -> impl Fn() -> String + Clone {
         move || self.href(page.clone())
     }
@@ -186,7 +187,8 @@ fn current_route() -> Option<Route> {
     Route::parse(&location.pathname().ok()?, &location.search().ok()?)
 }
 
-/// Opens the sign-in page, which returns to the current page. Reloading the document removes all data from memory.
+/// Opens the sign-in page, which returns to the current page. Reloading the document removes all
+/// data from memory.
 pub(crate) fn redirect_to_sign_in() {
     let location = window().location();
     let Ok(path) = location.pathname() else {

@@ -1,5 +1,6 @@
-//! The clock of the page. It ticks once a second and follows the server's clock, so that ages are correct. While the
-//! page shows the past, it stands still at that moment. For the files of a data directory, their end is the present.
+//! The clock of the page. It ticks once a second and follows the server's clock, so that ages are
+//! correct. While the page shows the past, it stands still at that moment. For the files of a data
+//! directory, their end is the present.
 
 use std::time::Duration;
 
@@ -19,7 +20,8 @@ pub(crate) struct Clock {
     offset: StoredValue<i64>,
     /// The moment in the past that the page shows.
     pub(crate) moment: Memo<Option<Timestamp>>,
-    /// The moment at which znodes are read. Always `None` if the source does not know the tree of the past.
+    /// The moment at which znodes are read. Always `None` if the source does not know the tree of
+    /// the past.
     pub(crate) tree_moment: Memo<Option<Timestamp>>,
     /// The period of the files, if the console shows a data directory.
     files: RwSignal<Option<TimeRange>>,
@@ -83,7 +85,8 @@ impl Clock {
         self.moment.get().unwrap_or_else(|| self.present()).0
     }
 
-    /// Returns the real time, even while the page shows the past. For a data directory, it returns the end of the files. Readers are notified once a second.
+    /// Returns the real time, even while the page shows the past. For a data directory, it returns
+    /// the end of the files. Readers are notified once a second.
     pub(crate) fn present(self) -> Timestamp {
         let ticking = Timestamp(self.present.get());
         self.files().map_or(ticking, |period| period.to)

@@ -19,13 +19,15 @@ pub(crate) struct ClusterState {
     pub(crate) info: Memo<Option<ClusterInfo>>,
     /// Whether the mirror has no tree yet.
     pub(crate) unavailable: Memo<bool>,
-    /// Whether the page shows live or fully recorded data. Only then may it say that something does not exist.
+    /// Whether the page shows live or fully recorded data. Only then may it say that something does
+    /// not exist.
     pub(crate) has_evidence: Memo<bool>,
     /// Whether subtrees were left out at the shown moment.
     pub(crate) lacks_subtrees: Memo<bool>,
     /// Why actions are disabled; `None` if they are enabled.
     pub(crate) disabled_reason: Memo<Option<String>>,
-    /// Whether the user may start a draft. A delay or a lost connection does not forbid that, and only keeps the draft from being saved.
+    /// Whether the user may start a draft. A delay or a lost connection does not forbid that, and
+    /// only keeps the draft from being saved.
     pub(crate) allows_drafts: Memo<bool>,
     permissions: Permissions,
 }
@@ -99,18 +101,21 @@ impl ClusterState {
             .or_else(|| self.permissions.disabled_reason(path, permission))
     }
 
-    /// Whether ZooKeeper would not start from the shown files, or would lose transactions. Reactive.
+    /// Whether ZooKeeper would not start from the shown files, or would lose transactions.
+    /// Reactive.
     pub(crate) fn has_start_problem(self) -> bool {
         let files = self.info.read().as_ref().and_then(|info| info.files);
         files.is_some_and(|files| files.has_start_problem)
     }
 
-    /// Returns how far the console has got with reading a data directory, or `None` if it is not reading one. Reactive.
+    /// Returns how far the console has got with reading a data directory, or `None` if it is not
+    /// reading one. Reactive.
     pub(crate) fn opening_stage(self) -> Option<OpeningStage> {
         Some(self.info.read().as_ref()?.opening.as_ref()?.stage)
     }
 
-    /// Returns which holds the recording has kept for the shown moment, if that moment was thinned out. Reactive.
+    /// Returns which holds the recording has kept for the shown moment, if that moment was thinned
+    /// out. Reactive.
     pub(crate) fn thinned(self) -> Option<KeptHolds> {
         match *self.status.read() {
             ConnectionStatus::Thinned(kept) => Some(kept),
@@ -118,12 +123,14 @@ impl ClusterState {
         }
     }
 
-    /// Whether the page shows only the last known state. A thinned moment does not count as outdated, because what it shows is true, only incomplete. Reactive.
+    /// Whether the page shows only the last known state. A thinned moment does not count as
+    /// outdated, because what it shows is true, only incomplete. Reactive.
     pub(crate) fn is_outdated(self) -> bool {
         !self.has_evidence.get() && self.thinned().is_none()
     }
 
-    /// Whether the page shows the present of a tree that does not fit into the console's memory. Reactive.
+    /// Whether the page shows the present of a tree that does not fit into the console's memory.
+    /// Reactive.
     pub(crate) fn is_too_large(self) -> bool {
         matches!(*self.status.read(), ConnectionStatus::TooLarge(_))
     }
@@ -169,7 +176,8 @@ fn disabled_reason(stream: Stream, user: CurrentUser, status: ConnectionStatus) 
     }
 }
 
-/// Copies the capabilities and the period of the files from the cluster's status. They keep their values while there is no status, for example at a moment before the files begin.
+/// Copies the capabilities and the period of the files from the cluster's status. They keep their
+/// values while there is no status, for example at a moment before the files begin.
 fn follow_source(stream: Stream, info: Memo<Option<ClusterInfo>>) {
     Effect::new(move || {
         if let Some(info) = &*info.read() {
@@ -223,7 +231,8 @@ fn connection_status(
         .heartbeat(name)
         .and_then(|heartbeat| heartbeat.stale_ms);
 
-    // The time since the last heartbeat is added, because the data also ages while the console is silent.
+    // The time since the last heartbeat is added, because the data also ages while the console is
+    // silent.
     let age = stale_ms.map(|stale_ms| stale_ms + stream.ms_since_heartbeat());
 
     let error = info.error.as_ref().map(ToString::to_string);

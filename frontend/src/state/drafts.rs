@@ -1,4 +1,5 @@
-//! Edits of data that are not saved yet. They stay in memory while other pages are open, and are never stored, because data may be secret.
+//! Edits of data that are not saved yet. They stay in memory while other pages are open, and are
+//! never stored, because data may be secret.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -63,7 +64,8 @@ pub(crate) struct Drafts {
 }
 
 impl Drafts {
-    /// Creates the store of drafts. While there are drafts, the browser asks before it closes or reloads the page. All drafts are discarded when another user signs in.
+    /// Creates the store of drafts. While there are drafts, the browser asks before it closes or
+    /// reloads the page. All drafts are discarded when another user signs in.
     pub(crate) fn new(router: Router, user: CurrentUser) -> Self {
         let drafts = Self {
             router,
@@ -98,7 +100,8 @@ impl Drafts {
         slot.is_some_and(|slot| slot.edit.read().is_some())
     }
 
-    /// Returns the signal in which an editor keeps its edit of a znode of the current cluster. The value of the signal is kept after the editor closes.
+    /// Returns the signal in which an editor keeps its edit of a znode of the current cluster. The
+    /// value of the signal is kept after the editor closes.
     pub(crate) fn open(self, path: &str) -> RwSignal<Option<UnsavedEdit>> {
         let key = untrack(|| self.key(path));
 
@@ -117,7 +120,8 @@ impl Drafts {
         slot.edit.clone().into()
     }
 
-    /// Ends the edit that was saved as `data`, unless its editor is open. An open editor ends the edit itself, once it has the new version to show.
+    /// Ends the edit that was saved as `data`, unless its editor is open. An open editor ends the
+    /// edit itself, once it has the new version to show.
     pub(crate) fn remove_saved(self, cluster: &str, path: &str, data: &[u8]) {
         let key = Key {
             cluster: cluster.to_owned(),

@@ -64,7 +64,8 @@ impl<T> Clone for Fetch<T> {
 
 impl<T> Copy for Fetch<T> {}
 
-/// Sends a request about the cluster of the page, and sends it again whenever the request or the cluster changes.
+/// Sends a request about the cluster of the page, and sends it again whenever the request or the
+/// cluster changes.
 pub(crate) fn use_request<R>(
     request: impl Fn() -> Option<R> + Send + Sync + 'static,
 ) -> Fetch<R::Answer>
@@ -79,9 +80,12 @@ where
     )
 }
 
-/// Calls `fetch` for each new key, until the calling component is removed. Nothing is loaded while the key is `None`.
+/// Calls `fetch` for each new key, until the calling component is removed. Nothing is loaded while
+/// the key is `None`.
 ///
-/// A new key abandons the running request. If `fetch` reads a signal before it returns its future, a change of that signal acts like [`Fetch::refetch`] instead. To debounce a key, start the future with [`crate::browser::sleep`].
+/// A new key abandons the running request. If `fetch` reads a signal before it returns its future,
+/// a change of that signal acts like [`Fetch::refetch`] instead. To debounce a key, start the
+/// future with [`crate::browser::sleep`].
 pub(crate) fn use_fetch<K, T, F>(
     key: impl Fn() -> Option<K> + Send + Sync + 'static,
     fetch: impl Fn(K) -> F + 'static,
@@ -130,7 +134,8 @@ impl<T: Send + Sync + 'static> Fetch<T> {
         })
     }
 
-    /// Reads the response for the current key. Returns `None` unless the last request for that key succeeded.
+    /// Reads the response for the current key. Returns `None` unless the last request for that key
+    /// succeeded.
     pub(crate) fn value<U>(self, read: impl FnOnce(&T) -> U) -> Option<U> {
         self.with(|load| match load {
             Load::Ready(value) => Some(read(value)),
@@ -138,7 +143,8 @@ impl<T: Send + Sync + 'static> Fetch<T> {
         })
     }
 
-    /// Like [`Self::value`], but keeps what was shown last while a new key is loading, and after a failure.
+    /// Like [`Self::value`], but keeps what was shown last while a new key is loading, and after a
+    /// failure.
     pub(crate) fn last_value<U>(self, read: impl FnOnce(&T) -> U) -> Option<U> {
         self.last_value.read().as_ref().map(read)
     }
@@ -148,7 +154,8 @@ impl<T: Send + Sync + 'static> Fetch<T> {
         self.requests.outcome()?.err()
     }
 
-    /// Like [`Self::error`], but keeps the error while a new key is loading. Use it for keys that change with the clock.
+    /// Like [`Self::error`], but keeps the error while a new key is loading. Use it for keys that
+    /// change with the clock.
     pub(crate) fn last_error(self) -> Option<ApiError> {
         self.requests.last_finished.get()?.outcome.err()
     }
@@ -158,13 +165,14 @@ impl<T: Send + Sync + 'static> Fetch<T> {
         self.requests.is_running.get()
     }
 
-    /// Loads the current key again, after the running request. The last response stays until then. Does nothing if the
-    /// component was removed.
+    /// Loads the current key again, after the running request. The last response stays until then.
+    /// Does nothing if the component was removed.
     pub(crate) fn refetch(self) {
         self.requests.resource.refetch();
     }
 
-    /// Refetches periodically while `is_needed` says so, unless the tab is hidden or a request is running.
+    /// Refetches periodically while `is_needed` says so, unless the tab is hidden or a request is
+    /// running.
     pub(crate) fn refresh_every(self, interval: Duration, is_needed: impl Fn() -> bool + 'static) {
         let refresh = move || {
             if !document().hidden() && untrack(|| !self.is_running() && is_needed()) {
@@ -176,7 +184,8 @@ impl<T: Send + Sync + 'static> Fetch<T> {
     }
 }
 
-/// A future that sends a request and stores its response. If the future is dropped, it stores nothing.
+/// A future that sends a request and stores its response. If the future is dropped, it stores
+/// nothing.
 type Loading = Pin<Box<dyn Future<Output = Outcome>>>;
 type Outcome = Result<(), ApiError>;
 
@@ -197,13 +206,15 @@ struct Requests {
 }
 
 impl Requests {
-    /// Starts running requests. `start` creates the request for the current key, and returns `None` if there is no key.
+    /// Starts running requests. `start` creates the request for the current key, and returns `None`
+    /// if there is no key.
     fn new(key_number: Memo<u32>, start: Box<dyn Fn() -> Option<Loading>>) -> Self {
         let last_finished = RwSignal::new(None);
         let is_running = RwSignal::new(false);
 
-        // A resource finishes its running future before it starts the next one (`spawn_derived` in reactive_graph 0.2).
-        // Wake that future when the key changes, so that it gives up and a slow request does not delay the new key.
+        // A resource finishes its running future before it starts the next one (`spawn_derived` in
+        // reactive_graph 0.2). Wake that future when the key changes, so that it gives up and a
+        // slow request does not delay the new key.
         let waker = StoredValue::new(None::<Waker>);
         Effect::new(move || {
             key_number.get();
@@ -240,7 +251,8 @@ impl Requests {
         }
     }
 
-    /// Returns how the last request for the current key ended, or `None` until one has finished. Reactive.
+    /// Returns how the last request for the current key ended, or `None` until one has finished.
+    /// Reactive.
     fn outcome(self) -> Option<Outcome> {
         let current = self.key_number.get();
         let finished = self.last_finished.get()?;
@@ -248,13 +260,15 @@ impl Requests {
     }
 }
 
-/// Runs `request` while `is_wanted` returns true, and drops it at the first poll after that. The task's waker is stored in `waker`, so that the caller can force such a poll.
+/// Runs `request` while `is_wanted` returns true, and drops it at the first poll after that. The
+/// task's waker is stored in `waker`, so that the caller can force such a poll.
 async fn run_while(
     mut request: Loading,
     is_wanted: impl Fn() -> bool,
     waker: StoredValue<Option<Waker>>,
 ) -> Option<Outcome> {
-    // Without `untrack`, the resource would count as having seen the new key, and would not load it.
+    // Without `untrack`, the resource would count as having seen the new key, and would not load
+    // it.
     poll_fn(|context| {
         untrack(|| {
             if !is_wanted() {

@@ -13,7 +13,8 @@ use crate::state::{ClusterState, CurrentUser, use_fetch};
 pub(crate) enum Setup {
     /// The state of the cluster or its settings have not arrived yet.
     Unknown,
-    /// No cluster is configured, nothing answers at the default address, and the user may add a cluster.
+    /// No cluster is configured, nothing answers at the default address, and the user may add a
+    /// cluster.
     FirstStart,
     Done,
 }

@@ -1,4 +1,5 @@
-//! Shows toasts for jobs that have succeeded, and for jobs whose dialog is closed. A job keeps running in the console whether or not its dialog is open.
+//! Shows toasts for jobs that have succeeded, and for jobs whose dialog is closed. A job keeps
+//! running in the console whether or not its dialog is open.
 
 use std::sync::Arc;
 
@@ -26,7 +27,8 @@ struct FollowedJob {
     toast: Option<u32>,
 }
 
-/// Follows the jobs that were running when the cluster was opened, and those that a dialog has started or shown.
+/// Follows the jobs that were running when the cluster was opened, and those that a dialog has
+/// started or shown.
 pub(crate) fn show_job_toasts(
     stream: Stream,
     operations: Operations,
@@ -46,7 +48,8 @@ pub(crate) fn show_job_toasts(
         }
     };
 
-    // The effect returns the cluster whose running jobs it follows, so that its next run can compare with it.
+    // The effect returns the cluster whose running jobs it follows, so that its next run can
+    // compare with it.
     Effect::new(move |known_cluster: Option<Option<String>>| {
         let cluster = router.cluster();
         operations.all.read().as_ref()?;
@@ -120,7 +123,8 @@ fn has_succeeded(progress: &JobProgress) -> bool {
     progress.state == JobState::Done && progress.missing() == 0
 }
 
-/// Closes the dialog of a job at the next animation frame. The delay lets pages notice the start of a job that has ended immediately.
+/// Closes the dialog of a job at the next animation frame. The delay lets pages notice the start of
+/// a job that has ended immediately.
 fn close_dialog(reviews: Reviews, id: String) {
     request_animation_frame(move || {
         if reviews.shown_job.get_untracked() == Some(id) {
@@ -129,7 +133,8 @@ fn close_dialog(reviews: Reviews, id: String) {
     });
 }
 
-/// Shows the toast for a successful job. It loads the plan, which alone says whether the job can be undone. If that fails, the toast still links to the results.
+/// Shows the toast for a successful job. It loads the plan, which alone says whether the job can be
+/// undone. If that fails, the toast still links to the results.
 async fn show_success(job: Operation, done: u32, reviews: Reviews, router: Router, toasts: Toasts) {
     let stored = api::stored_plan(&job.cluster, &job.id).await.ok();
     let can_undo = done > 0
@@ -162,7 +167,8 @@ async fn show_success(job: Operation, done: u32, reviews: Reviews, router: Route
     });
 }
 
-/// Returns the route to the new path of the open znode. Returns `None` unless the plan has moved that znode within `cluster`.
+/// Returns the route to the new path of the open znode. Returns `None` unless the plan has moved
+/// that znode within `cluster`.
 fn moved_route(open: &Route, cluster: &str, plan: &OperationPlan) -> Option<Route> {
     let work = plan
         .job()
@@ -216,7 +222,8 @@ pub(crate) fn transfer_links(cluster: &str, plan: &OperationPlan) -> Vec<ToastLi
     links
 }
 
-/// Stops following a job if the console no longer knows it. The console must be asked, because a job that is missing from the stream may only be late.
+/// Stops following a job if the console no longer knows it. The console must be asked, because a
+/// job that is missing from the stream may only be late.
 async fn forget_if_unknown(
     followed: StoredValue<Vec<FollowedJob>>,
     cluster: String,
@@ -254,7 +261,8 @@ impl FollowedJob {
         router: Router,
         toasts: Toasts,
     ) -> bool {
-        // The response to the execution can arrive before the stream reports that the job has started.
+        // The response to the execution can arrive before the stream reports that the job has
+        // started.
         let Some(progress) = &job.progress else {
             return true;
         };

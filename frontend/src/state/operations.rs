@@ -10,7 +10,8 @@ use crate::state::{Clock, CurrentUser, ViewHandle, use_view, views};
 #[derive(Clone, Copy)]
 pub(crate) struct Operations {
     view: ViewHandle<Vec<Operation>>,
-    /// All operations except expired requests, the newest first. It is `None` until the stream has sent them.
+    /// All operations except expired requests, the newest first. It is `None` until the stream has
+    /// sent them.
     pub(crate) all: Memo<Option<Vec<Operation>>>,
     user: CurrentUser,
 }
@@ -61,7 +62,8 @@ impl Operations {
         has_requests || self.user.with(|session| session.has_approval_rule) == Some(true)
     }
 
-    /// Counts the requests that need the user's attention: other people's requests that the user may decide, and the user's own requests that were approved.
+    /// Counts the requests that need the user's attention: other people's requests that the user
+    /// may decide, and the user's own requests that were approved.
     pub(crate) fn pending_count(self) -> usize {
         let is_approver = self.user.with(|session| session.approver).unwrap_or(false);
 

@@ -14,7 +14,8 @@ use crate::text;
 
 /// The cache is cleared when it exceeds this size.
 const MAX_PATHS: usize = 512;
-/// The most paths that wait for a request. Scrolling quickly through a list enqueues many paths, so the oldest are dropped.
+/// The most paths that wait for a request. Scrolling quickly through a list enqueues many paths, so
+/// the oldest are dropped.
 const MAX_QUEUED: usize = 64;
 const MAX_PARALLEL_REQUESTS: usize = 4;
 
@@ -67,7 +68,8 @@ impl Permissions {
         permissions
     }
 
-    /// Returns why the user lacks a permission at `path`. Returns `None` if the action is allowed, and also until the server has answered. Reactive.
+    /// Returns why the user lacks a permission at `path`. Returns `None` if the action is allowed,
+    /// and also until the server has answered. Reactive.
     pub(crate) fn disabled_reason(self, path: &str, permission: Permission) -> Option<String> {
         let response = self.path_permissions(path)?;
         let response = response.read();
@@ -123,7 +125,8 @@ impl Permissions {
         self.send_next();
     }
 
-    /// Sends the next queued request if a slot is free. The newest path goes first, because it is the one on the screen.
+    /// Sends the next queued request if a slot is free. The newest path goes first, because it is
+    /// the one on the screen.
     fn send_next(self) {
         let is_free = |slot: &Slot| slot.with_untracked(Option::is_none);
         let Some(slot) = self.slots.into_iter().find(is_free) else {
@@ -138,7 +141,8 @@ impl Permissions {
         slot.set(Some(RunningRequest { key, number }));
     }
 
-    /// Loads the permissions for each path that is put into `slot`, and frees the slot after each response.
+    /// Loads the permissions for each path that is put into `slot`, and frees the slot after each
+    /// response.
     fn serve(self, slot: Slot) {
         let load = |request: RunningRequest| async move {
             let PathKey { cluster, path } = request.key;
@@ -155,7 +159,8 @@ impl Permissions {
         });
     }
 
-    /// Stores the response and frees the slot. If the request has failed, the path is removed from the cache, so that it is requested again when it is needed.
+    /// Stores the response and frees the slot. If the request has failed, the path is removed from
+    /// the cache, so that it is requested again when it is needed.
     fn finish(self, slot: Slot, response: Option<PermissionsBody>) {
         let Some(RunningRequest { key, .. }) = slot.write().take() else {
             return;

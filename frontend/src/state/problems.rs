@@ -26,7 +26,8 @@ impl OpenProblems {
         Self { router, view }
     }
 
-    /// Reads the list of problems. Returns `None` unless the list belongs to the cluster and the moment that the page shows. Reactive.
+    /// Reads the list of problems. Returns `None` unless the list belongs to the cluster and the
+    /// moment that the page shows. Reactive.
     pub(crate) fn current<T>(self, read: impl FnOnce(&ProblemList) -> T) -> Option<T> {
         self.view.read_current(read)
     }

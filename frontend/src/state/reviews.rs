@@ -1,6 +1,7 @@
 //! Takes single actions and jobs from their first plan to their result.
 //!
-//! A [`Review`] says what the user wants to do, and a [`Stage`] says how far that has got. [`request_plan`] loads the plan, and [`Reviews::execute`] executes it and reports the result.
+//! A [`Review`] says what the user wants to do, and a [`Stage`] says how far that has got.
+//! [`request_plan`] loads the plan, and [`Reviews::execute`] executes it and reports the result.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -45,7 +46,8 @@ pub(crate) struct ActionReview {
     pub(crate) action: Action,
     /// The path of the lock or queue that the action is about.
     pub(crate) scope: ZnodePath,
-    /// The state of the target znode when the dialog was opened. It is `None` if the action has no existing target.
+    /// The state of the target znode when the dialog was opened. It is `None` if the action has no
+    /// existing target.
     pub(crate) seen: Option<ExpectedZnode>,
     /// The character set in which the user has edited the data.
     pub(crate) charset: Charset,
@@ -63,7 +65,8 @@ pub(crate) struct JobReview {
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum JobSource {
     New(JobRequest),
-    /// A job for which approval was requested. Its stored plan is used, because a new plan might select other items, which nobody has approved.
+    /// A job for which approval was requested. Its stored plan is used, because a new plan might
+    /// select other items, which nobody has approved.
     Requested {
         id: String,
         digest: String,
@@ -258,7 +261,8 @@ impl ActionReview {
             return format!("Undid the creation of {innermost}");
         }
 
-        // The console follows a poison item to its newest znode. This page may never have seen the name of that znode, so the message names the queue.
+        // The console follows a poison item to its newest znode. This page may never have seen the
+        // name of that znode, so the message names the queue.
         let follows_data = plan
             .and_then(OperationPlan::transaction)
             .is_some_and(Transaction::follows_item_data);
@@ -275,7 +279,8 @@ impl ActionReview {
         text::result_message(self.action.kind(), &subject)
     }
 
-    /// Returns the client that loses a lock or an item through this action. The action does not stop that client.
+    /// Returns the client that loses a lock or an item through this action. The action does not
+    /// stop that client.
     pub(crate) fn displaced_client(&self, plan: &OperationPlan) -> Option<DisplacedClient> {
         let identities = &plan.transaction()?.identities;
         let planned = identities.iter().find(|znode| znode.session.is_some());
@@ -302,7 +307,8 @@ impl ActionReview {
     }
 }
 
-/// Returns the znodes that `plan` deletes, children first, if it undoes a creation. Returns `None` for any other plan.
+/// Returns the znodes that `plan` deletes, children first, if it undoes a creation. Returns `None`
+/// for any other plan.
 fn undone_creation(plan: &OperationPlan) -> Option<Vec<&ZnodePath>> {
     let work = plan.transaction()?;
     if work.action.kind() != ActionKind::Restore {
@@ -336,7 +342,8 @@ pub(crate) enum Stage {
     Started(String),
     /// The response to the execution was lost, so the action may or may not have run.
     ResultUnknown(OperationPlanBody, ApiError),
-    /// The server refused the execution because of the input or the user. The plan itself is still valid.
+    /// The server refused the execution because of the input or the user. The plan itself is still
+    /// valid.
     NotExecuted(OperationPlanBody, ApiError),
     /// The user must confirm their identity again. The plan is executed after that step-up.
     StepUpRequired(OperationPlanBody),
@@ -366,7 +373,8 @@ impl Stage {
         }
     }
 
-    /// Returns the stage that follows the response to a plan request, or `None` if the response changes nothing.
+    /// Returns the stage that follows the response to a plan request, or `None` if the response
+    /// changes nothing.
     fn after_planning(&self, response: Result<OperationPlanBody, ApiError>) -> Option<Self> {
         let shown = match self {
             Self::Planning => return Some(response.map_or_else(Self::Refused, Self::Ready)),
@@ -396,7 +404,8 @@ pub(crate) async fn request_plan(stage: RwSignal<Stage>, review: StoredValue<Rev
         return;
     }
 
-    // While the request was running, the dialog may have been closed or have moved to another stage.
+    // While the request was running, the dialog may have been closed or have moved to another
+    // stage.
     let next = stage.try_with_untracked(|stage| {
         let next = stage.after_planning(response);
         next.filter(|next| next != stage)
@@ -434,13 +443,16 @@ pub(crate) struct Reviews {
     pub(crate) open: RwSignal<Option<Review>>,
     /// The ID of the job whose progress the dialog shows.
     pub(crate) shown_job: RwSignal<Option<String>>,
-    /// A job that a form has just started. The job toasts take it from here, and report its progress.
+    /// A job that a form has just started. The job toasts take it from here, and report its
+    /// progress.
     pub(crate) background_job: RwSignal<Option<StartedJob>>,
-    /// The last jobs for which this page has requested approval. They are kept here so that they can be planned again, because the console does not keep their selection.
+    /// The last jobs for which this page has requested approval. They are kept here so that they
+    /// can be planned again, because the console does not keep their selection.
     requested_jobs: StoredValue<Vec<RequestedJob>>,
     /// Whether the next review comes from an Undo button.
     is_undo_next: StoredValue<bool>,
-    /// The progress of each single action that was sent and that the mirror does not show yet, by its target.
+    /// The progress of each single action that was sent and that the mirror does not show yet, by
+    /// its target.
     progress: RwSignal<HashMap<ActionTarget, Progress>>,
     router: Router,
     toasts: Toasts,
@@ -448,7 +460,8 @@ pub(crate) struct Reviews {
 }
 
 impl Reviews {
-    /// Calls `run` each time the user closes the result of a job, as long as the calling component is mounted.
+    /// Calls `run` each time the user closes the result of a job, as long as the calling component
+    /// is mounted.
     pub(crate) fn after_job(self, run: impl Fn() + 'static) {
         Effect::new(move |had_job: Option<bool>| {
             let has_job = self.shown_job.with(Option::is_some);
@@ -467,7 +480,8 @@ impl Reviews {
             Progress::Sent => false,
         };
 
-        // An action stays in progress until the mirror shows its change. The map is written only if there is something to remove, because each write notifies its readers.
+        // An action stays in progress until the mirror shows its change. The map is written only if
+        // there is something to remove, because each write notifies its readers.
         Effect::new(move || {
             if progress.with(|all| all.iter().any(|(key, state)| is_mirrored(key, state))) {
                 progress
@@ -530,7 +544,8 @@ impl Reviews {
         });
     }
 
-    /// Undoes a completed action. An item that was moved to the dead-letter queue is requeued. For any other action, the znodes that it saved are restored.
+    /// Undoes a completed action. An item that was moved to the dead-letter queue is requeued. For
+    /// any other action, the znodes that it saved are restored.
     pub(crate) fn undo_action(self, done: ActionReview, result: &ExecutionResult) {
         let (Action::DeadLetter(_), Some(path)) = (&done.action, result.created.clone()) else {
             let audit_id = result.audit_id.clone();
@@ -560,12 +575,14 @@ impl Reviews {
         });
     }
 
-    /// Returns whether the review that is being opened comes from [`Self::undo`], and clears that flag.
+    /// Returns whether the review that is being opened comes from [`Self::undo`], and clears that
+    /// flag.
     pub(crate) fn take_is_undo(self) -> bool {
         std::mem::take(&mut *self.is_undo_next.write_value())
     }
 
-    /// Shows the toast for a completed action. `shortfall` describes what the action has not achieved, if anything.
+    /// Shows the toast for a completed action. `shortfall` describes what the action has not
+    /// achieved, if anything.
     fn show_result(
         self,
         review: &ActionReview,
@@ -611,7 +628,8 @@ impl Reviews {
         });
     }
 
-    /// Opens a newly created znode in the tree. If an undo has deleted the znode that is open, it opens the parent of the deleted znodes instead.
+    /// Opens a newly created znode in the tree. If an undo has deleted the znode that is open, it
+    /// opens the parent of the deleted znodes instead.
     fn select_result(self, review: &ActionReview, plan: &OperationPlan, result: &ExecutionResult) {
         let selected = match (&review.action, undone_creation(plan)) {
             (Action::Create(_), _) => result.created.clone(),
@@ -661,7 +679,9 @@ impl Reviews {
 
     /// Executes the plan of `stage`, and reports the result.
     ///
-    /// It marks the action as in progress, sends the request, and turns the response into the next stage. A complete success closes the dialog and becomes a toast. Any other result stays in the dialog, or also becomes a toast if the user has closed the dialog in the meantime.
+    /// It marks the action as in progress, sends the request, and turns the response into the next
+    /// stage. A complete success closes the dialog and becomes a toast. Any other result stays in
+    /// the dialog, or also becomes a toast if the user has closed the dialog in the meantime.
     pub(crate) fn execute(
         self,
         review: Review,
@@ -708,7 +728,8 @@ impl Reviews {
                         .remove_saved(&review.cluster, target.path.as_str(), &data.0);
                 }
 
-                // If the user has closed the dialog, only a toast can report the result. An open dialog closes itself only after a complete success.
+                // If the user has closed the dialog, only a toast can report the result. An open
+                // dialog closes itself only after a complete success.
                 let shortfall = text::shortfall(result, executed.plan.excluded_count());
                 if stage.is_disposed() {
                     return self.show_result(review, &executed, result, shortfall);
@@ -727,7 +748,8 @@ impl Reviews {
         });
     }
 
-    /// Keeps the review of a job that awaits approval, so that the job can be planned again if the request expires.
+    /// Keeps the review of a job that awaits approval, so that the job can be planned again if the
+    /// request expires.
     fn remember_job(self, plan: &OperationPlan, review: &Review) {
         let can_plan_again = match review {
             Review::Action(_) => plan.is_job(),
@@ -746,7 +768,8 @@ impl Reviews {
         }
     }
 
-    /// Returns the review that can plan a requested job again. Returns `None` if approval was requested elsewhere, or before this page was loaded.
+    /// Returns the review that can plan a requested job again. Returns `None` if approval was
+    /// requested elsewhere, or before this page was loaded.
     pub(crate) fn original_job(self, digest: &str) -> Option<Review> {
         self.requested_jobs.with_value(|jobs| {
             let job = jobs.iter().find(|job| job.digest == digest)?;
@@ -846,13 +869,15 @@ fn failure_message(stage: Stage) -> Option<String> {
     }
 }
 
-/// Returns the stage that follows a refused execution. `is_retry` is set if the request was repeated because an earlier response was lost.
+/// Returns the stage that follows a refused execution. `is_retry` is set if the request was
+/// repeated because an earlier response was lost.
 fn stage_after_refusal(
     plan: OperationPlanBody,
     mut response: Box<ErrorResponse>,
     is_retry: bool,
 ) -> Stage {
-    // A refusal that includes a plan means that the plan has changed. The old requirements are kept, because the refusal has none.
+    // A refusal that includes a plan means that the plan has changed. The old requirements are
+    // kept, because the refusal has none.
     if let Some(new) = response.plan.take() {
         let new = OperationPlanBody {
             plan: (*new).into(),
@@ -867,7 +892,8 @@ fn stage_after_refusal(
 
     match code {
         RefusalCode::StepUp => Stage::StepUpRequired(plan),
-        // The first request is still running, so a retry is safe only with the same idempotency key.
+        // The first request is still running, so a retry is safe only with the same idempotency
+        // key.
         RefusalCode::Running => Stage::ResultUnknown(plan, error),
         // The console was restarted and does not know the plan or its result.
         RefusalCode::UnknownPlan if is_retry => {

@@ -1,4 +1,5 @@
-//! Moves the page through the recorded past, and loads the chart of the time around the shown moment.
+//! Moves the page through the recorded past, and loads the chart of the time around the shown
+//! moment.
 
 use leptos::prelude::*;
 use zooscope_protocol::api::request::{
@@ -21,7 +22,8 @@ use crate::timeline::{
 };
 use crate::{api, text};
 
-/// The shortest interval at which the newest part of the charts is reloaded. Charts of a short span are reloaded more often, because each second is a large part of them.
+/// The shortest interval at which the newest part of the charts is reloaded. Charts of a short span
+/// are reloaded more often, because each second is a large part of them.
 const MIN_REFRESH_INTERVAL_MS: i64 = 2_000;
 const MAX_REFRESH_INTERVAL_MS: i64 = 10_000;
 const REFRESHES_PER_SPAN: i64 = 60;
@@ -58,7 +60,8 @@ struct ChartRequest {
     cluster: String,
     range: TimeRange,
     by: ContentionBy,
-    /// Whether to load the incidents too. They can be several times as large as the map, and only the time bar and the timeline of a queue show them.
+    /// Whether to load the incidents too. They can be several times as large as the map, and only
+    /// the time bar and the timeline of a queue show them.
     with_incidents: bool,
 }
 
@@ -68,7 +71,8 @@ struct Chart {
     axis: TimeRange,
     /// The time before the recording, if the map includes it.
     before_start: Option<RecordingGap>,
-    /// The gaps of the recording. The contention map may have more gaps, because it is saved separately.
+    /// The gaps of the recording. The contention map may have more gaps, because it is saved
+    /// separately.
     recording_gaps: Vec<RecordingGap>,
     thinned: Vec<ThinnedPeriod>,
     incidents: Vec<Incident>,
@@ -144,7 +148,8 @@ impl Chart {
     }
 }
 
-/// Returns the present time, which advances in steps whose length depends on the `start` of the recording. It stands still in a hidden tab, so that nothing is loaded there.
+/// Returns the present time, which advances in steps whose length depends on the `start` of the
+/// recording. It stands still in a hidden tab, so that nothing is loaded there.
 fn recent_time(clock: Clock, start: StoredValue<Option<Timestamp>>) -> Memo<Timestamp> {
     /// The tolerance for the page's clock, which does not tick at exact intervals.
     const TOLERANCE_MS: i64 = 200;
@@ -155,7 +160,8 @@ fn recent_time(clock: Clock, start: StoredValue<Option<Timestamp>>) -> Memo<Time
             return now;
         };
 
-        // Each step abandons the running requests. If one is still running, the server is slow and gets the longest interval.
+        // Each step abandons the running requests. If one is still running, the server is slow and
+        // gets the longest interval.
         let interval = match start.get_value().filter(|_| !is_loading()) {
             Some(start) => (now.0 - start.0) / REFRESHES_PER_SPAN,
             None => MAX_REFRESH_INTERVAL_MS,
@@ -188,7 +194,8 @@ pub(crate) struct Rewind {
     /// The top of the scale that all heat strips share.
     pub(crate) most_waiters: Memo<f64>,
     chart: Fetch<Chart>,
-    /// Whether the loaded map has the rows that the page shows. Its range may be that of an earlier request.
+    /// Whether the loaded map has the rows that the page shows. Its range may be that of an earlier
+    /// request.
     has_map: Memo<bool>,
 }
 
@@ -270,14 +277,16 @@ impl Rewind {
         self.chart.last_value(|chart| read(&chart.map))
     }
 
-    /// Reads the last loaded chart, unless it belongs to a cluster that was shown earlier. Reactive.
+    /// Reads the last loaded chart, unless it belongs to a cluster that was shown earlier.
+    /// Reactive.
     fn with_chart<T>(self, read: impl FnOnce(&Chart) -> T) -> Option<T> {
         let cluster = self.router.cluster();
         self.chart
             .last_value(|chart| (chart.request.cluster == cluster).then(|| read(chart)))?
     }
 
-    /// Reads the newest incidents. They are loaded only on pages that have the time bar or may have the timeline of a queue. Reactive.
+    /// Reads the newest incidents. They are loaded only on pages that have the time bar or may have
+    /// the timeline of a queue. Reactive.
     pub(crate) fn with_incidents<T: Default>(self, read: impl FnOnce(&[Incident]) -> T) -> T {
         self.with_chart(|chart| read(&chart.incidents))
             .unwrap_or_default()
@@ -298,7 +307,8 @@ impl Rewind {
         self.clock.moment.get()
     }
 
-    /// Returns the acquisitions per second of all locks at the past moment that the page shows. They come from the map, because a rewound view has no rates. Reactive.
+    /// Returns the acquisitions per second of all locks at the past moment that the page shows.
+    /// They come from the map, because a rewound view has no rates. Reactive.
     pub(crate) fn recorded_rate(self) -> Option<f64> {
         let at = self.moment()?;
         self.with_map(|map| acquisition_rate_at(map, &map.acquisitions, at))?
@@ -321,12 +331,14 @@ impl Rewind {
         loaded.unwrap_or_else(|| self.range.get())
     }
 
-    /// The chosen span without the time before the recording. Unlike [`Self::axis`], it does not wait for the map. Reactive.
+    /// The chosen span without the time before the recording. Unlike [`Self::axis`], it does not
+    /// wait for the map. Reactive.
     pub(crate) fn recorded_range(self) -> TimeRange {
         self.range.get().fitted(self.start())
     }
 
-    /// Zooms all charts of the page. The range never ends in the future. `None` returns to the whole span.
+    /// Zooms all charts of the page. The range never ends in the future. `None` returns to the
+    /// whole span.
     pub(crate) fn zoom_to(self, range: Option<TimeRange>) {
         let now = untrack(|| self.clock.present());
         let range = range.map(|range| TimeRange::ending_at(range.to.min(now), range.span_ms()));
@@ -363,7 +375,8 @@ impl Rewind {
             .unwrap_or_default()
     }
 
-    /// Returns the left and right edge of each part of the axis in which waits were not counted. Reactive.
+    /// Returns the left and right edge of each part of the axis in which waits were not counted.
+    /// Reactive.
     pub(crate) fn unrecorded_sides(self) -> Vec<(f64, f64)> {
         let axis = self.axis();
         let sides = self.with_map(|map| {

@@ -1,4 +1,5 @@
-//! The user's bookmarks and recent paths in the open cluster. They are kept in the browser's local storage, which all tabs share.
+//! The user's bookmarks and recent paths in the open cluster. They are kept in the browser's local
+//! storage, which all tabs share.
 
 use std::collections::HashMap;
 
@@ -17,7 +18,8 @@ pub(crate) struct SavedPaths {
     /// The key in local storage, or `None` until the user is known.
     storage_key: Memo<Option<String>>,
     history: Memo<PathHistory>,
-    /// The histories that the browser has refused to store, by their storage key. This signal also notifies after every change of the storage.
+    /// The histories that the browser has refused to store, by their storage key. This signal also
+    /// notifies after every change of the storage.
     unstored: RwSignal<HashMap<String, PathHistory>>,
     router: Router,
     toasts: Toasts,
@@ -64,7 +66,8 @@ impl SavedPaths {
         self.history.read().bookmarks().contains(path)
     }
 
-    /// Returns the recent visits, the newest first. Bookmarked paths and the open znode are left out. Reactive.
+    /// Returns the recent visits, the newest first. Bookmarked paths and the open znode are left
+    /// out. Reactive.
     pub(crate) fn recent(self, limit: usize) -> Vec<Visit> {
         let open_path = match self.router.route().map(|route| route.page) {
             Some(Page::Tree(path)) => path,
@@ -97,7 +100,8 @@ impl SavedPaths {
         self.change(|history| history.visit(path, Timestamp(browser_time_ms())));
     }
 
-    /// Applies `change` to the history, and returns whether the result was stored. It reads the stored history first, because another tab may just have changed it.
+    /// Applies `change` to the history, and returns whether the result was stored. It reads the
+    /// stored history first, because another tab may just have changed it.
     fn change(self, change: impl FnOnce(&mut PathHistory)) -> bool {
         let Some(key) = self.storage_key.get_untracked() else {
             return false;

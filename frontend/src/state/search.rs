@@ -1,4 +1,5 @@
-//! A search for znodes that runs again when its query changes. The server returns a page after a quarter of a second at most.
+//! A search for znodes that runs again when its query changes. The server returns a page after a
+//! quarter of a second at most.
 
 use std::time::Duration;
 
@@ -27,7 +28,8 @@ pub(crate) struct ZnodeSearch {
     pub(crate) found: RwSignal<SearchPage>,
     /// The deleted znodes that match. Only a data directory can report them.
     pub(crate) deleted: Fetch<Vec<Deletion>>,
-    /// Whether the search has paused before reaching its end. The flag stays set while the search is being continued.
+    /// Whether the search has paused before reaching its end. The flag stays set while the search
+    /// is being continued.
     pub(crate) can_continue: RwSignal<bool>,
     /// Whether the data of large znodes is searched completely.
     pub(crate) all_data: RwSignal<bool>,
@@ -158,7 +160,8 @@ impl ZnodeSearch {
         self.request.with(Option::is_some) || self.deleted.is_running()
     }
 
-    /// Switches between searching all data of large znodes and only its beginning, and searches again.
+    /// Switches between searching all data of large znodes and only its beginning, and searches
+    /// again.
     pub(crate) fn toggle_all_data(self) {
         self.all_data.update(|all_data| *all_data = !*all_data);
         self.refresh();

@@ -5,7 +5,8 @@
 //! 1. Each frame from the server is applied to the replica immediately.
 //! 2. At the next animation frame, each changed subscription notifies its readers once.
 //! 3. The components read the new content from the replica.
-//! 4. When the browser has drawn the result, the page acknowledges the frames. Only then does the server send the next changes.
+//! 4. When the browser has drawn the result, the page acknowledges the frames. Only then does the
+//!    server send the next changes.
 //!
 //! Deltas never pass through a signal, because a signal keeps only its last value.
 
@@ -36,9 +37,11 @@ use crate::state::{Clock, browser_time_ms};
 use crate::text;
 
 const SUBPROTOCOL: &str = "zooscope.v1";
-/// The time without any event after which the connection is considered dead. The server sends a heartbeat every second.
+/// The time without any event after which the connection is considered dead. The server sends a
+/// heartbeat every second.
 const SILENCE_TIMEOUT_MS: f64 = 6_000.0;
-/// The page counts as busy if it receives more bytes of deltas than this between two heartbeats. That is about 50 rows.
+/// The page counts as busy if it receives more bytes of deltas than this between two heartbeats.
+/// That is about 50 rows.
 const BUSY_BYTES: usize = 20_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -61,10 +64,12 @@ pub(crate) struct Stream {
     pub(crate) permissions_version: RwSignal<u64>,
     /// Counts lost connections and failed attempts.
     pub(crate) connection_losses: RwSignal<u32>,
-    /// The number of views whose content is still from a different moment than the one the page has asked for.
+    /// The number of views whose content is still from a different moment than the one the page has
+    /// asked for.
     pub(crate) outdated_views: RwSignal<u32>,
     pub(crate) clock: Clock,
-    /// The capabilities of the cluster's source. Until the cluster's status has arrived, ZooKeeper's capabilities are assumed.
+    /// The capabilities of the cluster's source. Until the cluster's status has arrived,
+    /// ZooKeeper's capabilities are assumed.
     pub(crate) capabilities: RwSignal<Capabilities>,
 }
 
@@ -108,7 +113,8 @@ struct StreamInner {
     frame_requested: Cell<bool>,
     /// The number of snapshots and deltas that the current socket has received.
     received_frames: Cell<u64>,
-    /// The number of received frames that the page has drawn. The acknowledgement reports it to the server.
+    /// The number of received frames that the page has drawn. The acknowledgement reports it to the
+    /// server.
     drawn_frames: Cell<u64>,
     /// The bytes of deltas received since the last heartbeat.
     delta_bytes: Cell<usize>,
@@ -138,9 +144,11 @@ impl Stream {
         }
     }
 
-    /// Opens the connection on the first call. Later calls only change the URL for the next reconnect.
+    /// Opens the connection on the first call. Later calls only change the URL for the next
+    /// reconnect.
     ///
-    /// One connection serves all clusters. `cluster` is only needed to complete the URL, but it must exist when the connection is made.
+    /// One connection serves all clusters. `cluster` is only needed to complete the URL, but it
+    /// must exist when the connection is made.
     pub(crate) fn connect(self, cluster: &str) {
         let location = window().location();
         let scheme = if location.protocol().is_ok_and(|scheme| scheme == "https:") {
@@ -162,7 +170,8 @@ impl Stream {
         }
     }
 
-    /// Subscribes to a view of a cluster. `at` selects a moment in the past, and `None` selects the present.
+    /// Subscribes to a view of a cluster. `at` selects a moment in the past, and `None` selects the
+    /// present.
     pub(crate) fn subscribe(
         self,
         cluster: &str,
@@ -222,7 +231,8 @@ impl Stream {
         server.as_ref().is_some_and(|server| server.read_only)
     }
 
-    /// Returns the names of all clusters, or `None` until the server's `Hello` has arrived. Reactive.
+    /// Returns the names of all clusters, or `None` until the server's `Hello` has arrived.
+    /// Reactive.
     pub(crate) fn cluster_names(self) -> Option<Vec<String>> {
         Some(self.server.read().as_ref()?.clusters.clone())
     }
@@ -271,7 +281,8 @@ impl Stream {
         })
     }
 
-    /// Replaces the current socket with a new one. The frame counters start again, because they count the frames of one socket.
+    /// Replaces the current socket with a new one. The frame counters start again, because they
+    /// count the frames of one socket.
     fn open_socket(self) {
         let opened = self.inner.with_value(|inner| {
             inner.close_socket();
@@ -315,12 +326,14 @@ impl Stream {
                 self.schedule_drawing(&frame);
                 self.receive(frame);
             }
-            // A frame that cannot be decoded means that the server has another version. Reloading the page fixes that.
+            // A frame that cannot be decoded means that the server has another version. Reloading
+            // the page fixes that.
             Err(_) => self.handle_loss(),
         }
     }
 
-    /// Closes the socket, tells the page that the connection is lost, and schedules the next attempt with a backoff.
+    /// Closes the socket, tells the page that the connection is lost, and schedules the next
+    /// attempt with a backoff.
     fn handle_loss(self) {
         let attempt = self.inner.with_value(|inner| {
             inner.close_socket();
@@ -359,7 +372,8 @@ impl Stream {
         }
     }
 
-    /// Installs the listeners that reconnect when the browser is online again or the tab becomes visible, and a timer that detects a silent connection.
+    /// Installs the listeners that reconnect when the browser is online again or the tab becomes
+    /// visible, and a timer that detects a silent connection.
     fn watch_network(self) {
         let _ = window_event_listener(leptos::ev::online, move |_| self.retry_after(0));
         let _ = window_event_listener(leptos::ev::offline, move |_| self.handle_loss());
@@ -407,7 +421,8 @@ impl Stream {
 
     /// Counts a snapshot or a delta, and requests an animation frame in which to draw it.
     ///
-    /// Frames of subscriptions that have ended count too, because the server also waits for their acknowledgement.
+    /// Frames of subscriptions that have ended count too, because the server also waits for their
+    /// acknowledgement.
     fn schedule_drawing(self, frame: &ServerFrame) {
         if !matches!(
             frame,
@@ -428,7 +443,8 @@ impl Stream {
 
     /// Applies a frame to the replica, and handles the frames that the replica passes on.
     ///
-    /// A subscription with new content is only marked here. [`Self::notify_changed`] notifies its readers at the next animation frame, so that several frames cause only one redraw.
+    /// A subscription with new content is only marked here. [`Self::notify_changed`] notifies its
+    /// readers at the next animation frame, so that several frames cause only one redraw.
     fn receive(self, frame: ServerFrame) {
         self.set_state(ConnectionState::Open);
         let received = self
@@ -469,7 +485,8 @@ impl Stream {
                 clusters,
                 notice,
             }) => {
-                // The backoff is reset only here, because only a heartbeat proves that the connection works.
+                // The backoff is reset only here, because only a heartbeat proves that the
+                // connection works.
                 self.inner.with_value(|inner| inner.failed_attempts.set(0));
                 self.send(&ClientFrame::Pong { at });
                 self.clock.synchronize(at);
@@ -505,7 +522,8 @@ impl Stream {
             .with_value(|inner| inner.changed.borrow_mut().insert(id));
     }
 
-    /// Notifies the readers of all changed subscriptions, and then schedules the acknowledgement. It runs in an animation frame.
+    /// Notifies the readers of all changed subscriptions, and then schedules the acknowledgement.
+    /// It runs in an animation frame.
     fn notify_changed(self) {
         let changed: Vec<SubscriptionSignals> = self.inner.with_value(|inner| {
             inner.frame_requested.set(false);
@@ -527,7 +545,8 @@ impl Stream {
             }
         }
 
-        // A timer that is set during an animation frame runs after the browser has drawn that frame. Only then may the page acknowledge the server's frames.
+        // A timer that is set during an animation frame runs after the browser has drawn that
+        // frame. Only then may the page acknowledge the server's frames.
         set_timeout(
             move || self.inner.with_value(StreamInner::acknowledge),
             Duration::ZERO,
@@ -536,7 +555,8 @@ impl Stream {
 }
 
 impl StreamInner {
-    /// Sends a frame, or drops it if the socket is not open. Subscriptions are not lost that way, because they are sent again after each connect.
+    /// Sends a frame, or drops it if the socket is not open. Subscriptions are not lost that way,
+    /// because they are sent again after each connect.
     fn send(&self, frame: &ClientFrame) {
         if let Some(socket) = &*self.socket.borrow()
             && socket.ready_state() == WebSocket::OPEN
@@ -563,7 +583,8 @@ impl StreamInner {
 
     fn close_socket(&self) {
         if let Some(socket) = self.socket.take() {
-            // The listener is removed first, so that the `close` event of this socket does not end the next socket.
+            // The listener is removed first, so that the `close` event of this socket does not end
+            // the next socket.
             set_listener(&socket, None);
             let _ = socket.close();
         }
@@ -578,7 +599,8 @@ fn set_listener(socket: &WebSocket, listener: Option<&js_sys::Function>) {
 
 /// A subscription whose content has the type `C`.
 ///
-/// This is only a thin wrapper around [`Subscription`]. Generic code is compiled once for each type, which would enlarge the download.
+/// This is only a thin wrapper around [`Subscription`]. Generic code is compiled once for each
+/// type, which would enlarge the download.
 pub(crate) struct ViewHandle<C> {
     subscription: Subscription,
     content: PhantomData<fn() -> C>,
@@ -600,7 +622,8 @@ pub(crate) struct Subscription {
     shown_id: RwSignal<Option<SubscriptionId>>,
     /// The newest subscription. It differs from `shown_id` until the server has answered it.
     requested_id: RwSignal<Option<SubscriptionId>>,
-    /// Whether the cluster has no data yet. The field is `None` for the view from which that flag is itself derived.
+    /// Whether the cluster has no data yet. The field is `None` for the view from which that flag
+    /// is itself derived.
     unavailable: Option<Memo<bool>>,
 }
 
@@ -608,7 +631,8 @@ pub(crate) struct Subscription {
 #[derive(Clone, Copy)]
 pub(super) struct ClusterUnavailable(pub(super) Memo<bool>);
 
-/// Whether the recording can show this view at a past moment. It has locks, queues, sessions, servers and problems.
+/// Whether the recording can show this view at a past moment. It has locks, queues, sessions,
+/// servers and problems.
 fn has_past(view: &View) -> bool {
     !matches!(
         view,
@@ -621,7 +645,8 @@ fn has_past(view: &View) -> bool {
     )
 }
 
-/// Whether this view can show the past only if the source has [`Capabilities::past_tree`]. The status is included because it then says how certain the shown moment is.
+/// Whether this view can show the past only if the source has [`Capabilities::past_tree`]. The
+/// status is included because it then says how certain the shown moment is.
 fn needs_past_tree(view: &View) -> bool {
     matches!(view, View::Status | View::Children(_) | View::Node { .. })
 }
@@ -642,7 +667,8 @@ pub(crate) fn capabilities() -> Capabilities {
     expect_context::<Stream>().capabilities.get()
 }
 
-/// Whether the console shows a data directory. Use this only to choose wording, and [`capabilities`] for all other decisions. Reactive.
+/// Whether the console shows a data directory. Use this only to choose wording, and
+/// [`capabilities`] for all other decisions. Reactive.
 pub(crate) fn shows_files() -> bool {
     expect_context::<Stream>().clock.files().is_some()
 }
@@ -655,8 +681,8 @@ pub(crate) fn use_view<V: TypedView>(
     use_cluster_view(move || Some((router.route()?.cluster, view())))
 }
 
-/// Subscribes to a view while the calling component is mounted, at the moment that the page shows. When the view
-/// changes, the old content stays visible until the new content arrives.
+/// Subscribes to a view while the calling component is mounted, at the moment that the page shows.
+/// When the view changes, the old content stays visible until the new content arrives.
 pub(crate) fn use_cluster_view<V: TypedView>(
     view: impl Fn() -> Option<(String, V)> + Send + Sync + 'static,
 ) -> ViewHandle<V::Content> {
@@ -671,7 +697,8 @@ pub(crate) fn use_cluster_view<V: TypedView>(
     ViewHandle::new(follow_view(stream, wanted))
 }
 
-/// Subscribes to the cluster's recorded status at the shown moment. The handle has no content while the page shows the present or a data directory.
+/// Subscribes to the cluster's recorded status at the shown moment. The handle has no content while
+/// the page shows the present or a data directory.
 pub(super) fn use_recorded_status() -> ViewHandle<Box<ClusterInfo>> {
     let router = expect_context::<Router>();
     let stream = expect_context::<Stream>();
@@ -687,7 +714,10 @@ pub(super) fn use_recorded_status() -> ViewHandle<Box<ClusterInfo>> {
 
 /// Keeps a subscription in step with `wanted`, which holds the cluster, the view and the moment.
 ///
-/// When `wanted` changes, two subscriptions exist for a while: the *shown* one and the *requested* one. The first effect subscribes to the new view. The second effect switches to it once the server has answered, and only then ends the old subscription. So the page is never empty in between.
+/// When `wanted` changes, two subscriptions exist for a while: the *shown* one and the *requested*
+/// one. The first effect subscribes to the new view. The second effect switches to it once the
+/// server has answered, and only then ends the old subscription. So the page is never empty in
+/// between.
 fn follow_view(
     stream: Stream,
     wanted: Memo<Option<(String, View, Option<Timestamp>)>>,
@@ -708,7 +738,8 @@ fn follow_view(
         let previous = handle.requested_id.get_untracked();
         handle.requested_id.set(next);
 
-        // An earlier request that was never shown ends now. The shown subscription stays until the new one is answered.
+        // An earlier request that was never shown ends now. The shown subscription stays until the
+        // new one is answered.
         let shown = handle.shown_id.get_untracked();
         if let Some(previous) = previous.filter(|previous| shown != Some(*previous)) {
             stream.unsubscribe(previous);
@@ -723,7 +754,8 @@ fn follow_view(
             return;
         }
 
-        // A refusal counts as an answer, so that the page shows its reason instead of the old content.
+        // A refusal counts as an answer, so that the page shows its reason instead of the old
+        // content.
         if shown.is_none() || requested.is_none_or(|id| stream.is_answered(id)) {
             handle.shown_id.set(requested);
             if let Some(shown) = shown {
@@ -749,7 +781,8 @@ fn follow_view(
     handle
 }
 
-/// Counts the view in [`Stream::outdated_views`] while its content is from a different moment than the requested one.
+/// Counts the view in [`Stream::outdated_views`] while its content is from a different moment than
+/// the requested one.
 fn report_outdated_moment(
     handle: Subscription,
     moment: impl Fn() -> Option<Timestamp> + Send + Sync + 'static,
@@ -789,7 +822,8 @@ impl<C: ViewContent> ViewHandle<C> {
             .with(|content| content.and_then(C::of).map(read))
     }
 
-    /// Like [`Self::read`], but returns `None` while the content belongs to an earlier request or the connection is lost. Reactive.
+    /// Like [`Self::read`], but returns `None` while the content belongs to an earlier request or
+    /// the connection is lost. Reactive.
     pub(crate) fn read_current<T>(self, read: impl FnOnce(&C) -> T) -> Option<T> {
         if self.is_current() {
             self.read(read)
@@ -798,7 +832,8 @@ impl<C: ViewContent> ViewHandle<C> {
         }
     }
 
-    /// Returns a memo of a part of the content, which notifies only when that part changes. The memo holds the default value until the content has arrived.
+    /// Returns a memo of a part of the content, which notifies only when that part changes. The
+    /// memo holds the default value until the content has arrived.
     pub(crate) fn select<T: Default + PartialEq + Send + Sync + 'static>(
         self,
         part: impl Fn(&C) -> T + Send + Sync + 'static,
@@ -837,7 +872,8 @@ impl Subscription {
         self.stream.connection.get() == ConnectionState::Open
     }
 
-    /// Returns the cluster and the view that the shown content belongs to. The row limit is set to 0, so that loading more rows does not count as another list.
+    /// Returns the cluster and the view that the shown content belongs to. The row limit is set to
+    /// 0, so that loading more rows does not count as another list.
     pub(crate) fn source(self) -> Option<(String, View)> {
         let shown = self.shown_id.get()?;
         self.stream.inner.with_value(|inner| {
@@ -854,8 +890,8 @@ impl Subscription {
             .and_then(|id| self.stream.refusal(id))
     }
 
-    /// Whether there is content to show. Lists are empty until the first scan has finished, which must not look like
-    /// an empty cluster. Reactive.
+    /// Whether there is content to show. Lists are empty until the first scan has finished, which
+    /// must not look like an empty cluster. Reactive.
     pub(crate) fn is_ready(self) -> bool {
         let is_unavailable = self.unavailable.is_some_and(|memo| memo.get());
         !is_unavailable && self.with(|content| content.is_some())

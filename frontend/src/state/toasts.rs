@@ -27,7 +27,8 @@ pub(crate) struct Toasts {
 #[derive(Clone)]
 pub(crate) struct ToastAction {
     pub(crate) label: &'static str,
-    /// The function that the button runs. It is not a `Callback`, because a toast outlives the component or effect that shows it.
+    /// The function that the button runs. It is not a `Callback`, because a toast outlives the
+    /// component or effect that shows it.
     pub(crate) run: Arc<dyn Fn() + Send + Sync>,
 }
 
@@ -83,7 +84,8 @@ impl Toast {
         }
     }
 
-    /// Returns how long the toast stays, or `None` if it stays as long as its page is open. Only a plain success expires, because the user must not miss anything else.
+    /// Returns how long the toast stays, or `None` if it stays as long as its page is open. Only a
+    /// plain success expires, because the user must not miss anything else.
     fn lifetime(&self) -> Option<Duration> {
         if self.level != Level::Ok || self.caution.is_some() {
             return None;
@@ -98,7 +100,8 @@ impl Toast {
 }
 
 impl Toasts {
-    /// Creates the toasts, and lets warnings expire after the user has left their page. They don't disappear at once, because an action may itself open another page.
+    /// Creates the toasts, and lets warnings expire after the user has left their page. They don't
+    /// disappear at once, because an action may itself open another page.
     pub(crate) fn follow(router: Router) -> Self {
         let toasts = Self::default();
         let page = memo(move |_| router.route().map(|route| (route.cluster, route.page)));
@@ -126,7 +129,8 @@ impl Toasts {
         self.show(Level::Warn, error.message(), None);
     }
 
-    /// Runs a command that has no form, and shows its error. It goes on when the user leaves the page.
+    /// Runs a command that has no form, and shows its error. It goes on when the user leaves the
+    /// page.
     pub(crate) fn run(self, command: impl Future<Output = Result<(), ApiError>> + 'static) {
         spawn_local(async move {
             if let Err(error) = command.await {
@@ -135,7 +139,8 @@ impl Toasts {
         });
     }
 
-    /// Like [`Toasts::run`], but sets `is_running` meanwhile, and does nothing if it is already set.
+    /// Like [`Toasts::run`], but sets `is_running` meanwhile, and does nothing if it is already
+    /// set.
     pub(crate) fn run_exclusive(
         self,
         is_running: RwSignal<bool>,
@@ -153,7 +158,8 @@ impl Toasts {
         });
     }
 
-    /// Shows a toast with a message and an optional button, and returns its ID for [`Toasts::dismiss`].
+    /// Shows a toast with a message and an optional button, and returns its ID for
+    /// [`Toasts::dismiss`].
     pub(crate) fn show(self, level: Level, message: String, action: Option<ToastAction>) -> u32 {
         self.push(Toast {
             action,
@@ -171,7 +177,8 @@ impl Toasts {
         }
 
         self.shown.update(|shown| {
-            // If there are too many toasts, a success is removed first, so that no warning is pushed out.
+            // If there are too many toasts, a success is removed first, so that no warning is
+            // pushed out.
             if shown.len() >= MAX_TOASTS {
                 let success = shown.iter().position(|(_, old)| old.lifetime().is_some());
                 shown.remove(success.unwrap_or(0));
@@ -181,7 +188,8 @@ impl Toasts {
         id
     }
 
-    /// Dismisses a toast after `delay`. It waits longer while the pointer or the focus is on the toasts.
+    /// Dismisses a toast after `delay`. It waits longer while the pointer or the focus is on the
+    /// toasts.
     fn dismiss_after(self, id: u32, delay: Duration) {
         let expire = move || match find_element(".toasts:is(:hover, :focus-within)") {
             Some(_) => self.dismiss_after(id, MESSAGE_LIFETIME),

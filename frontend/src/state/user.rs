@@ -20,7 +20,8 @@ pub(crate) struct CurrentUser {
 }
 
 impl CurrentUser {
-    /// Loads the user, and reloads it when permissions may have changed. It also reloads it when the stream is lost, because browsers don't tell why a connection was refused.
+    /// Loads the user, and reloads it when permissions may have changed. It also reloads it when
+    /// the stream is lost, because browsers don't tell why a connection was refused.
     pub(crate) fn follow(stream: Stream) -> Self {
         let user = Self {
             session: RwSignal::new(None),

@@ -12,7 +12,8 @@ pub(crate) struct MatchingOverview {
 impl TypedView for MatchingOverview {
     type Content = Box<view::Overview>;
 
-    /// Without a query, this is the same view that the sidebar uses, which the server has already computed.
+    /// Without a query, this is the same view that the sidebar uses, which the server has already
+    /// computed.
     fn into_view(self) -> Option<View> {
         Some(match self.query.is_empty() {
             true => View::Overview,

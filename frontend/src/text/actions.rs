@@ -87,7 +87,8 @@ pub fn shortfall(result: &ExecutionResult, excluded: u32) -> Option<String> {
     }
 }
 
-/// The risk that remains after an action has taken a lock or an item from a client. `None` for other actions.
+/// The risk that remains after an action has taken a lock or an item from a client. `None` for
+/// other actions.
 pub fn displaced_client(kind: ActionKind, name: Option<&str>) -> Option<String> {
     let role = match kind {
         ActionKind::Release | ActionKind::Evict => "holder",
@@ -117,7 +118,9 @@ pub fn job_result(kind: ActionKind, count: u32, scope: &str) -> String {
     }
 }
 
-/// Returns the part of a warning that a dialog shows outside its folded details. The details have the whole text. Returns `None` for a warning that is the same for most plans, or only elaborates on another one.
+/// Returns the part of a warning that a dialog shows outside its folded details. The details have
+/// the whole text. Returns `None` for a warning that is the same for most plans, or only elaborates
+/// on another one.
 pub fn risk(code: WarningCode, warning: &str) -> Option<&str> {
     match code {
         WarningCode::AgeResets
@@ -230,7 +233,8 @@ pub fn remedy_title(kind: RemedyKind) -> &'static str {
     }
 }
 
-/// Returns the remedies, the safest first. Asking a holder is safer than stopping it, because it can then finish its work.
+/// Returns the remedies, the safest first. Asking a holder is safer than stopping it, because it
+/// can then finish its work.
 pub fn remedy_order(can_ask: bool) -> Vec<RemedyKind> {
     match can_ask {
         true => vec![RemedyKind::Revoke, RemedyKind::Stop, RemedyKind::Release],

@@ -13,7 +13,8 @@ pub const CHANGES_HINT: &str = "Creations, deletions and writes in the last 10 t
 pub const APPLICATION_PROBLEMS_HINT: &str = "Only faults that show in ZooKeeper can be found";
 pub const LEADER_UNCHECKED: &str = "This application is not checked for a missing leader.";
 
-/// Sums up the list of applications in a sentence. Returns `None` if the list is empty, or if it may be cut off before its last known application.
+/// Sums up the list of applications in a sentence. Returns `None` if the list is empty, or if it
+/// may be cut off before its last known application.
 pub fn application_list_summary(list: &ApplicationList) -> Option<String> {
     let total = u64::from(list.total);
     let known = list.items.iter().filter(|item| item.name.is_some()).count() as u64;
@@ -42,7 +43,8 @@ pub fn application_list_summary(list: &ApplicationList) -> Option<String> {
     })
 }
 
-/// Returns the subtitle of a row: the root path for a known application, and a description of the content for any other subtree.
+/// Returns the subtitle of a row: the root path for a known application, and a description of the
+/// content for any other subtree.
 pub fn application_subtitle(application: &Application) -> String {
     if application.name.is_some() {
         return application.root.to_string();
@@ -60,7 +62,8 @@ pub fn application_subtitle(application: &Application) -> String {
     parts.join(", ")
 }
 
-/// Describes the members and the leader of an application as far as they are known, such as `3 members, led by broker 1.`
+/// Describes the members and the leader of an application as far as they are known, such as
+/// `3 members, led by broker 1.`
 pub fn application_summary(application: &Application) -> String {
     let members = many(application.members.into(), "member", "members");
     let leader = application.leader.as_ref().map(process_name);
@@ -76,7 +79,8 @@ pub fn application_summary(application: &Application) -> String {
     }
 }
 
-/// Returns a short title for an election whose path is mostly boilerplate, as Solr's paths are. `names` are the path segments below the application's root.
+/// Returns a short title for an election whose path is mostly boilerplate, as Solr's paths are.
+/// `names` are the path segments below the application's root.
 pub fn election_title(names: &[&str]) -> Option<String> {
     match names {
         ["overseer_elect", "election"] => Some("Overseer".to_owned()),

@@ -18,7 +18,8 @@ pub const POSSIBLE_STANDBYS: &str =
 pub const UNSEEN_WAITERS: &str =
     "Waits at a lock of one znode cannot be seen, and are not included.";
 
-/// The smallest factor that is reported as a change. A smaller change of an average is mostly chance.
+/// The smallest factor that is reported as a change. A smaller change of an average is mostly
+/// chance.
 const MIN_FACTOR: f64 = 1.3;
 
 /// Formats times as briefly as a chart of `range` allows.
@@ -72,7 +73,8 @@ pub fn share(share: f64) -> String {
     }
 }
 
-/// Returns the factor of a change, such as `↑ 15×` or `↓ 2×`, and whether it is a rise. Returns `None` if the two values hardly differ.
+/// Returns the factor of a change, such as `↑ 15×` or `↓ 2×`, and whether it is a rise. Returns
+/// `None` if the two values hardly differ.
 pub fn change(before: f64, after: f64) -> Option<(String, bool)> {
     let is_rise = after > before;
     let (low, high) = (before.min(after), before.max(after));
@@ -114,7 +116,8 @@ pub fn give_up_share(figures: &TurnFigures) -> Option<f64> {
     Some(figures.gave_up? as f64 / figures.requests?.max(1) as f64)
 }
 
-/// Returns the headline for the page of a slow lock. It can be longer than the one in the table, where the column title supplies the context.
+/// Returns the headline for the page of a slow lock. It can be longer than the one in the table,
+/// where the column title supplies the context.
 pub fn slow_headline(explanation: &WaitExplanation) -> String {
     match explanation.main_code() {
         Some(WaitCauseCode::MainHolder) => format!("{} of the waiting", explanation.headline),
@@ -123,7 +126,8 @@ pub fn slow_headline(explanation: &WaitExplanation) -> String {
     }
 }
 
-/// Returns the sentences below the headline of a slow lock. `waiting` is the average number of waiters over the whole range.
+/// Returns the sentences below the headline of a slow lock. `waiting` is the average number of
+/// waiters over the whole range.
 pub fn slow_sentences(
     explanation: &WaitExplanation,
     waiting: Option<f64>,

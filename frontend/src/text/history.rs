@@ -28,7 +28,8 @@ pub fn full_detail_since(time: &str) -> String {
     format!("Every recorded hold is kept since {time}.")
 }
 
-/// Says what a timeline lacks because it was thinned out. Returns `None` if there are no thinned periods.
+/// Says what a timeline lacks because it was thinned out. Returns `None` if there are no thinned
+/// periods.
 pub fn thinned_periods(
     periods: &[ThinnedPeriod],
     time: impl Fn(Timestamp) -> String,
@@ -43,7 +44,8 @@ pub fn thinned_periods(
     ))
 }
 
-/// Describes the acquisition rate of a family, and what its percentiles cover. `path` is the path that the page is about.
+/// Describes the acquisition rate of a family, and what its percentiles cover. `path` is the path
+/// that the page is about.
 pub fn family_statistics(all: &FamilyStatistics, path: &ZnodePath) -> String {
     if all.recorded_ms == 0 {
         return "No figures are available for this period.".to_owned();
@@ -92,7 +94,8 @@ pub fn history_start(start: Timestamp, now: Timestamp) -> String {
     }
 }
 
-/// Formats a range such as `03:00 – 03:15`. A short range also has seconds, and a long one has the date.
+/// Formats a range such as `03:00 – 03:15`. A short range also has seconds, and a long one has the
+/// date.
 pub fn time_range(range: TimeRange, offset_minutes: i64) -> String {
     let part = match range.span_ms() {
         ..600_000 => 11..19,
@@ -156,7 +159,8 @@ pub fn contender_end(end: ContenderEnd) -> String {
     text.to_owned()
 }
 
-/// Says that a holder lost the lock when its session expired. `others` is the number of earlier holders that lost it the same way.
+/// Says that a holder lost the lock when its session expired. `others` is the number of earlier
+/// holders that lost it the same way.
 pub fn expired_holder(client: &str, time: &str, others: usize) -> String {
     let earlier = match others {
         0 => String::new(),

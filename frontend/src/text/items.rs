@@ -45,7 +45,8 @@ pub fn item_suffix(name: &str) -> String {
     }
 }
 
-/// Formats the time of a change, such as `at 14:21:05`. For a change in a gap of the recording, it gives the earliest and latest possible time.
+/// Formats the time of a change, such as `at 14:21:05`. For a change in a gap of the recording, it
+/// gives the earliest and latest possible time.
 pub fn change_time(
     at: Timestamp,
     bounds: Option<TimeBounds>,
@@ -61,7 +62,8 @@ pub fn change_time(
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ItemStep {
     pub at: Timestamp,
-    /// The earliest and latest possible time, if the step happened in a gap of the recording. They are shown instead of `at`.
+    /// The earliest and latest possible time, if the step happened in a gap of the recording. They
+    /// are shown instead of `at`.
     pub between: Option<TimeBounds>,
     pub label: String,
     pub note: Option<String>,
@@ -134,7 +136,8 @@ pub fn item_consumers(item: &LeftItem) -> Vec<String> {
         .collect()
 }
 
-/// Returns the steps in the life of one item. `znodes` are the znodes that it has had, the oldest first. If there are many, only the first and the last get their own steps.
+/// Returns the steps in the life of one item. `znodes` are the znodes that it has had, the oldest
+/// first. If there are many, only the first and the last get their own steps.
 pub fn item_story(znodes: &[LeftItem]) -> Vec<ItemStep> {
     let mut steps = Vec::new();
 

@@ -34,7 +34,8 @@ pub enum HeadlinePart {
     WaiterCount(String),
 }
 
-/// Returns the headline that says who holds the lock and how many clients wait. `lock` must include its first holders.
+/// Returns the headline that says who holds the lock and how many clients wait. `lock` must include
+/// its first holders.
 pub fn lock_headline(lock: &Lock, blame: &Blame) -> Vec<HeadlinePart> {
     let words = |text: &str| HeadlinePart::Words(text.to_owned());
     // In a shared lock, only some of the contenders behind the holder may be blocked.
@@ -119,7 +120,9 @@ pub fn lock_headline(lock: &Lock, blame: &Blame) -> Vec<HeadlinePart> {
     parts
 }
 
-/// Formats the usual hold time, such as `1.6 s` or `under 0.5 s, estimated`. Returns `None` if it is unknown. It also returns `None` for a lock with shared holds, where the figure only measures how long the first holder stays first.
+/// Formats the usual hold time, such as `1.6 s` or `under 0.5 s, estimated`. Returns `None` if it
+/// is unknown. It also returns `None` for a lock with shared holds, where the figure only measures
+/// how long the first holder stays first.
 pub fn usual_hold(lock: &Lock) -> Option<String> {
     if lock.kind.has_shared_holds() {
         return None;
@@ -131,7 +134,8 @@ pub fn usual_hold(lock: &Lock) -> Option<String> {
     ))
 }
 
-/// Returns the label of the blocker's bar, which compares its hold with the usual hold. Returns `None` unless both were measured.
+/// Returns the label of the blocker's bar, which compares its hold with the usual hold. Returns
+/// `None` unless both were measured.
 pub fn overdue_hold(lock: &Lock, now: Timestamp) -> Option<String> {
     let is_measured = lock.held_seen && !lock.usual_hold_estimated && !lock.kind.has_shared_holds();
     let usual_ms = lock.usual_hold_ms.filter(|_| is_measured)?;
@@ -195,7 +199,8 @@ pub fn lock_words(kind: LockKind) -> LockWords {
     }
 }
 
-/// Says why the path was detected as a lock or as an election. Returns `None` if there is nothing that an operator could correct.
+/// Says why the path was detected as a lock or as an election. Returns `None` if there is nothing
+/// that an operator could correct.
 pub fn kind_reason(lock: &Lock) -> Option<&'static str> {
     Some(match (lock.kind, lock.kind_evidence) {
         (LockKind::Mutex, KindEvidence::Layout) => "Detected as a lock from its znodes.",

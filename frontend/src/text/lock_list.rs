@@ -11,7 +11,8 @@ pub const WAITERS_UNKNOWN_HINT: &str =
 pub const NO_FAMILY_BODY: &str =
     "No lock with this pattern exists. ZooKeeper may have removed their empty directories.";
 
-/// Returns the headline of the list in two parts. The first part is shown in the colour of the problem, and is empty if there is no problem.
+/// Returns the headline of the list in two parts. The first part is shown in the colour of the
+/// problem, and is empty if there is no problem.
 pub fn locks_headline(overview: &Overview) -> (String, String) {
     // Overloaded locks are counted separately, because their waiters come and go every second.
     let overloaded = overview.top_locks.iter().filter(|lock| {

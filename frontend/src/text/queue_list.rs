@@ -9,7 +9,8 @@ use zooscope_protocol::{FindingCode, Queue, QueueKind, QueueState};
 use super::{capitalized, many, queue_kind, queue_state};
 use crate::format::format_rate;
 
-/// The line below the state of a queue. It consists of two texts with a running duration between them.
+/// The line below the state of a queue. It consists of two texts with a running duration between
+/// them.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct QueueRowDetail {
     pub before: String,
@@ -17,7 +18,8 @@ pub struct QueueRowDetail {
     pub after: String,
 }
 
-/// Returns the headline of the list in two parts. The first part is shown in the colour of the problem, and is empty if there is no problem.
+/// Returns the headline of the list in two parts. The first part is shown in the colour of the
+/// problem, and is empty if there is no problem.
 pub fn queues_headline(totals: &QueueTotals) -> (String, String) {
     if totals.with_problem == 0 {
         return (String::new(), "No queue problems detected".to_owned());

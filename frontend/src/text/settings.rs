@@ -26,7 +26,8 @@ fn seconds(value: u32) -> String {
     format_duration_seconds(u64::from(value) * 1_000).replace(' ', "\u{a0}")
 }
 
-/// Returns the highest value seen for a limit, with a sentence that says whether it is still growing. Returns `None` without a usable measurement.
+/// Returns the highest value seen for a limit, with a sentence that says whether it is still
+/// growing. Returns `None` without a usable measurement.
 pub fn highest_seen(seen: SeenValue) -> Option<(u32, String)> {
     let highest = seen.present.max(seen.earlier).filter(|value| *value > 0)?;
 
@@ -41,7 +42,8 @@ pub fn highest_seen(seen: SeenValue) -> Option<(u32, String)> {
     Some((highest, sentence))
 }
 
-/// Says how many past incidents the entered limits would have prevented. `stated` returns each limit in seconds. Returns `None` if there are no incidents to compare with.
+/// Says how many past incidents the entered limits would have prevented. `stated` returns each
+/// limit in seconds. Returns `None` if there are no incidents to compare with.
 pub fn spared_incidents(
     incidents: &[PastIncident],
     stated: impl Fn(Limit) -> Option<u32>,

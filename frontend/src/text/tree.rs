@@ -6,7 +6,8 @@ use zooscope_protocol::tree::znode::{ChildMark, ChildRole, RecipeState};
 use crate::format::{format_number, identity_name, short_session};
 use crate::text::lock_kind;
 
-/// Describes the state of a lock or queue as `free`, `held`, `19 waiting` or `174 items`. For an election, a barrier or a group it gives only the kind, because waiting is normal there.
+/// Describes the state of a lock or queue as `free`, `held`, `19 waiting` or `174 items`. For an
+/// election, a barrier or a group it gives only the kind, because waiting is normal there.
 pub fn recipe_state(state: RecipeState) -> String {
     match state {
         RecipeState::Queue { depth } => super::many(depth.into(), "item", "items"),
@@ -23,7 +24,8 @@ pub fn recipe_state(state: RecipeState) -> String {
     }
 }
 
-/// Describes the role of a child, such as `worker-b holds`, `worker-c waits`, `next` or `taken by worker-a`.
+/// Describes the role of a child, such as `worker-b holds`, `worker-c waits`, `next` or
+/// `taken by worker-a`.
 pub fn child_mark(mark: &ChildMark) -> String {
     let client = identity_name(mark.client.as_deref()).map(|name| shortened(&name));
     let client = client.or_else(|| mark.session.map(short_session));
@@ -52,7 +54,8 @@ pub fn mark_tooltip(mark: &ChildMark) -> Option<String> {
     }
 }
 
-/// Shortens the name of a client, to leave room for the name of the znode. The middle is removed, because the names of pods and hosts differ at their end.
+/// Shortens the name of a client, to leave room for the name of the znode. The middle is removed,
+/// because the names of pods and hosts differ at their end.
 fn shortened(name: &str) -> String {
     const KEPT_CHARS: usize = 8;
 
@@ -66,7 +69,8 @@ fn shortened(name: &str) -> String {
     start.chain(['…']).chain(end).collect()
 }
 
-/// Formats the age of a visit in one unit and without seconds, so that the list of recent paths does not change all the time.
+/// Formats the age of a visit in one unit and without seconds, so that the list of recent paths
+/// does not change all the time.
 pub fn visit_age(millis: i64) -> String {
     match millis / 60_000 {
         ..=0 => "just now".to_owned(),
@@ -91,7 +95,8 @@ pub const INSIDE_LEFT_OUT_BODY: &str =
 pub const WAS_LEFT_OUT_BODY: &str = "At this time, the path was in a subtree that the console did not read. The lock may have been held.";
 pub const LEFT_OUT_HINT: &str = "To see these znodes, remove the pattern in the settings of the cluster, or from `leave_out` in the configuration.";
 
-/// Returns the title for children that are left out. `children` is `None` if their number is unknown.
+/// Returns the title for children that are left out. `children` is `None` if their number is
+/// unknown.
 pub fn left_out_title(children: Option<u32>) -> String {
     match children {
         Some(count @ 1..) => format!(

@@ -140,7 +140,8 @@ pub const DECLARED_KINDS: [(Option<DeclaredKind>, &str, &str); 10] = [
         "Priority queue",
     ),
 ];
-/// The number of entries at the start of [`DECLARED_KINDS`] for which the user need not give the names of members.
+/// The number of entries at the start of [`DECLARED_KINDS`] for which the user need not give the
+/// names of members.
 pub const SIMPLE_KINDS: usize = 5;
 
 /// The decoders for client names, each with its value in the form and its label.

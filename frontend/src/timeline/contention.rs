@@ -29,7 +29,8 @@ pub const HEAT_LEVELS: [HeatLevel; 4] = [
     HeatLevel { class: "heat-4", label: "16+", from: 15.5 },
 ];
 
-/// Returns the part of the `requested` range that a map shows. If only the last few moments are not recorded yet, the axis ends with the recorded columns.
+/// Returns the part of the `requested` range that a map shows. If only the last few moments are not
+/// recorded yet, the axis ends with the recorded columns.
 pub fn map_axis(map: &ContentionMap, requested: TimeRange) -> TimeRange {
     let recorded = map.recorded_ms.iter().rposition(|millis| *millis > 0);
     let end = recorded.map(|last| Timestamp(map.from.0 + (last as i64 + 1) * map.column_ms as i64));
@@ -47,7 +48,8 @@ pub fn average_waiters(map: &ContentionMap, blocked_ms: &[u64]) -> Steps {
     per_recorded_time(map, blocked_ms, 1, 1.0)
 }
 
-/// Returns the average number of waiters at all locks in each column. Like the live number of waiters, it includes the waiters at possible elections.
+/// Returns the average number of waiters at all locks in each column. Like the live number of
+/// waiters, it includes the waiters at possible elections.
 pub fn all_waiters(map: &ContentionMap) -> Steps {
     let mut blocked_ms = map.total.clone();
     for row in &map.possible_elections {
@@ -58,7 +60,8 @@ pub fn all_waiters(map: &ContentionMap) -> Steps {
     average_waiters(map, &blocked_ms)
 }
 
-/// Returns the acquisitions per second. Each value is averaged over several seconds, because the count in a short column is mostly chance.
+/// Returns the acquisitions per second. Each value is averaged over several seconds, because the
+/// count in a short column is mostly chance.
 pub fn acquisition_rates(map: &ContentionMap, acquisitions: &[u64]) -> Steps {
     const MIN_WINDOW_MS: u64 = 5_000;
     const WINDOWS_PER_MAP: u64 = 40;
@@ -67,7 +70,8 @@ pub fn acquisition_rates(map: &ContentionMap, acquisitions: &[u64]) -> Steps {
     per_recorded_time(map, acquisitions, window_ms, 1_000.0)
 }
 
-/// Returns the acquisitions per second just before `at`, averaged over the same window as a live rate. Returns `None` if the columns are wider than that window.
+/// Returns the acquisitions per second just before `at`, averaged over the same window as a live
+/// rate. Returns `None` if the columns are wider than that window.
 pub fn acquisition_rate_at(
     map: &ContentionMap,
     acquisitions: &[u64],
@@ -84,7 +88,8 @@ pub fn acquisition_rate_at(
 
 /// Converts the `sums` of the columns to values per `unit_ms` of recorded time.
 ///
-/// A column with less than `window_ms` of recorded time is averaged with its neighbours, the earlier ones first. The average never reaches across an unrecorded column.
+/// A column with less than `window_ms` of recorded time is averaged with its neighbours, the
+/// earlier ones first. The average never reaches across an unrecorded column.
 fn per_recorded_time(map: &ContentionMap, sums: &[u64], window_ms: u64, unit_ms: f64) -> Steps {
     let recorded = |column: usize| {
         let millis = *map.recorded_ms.get(column).filter(|millis| **millis > 0)?;
@@ -110,7 +115,8 @@ fn per_recorded_time(map: &ContentionMap, sums: &[u64], window_ms: u64, unit_ms:
     Steps::of_columns(map.from, map.column_ms, &values)
 }
 
-/// Returns the bars of one row, whose height and colour both show the number of waiters. `highest` is the maximum of all rows, because they share one linear scale.
+/// Returns the bars of one row, whose height and colour both show the number of waiters. `highest`
+/// is the maximum of all rows, because they share one linear scale.
 pub fn heat_shapes(waiters: &Steps, range: TimeRange, highest: f64) -> Vec<Shape> {
     let class_of = |waiters: f64| {
         let level = HEAT_LEVELS.iter().rfind(|level| waiters >= level.from);

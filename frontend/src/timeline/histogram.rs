@@ -28,7 +28,8 @@ pub struct HistogramScale {
 }
 
 impl HistogramScale {
-    /// Creates a scale from 0.1 s to one minute. It is extended to include all buckets that are not empty, and the longest mark.
+    /// Creates a scale from 0.1 s to one minute. It is extended to include all buckets that are not
+    /// empty, and the longest mark.
     pub fn new(counts: &[u32], longest_mark_ms: u64) -> Self {
         const MARGIN: usize = 3;
 
@@ -82,7 +83,8 @@ impl HistogramScale {
         format!("{path}V{HEIGHT}")
     }
 
-    /// Returns one SVG path with all bars. Bars have a minimum height, so that a single duration among many stays visible.
+    /// Returns one SVG path with all bars. Bars have a minimum height, so that a single duration
+    /// among many stays visible.
     pub fn bars(self, counts: &[u32]) -> String {
         const MIN_HEIGHT: f64 = 0.8;
 

@@ -1,4 +1,5 @@
-//! Builds one lane for each client of a lock. The current holders and waiters come from the stream, and everything before them from the recording.
+//! Builds one lane for each client of a lock. The current holders and waiters come from the stream,
+//! and everything before them from the recording.
 
 use std::collections::HashMap;
 
@@ -16,7 +17,8 @@ const MAX_AUTO_SPAN_MS: i64 = 7 * DAY_MS;
 /// How much time before a long hold is included, to show how the lock worked until then.
 const CONTEXT_MS: i64 = 10 * 60_000;
 
-/// The name of a client, and a number that tells apart the members with that name, such as the threads of one process.
+/// The name of a client, and a number that tells apart the members with that name, such as the
+/// threads of one process.
 pub type LaneKey = (String, usize);
 
 /// The row of one client in the timeline. Its spans have all ended, and are sorted by their start.
@@ -32,7 +34,8 @@ pub struct Lane {
     /// The waits that reached the threshold for a long wait.
     pub long_waits: Vec<Span>,
     pub holds: Vec<Span>,
-    /// The unusually long holds during which another client's wait reached the threshold for a long wait.
+    /// The unusually long holds during which another client's wait reached the threshold for a long
+    /// wait.
     pub long_holds: Vec<Span>,
     /// The moments at which the client gave up a wait, each as a span of zero length.
     pub failed_attempts: Vec<Span>,
@@ -44,9 +47,11 @@ pub struct Place {
     pub member: Member,
     /// The position among the holders, or among the waiters, from 0.
     pub index: usize,
-    /// The start of the hold or the wait. If the acquisition was not seen, it is the creation of the znode.
+    /// The start of the hold or the wait. If the acquisition was not seen, it is the creation of
+    /// the znode.
     pub since: Timestamp,
-    /// Whether `since` is from the recording. The lock itself only knows when its first holder acquired it.
+    /// Whether `since` is from the recording. The lock itself only knows when its first holder
+    /// acquired it.
     pub is_acquisition_recorded: bool,
     /// The lane of the member that this client waits for.
     pub waits_for: Option<LaneKey>,
@@ -78,7 +83,8 @@ fn places(line: &LockDetail) -> impl Iterator<Item = (&Member, usize, Timestamp)
     holders.chain(waiters.map(|(index, waiter)| (waiter, index, waiter.created)))
 }
 
-/// Returns the automatic range: the last five minutes, or more if that is needed to show the current holds and waits from their start. The empty time before `recorded_since` is cut off.
+/// Returns the automatic range: the last five minutes, or more if that is needed to show the
+/// current holds and waits from their start. The empty time before `recorded_since` is cut off.
 pub fn auto_range(
     line: &LockDetail,
     recorded_since: Option<Timestamp>,
@@ -88,7 +94,8 @@ pub fn auto_range(
     range_since(oldest, recorded_since, now)
 }
 
-/// Returns the last five minutes, or a longer range if that is needed to show `oldest` and some time before it.
+/// Returns the last five minutes, or a longer range if that is needed to show `oldest` and some
+/// time before it.
 pub fn range_since(
     oldest: Option<Timestamp>,
     recorded_since: Option<Timestamp>,
@@ -108,7 +115,8 @@ pub fn range_since(
     TimeRange::ending_at(now, span.max(recorded.span_ms()))
 }
 
-/// Returns a short range after a recent action, so that the time since the action fills half of the chart. Returns `None` if there is no such action, or once the usual range shows as much.
+/// Returns a short range after a recent action, so that the time since the action fills half of the
+/// chart. Returns `None` if there is no such action, or once the usual range shows as much.
 pub fn range_after_action(acted_at: Option<Timestamp>, now: Timestamp) -> Option<TimeRange> {
     const MIN_SPAN_MS: i64 = 20_000;
     /// How far a new mark may be ahead of the page's clock, which ticks only once a second.
@@ -131,7 +139,9 @@ pub struct LaneSources<'a> {
     pub now: Timestamp,
 }
 
-/// Builds the lanes. The current holders and waiters come first, in their order. They are followed by former blockers, then by the clients that those blocked, and then by the rest, sorted by name.
+/// Builds the lanes. The current holders and waiters come first, in their order. They are followed
+/// by former blockers, then by the clients that those blocked, and then by the rest, sorted by
+/// name.
 pub fn lanes(sources: LaneSources<'_>) -> Vec<Lane> {
     let mut lanes = sources.line.map(present_lanes).unwrap_or_default();
     let present = lanes.len();
@@ -217,7 +227,9 @@ impl LaneIndex {
         index
     }
 
-    /// Returns the index of a contender's lane, and adds a lane if the client is new. The session is looked up before the name, because the recording may not know the address after which a client is named.
+    /// Returns the index of a contender's lane, and adds a lane if the client is new. The session
+    /// is looked up before the name, because the recording may not know the address after which a
+    /// client is named.
     fn row_of(&mut self, contender: &RecordedContender, lanes: &mut Vec<Lane>) -> usize {
         let session = contender
             .session
@@ -266,7 +278,8 @@ fn add_recording(lanes: &mut Vec<Lane>, timeline: &LockTimeline, sources: LaneSo
             place.is_acquisition_recorded = true;
         }
 
-        // The stream is ahead of the recording, so the stream decides where the bar of the current hold or wait begins.
+        // The stream is ahead of the recording, so the stream decides where the bar of the current
+        // hold or wait begins.
         let present = lane.place.as_ref().filter(|_| present_row.is_some());
         let end = present.map_or_else(|| limits.end(contender), |place| place.since);
         let is_present = present.is_some();
@@ -303,9 +316,11 @@ fn add_recording(lanes: &mut Vec<Lane>, timeline: &LockTimeline, sources: LaneSo
     }
 }
 
-/// Whether a waiter gave up, which means that it left while the holders stayed. A waiter that left together with a holder does not count, because it may have held the lock briefly.
+/// Whether a waiter gave up, which means that it left while the holders stayed. A waiter that left
+/// together with a holder does not count, because it may have held the lock briefly.
 fn has_given_up(waiter: &RecordedContender, timeline: &LockTimeline, kind: LockKind) -> bool {
-    /// The shortest wait for a lease that can count as giving up. A client that gets a lease at once also looks like a waiter for a moment.
+    /// The shortest wait for a lease that can count as giving up. A client that gets a lease at
+    /// once also looks like a waiter for a moment.
     const MIN_LEASE_WAIT_MS: u64 = 500;
 
     let Some(left) = waiter.ended.filter(|_| waiter.ended_between.is_none()) else {
@@ -337,7 +352,8 @@ fn has_given_up(waiter: &RecordedContender, timeline: &LockTimeline, kind: LockK
 
 /// Decides where recorded spans end, and which are too long.
 struct Limits {
-    /// The time after which nothing is known about a contender, unless it is a current holder or waiter.
+    /// The time after which nothing is known about a contender, unless it is a current holder or
+    /// waiter.
     known_until: Timestamp,
     /// The time at which the current holder acquired the lock, if that holder excludes all others.
     taken_over: Option<Timestamp>,
@@ -395,12 +411,14 @@ impl Limits {
     }
 }
 
-/// Whether this kind of lock has holds. The members of a group or a barrier are only present, and acquire nothing.
+/// Whether this kind of lock has holds. The members of a group or a barrier are only present, and
+/// acquire nothing.
 pub fn has_holds(kind: LockKind) -> bool {
     !matches!(kind, LockKind::Group | LockKind::Barrier)
 }
 
-/// Whether the lock's contenders are known to take turns, unlike the standbys of an election or the members of a group.
+/// Whether the lock's contenders are known to take turns, unlike the standbys of an election or the
+/// members of a group.
 fn has_waiters(lock: &Lock) -> bool {
     let takes_turns = matches!(
         lock.kind,
@@ -409,7 +427,9 @@ fn has_waiters(lock: &Lock) -> bool {
     takes_turns && lock.kind_evidence != KindEvidence::Missing
 }
 
-/// Whether the lock changes hands so quickly that its lanes would jump around if they were sorted by the current line. It returns `false` for a long list, which must follow the line anyway to keep the holder in view.
+/// Whether the lock changes hands so quickly that its lanes would jump around if they were sorted
+/// by the current line. It returns `false` for a long list, which must follow the line anyway to
+/// keep the holder in view.
 pub fn is_line_fleeting(lock: &Lock, lane_count: usize, now: Timestamp) -> bool {
     const SHORT_HOLD_MS: u64 = 3_000;
     const VISIBLE_LANES: usize = 8;
@@ -429,7 +449,8 @@ pub fn is_line_fleeting(lock: &Lock, lane_count: usize, now: Timestamp) -> bool 
         && lane_count <= VISIBLE_LANES
 }
 
-/// Returns the lane that best matches a client. Several lanes can match, because clients can share a session or a name.
+/// Returns the lane that best matches a client. Several lanes can match, because clients can share
+/// a session or a name.
 pub fn lane_of_client(lanes: &[Lane], name: &str, session: Option<SessionId>) -> Option<LaneKey> {
     let likeness = |lane: &&Lane| {
         (

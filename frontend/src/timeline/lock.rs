@@ -1,4 +1,5 @@
-//! Computes figures from the recorded timeline of a lock. A contender that still exists is treated as if it ended at `now`.
+//! Computes figures from the recorded timeline of a lock. A contender that still exists is treated
+//! as if it ended at `now`.
 
 use std::cmp::Reverse;
 
@@ -19,7 +20,8 @@ pub struct WorstHold {
     pub span: Span,
     pub waiters: usize,
     pub is_over: bool,
-    /// Whether the hold may be longer than `span`, because the console did not see its start or its end.
+    /// Whether the hold may be longer than `span`, because the console did not see its start or its
+    /// end.
     pub is_lower_bound: bool,
     pub end: Option<ContenderEnd>,
     pub ended_between: Option<TimeBounds>,
@@ -41,7 +43,8 @@ pub struct LockMoment {
     pub is_lower_bound: bool,
     pub waiters: usize,
     pub longest_wait_ms: u64,
-    /// Whether holders and waiters may be missing, because the timeline leaves out the shortest ones.
+    /// Whether holders and waiters may be missing, because the timeline leaves out the shortest
+    /// ones.
     pub is_partial: bool,
 }
 
@@ -64,7 +67,8 @@ fn overlap((start, end): Span, (other_start, other_end): Span) -> u64 {
     length((start.max(other_start), end.min(other_end)))
 }
 
-/// Removes what happened after `moment`. This is needed because the recording returns each contender in full, even if it outlasts the requested range.
+/// Removes what happened after `moment`. This is needed because the recording returns each
+/// contender in full, even if it outlasts the requested range.
 pub fn clip_at(timeline: &mut LockTimeline, moment: Timestamp) {
     timeline
         .contenders
@@ -81,7 +85,8 @@ pub fn clip_at(timeline: &mut LockTimeline, moment: Timestamp) {
     }
 }
 
-/// Returns each time at which a user of the console took the lock from a holder, with that holder's name, the oldest first.
+/// Returns each time at which a user of the console took the lock from a holder, with that holder's
+/// name, the oldest first.
 pub fn forced_releases(timeline: &LockTimeline, range: TimeRange) -> Vec<(Timestamp, String)> {
     let release = |contender: &RecordedContender| {
         let is_forced =
@@ -131,7 +136,8 @@ pub fn worst_hold(timeline: &LockTimeline, now: Timestamp) -> Option<WorstHold> 
     })
 }
 
-/// Returns the state of the lock at the time `at`, or `None` if that time is in a gap of the recording.
+/// Returns the state of the lock at the time `at`, or `None` if that time is in a gap of the
+/// recording.
 pub fn lock_at(timeline: &LockTimeline, at: Timestamp) -> Option<LockMoment> {
     let in_gap = timeline
         .gaps
@@ -171,7 +177,8 @@ pub fn lock_at(timeline: &LockTimeline, at: Timestamp) -> Option<LockMoment> {
 
 /// The midpoint of the longest peak of waiters. `None` if no client waited.
 pub fn busiest_moment(timeline: &LockTimeline, now: Timestamp) -> Option<Timestamp> {
-    /// The start or the end of a wait. Changes sort by time, and at the same time an end comes before a start.
+    /// The start or the end of a wait. Changes sort by time, and at the same time an end comes
+    /// before a start.
     #[derive(PartialEq, Eq, PartialOrd, Ord)]
     struct Change {
         at: Timestamp,
@@ -246,7 +253,8 @@ pub(super) mod tests {
         }
     }
 
-    /// Builds a timeline in which ann holds the lock from 100 to 700, bob waits from 200, and cid waits from 300.
+    /// Builds a timeline in which ann holds the lock from 100 to 700, bob waits from 200, and cid
+    /// waits from 300.
     pub(in crate::timeline) fn timeline() -> LockTimeline {
         LockTimeline {
             is_queue: false,

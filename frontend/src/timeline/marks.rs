@@ -24,7 +24,9 @@ pub fn mark_shapes(range: TimeRange, marks: &[EnsembleMark]) -> Vec<Shape> {
     marks.iter().filter(is_visible).map(shape).collect()
 }
 
-/// Assigns each label to a line of text so that no labels overlap. A label gets `None` if there is no room for it. Each label is given by its left and right edge, and earlier labels take precedence.
+/// Assigns each label to a line of text so that no labels overlap. A label gets `None` if there is
+/// no room for it. Each label is given by its left and right edge, and earlier labels take
+/// precedence.
 pub fn label_lines(labels: &[(f64, f64)], line_count: usize) -> Vec<Option<usize>> {
     let mut lines: Vec<Option<usize>> = Vec::new();
 

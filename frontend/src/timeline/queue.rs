@@ -29,11 +29,13 @@ pub struct ConsumerLane {
     pub last_end: Option<(Timestamp, ContenderEnd)>,
     /// The earliest and latest possible time of `last_end`, if it was in a gap of the recording.
     pub last_end_between: Option<TimeBounds>,
-    /// The number of claims that ended in the last minute of the range, or `None` if some may be missing.
+    /// The number of claims that ended in the last minute of the range, or `None` if some may be
+    /// missing.
     pub per_minute: Option<f64>,
 }
 
-/// The data from which the consumers' lanes are built. The current claims come from the stream, and earlier ones from the recording.
+/// The data from which the consumers' lanes are built. The current claims come from the stream, and
+/// earlier ones from the recording.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct ConsumerSources<'a> {
     /// The current claims, the oldest first.
@@ -46,7 +48,8 @@ pub struct ConsumerSources<'a> {
     pub recorded_since: Timestamp,
 }
 
-/// Builds one lane for each consumer. Stuck consumers come first, then those that were stuck earlier, then the others by name.
+/// Builds one lane for each consumer. Stuck consumers come first, then those that were stuck
+/// earlier, then the others by name.
 pub fn consumer_lanes(sources: ConsumerSources<'_>) -> Vec<ConsumerLane> {
     let mut lanes = HashMap::new();
     if let Some(timeline) = sources.timeline {
@@ -134,7 +137,8 @@ fn add_recorded_claims(
     }
 }
 
-/// Returns the period over which rates are measured: the last minute, or the part of it since the last gap. Returns `None` if that period is too short, or if some of its claims are missing.
+/// Returns the period over which rates are measured: the last minute, or the part of it since the
+/// last gap. Returns `None` if that period is too short, or if some of its claims are missing.
 fn rate_window(timeline: &LockTimeline, recorded_since: Timestamp) -> Option<TimeRange> {
     const MIN_WINDOW_MS: u64 = 10_000;
 
@@ -183,7 +187,8 @@ impl WaitScale {
         (self.top - decades(millis)) / (self.top - self.bottom)
     }
 
-    /// Returns the labels of the scale, each with its distance from the top as a share of the height.
+    /// Returns the labels of the scale, each with its distance from the top as a share of the
+    /// height.
     pub fn labels(self) -> Vec<(f64, &'static str)> {
         let labels = WAIT_LABELS
             .iter()
@@ -193,7 +198,8 @@ impl WaitScale {
             .collect()
     }
 
-    /// Returns the SVG shapes of the dots. Each dot is a very short line with round ends, so that it stays round in a stretched chart.
+    /// Returns the SVG shapes of the dots. Each dot is a very short line with round ends, so that
+    /// it stays round in a stretched chart.
     pub fn shapes(self, range: TimeRange, dots: &[ItemDot]) -> Vec<Shape> {
         let mut plain = String::new();
         let mut chains: BTreeMap<u64, Vec<String>> = BTreeMap::new();
@@ -223,7 +229,8 @@ fn decades(millis: u64) -> f64 {
     (millis.max(1) as f64).log10()
 }
 
-/// Returns the chain of returns that a poison item continues. That is the chain with a znode that left at about the time when the item was `added`. Returns `None` unless exactly one chain fits.
+/// Returns the chain of returns that a poison item continues. That is the chain with a znode that
+/// left at about the time when the item was `added`. Returns `None` unless exactly one chain fits.
 pub fn continued_chain(dots: &[ItemDot], added: Timestamp) -> Option<u64> {
     const MAX_DISTANCE_MS: u64 = 2_000;
 

@@ -47,7 +47,8 @@ impl TimeRange {
         }
     }
 
-    /// Returns the range between two moments, which may be given in either order. The range is at least two seconds long.
+    /// Returns the range between two moments, which may be given in either order. The range is at
+    /// least two seconds long.
     pub fn between(one: Timestamp, other: Timestamp) -> Self {
         let span = one.0.saturating_sub(other.0).saturating_abs();
         Self::ending_at(one.max(other), span.clamp(MIN_SPAN_MS, MAX_SPAN_MS))
@@ -76,7 +77,8 @@ impl TimeRange {
         Self::ending_at(Timestamp(at.0 + span_ms / 2).min(now), span_ms)
     }
 
-    /// Returns a range that contains `at`. It prefers the range that ends now, then the previous range `before`, and otherwise centres a range on `at`.
+    /// Returns a range that contains `at`. It prefers the range that ends now, then the previous
+    /// range `before`, and otherwise centres a range on `at`.
     pub fn following(before: Option<&Self>, at: Timestamp, span_ms: i64, now: Timestamp) -> Self {
         let latest = Self::ending_at(now, span_ms);
         if latest.from <= at {
@@ -89,7 +91,8 @@ impl TimeRange {
             .unwrap_or_else(|| Self::around(at, span_ms, now))
     }
 
-    /// Cuts off the time before the `start` of the recording. A range that ends before that start is not changed.
+    /// Cuts off the time before the `start` of the recording. A range that ends before that start
+    /// is not changed.
     pub fn fitted(self, start: Option<Timestamp>) -> Self {
         let Some(start) = start.filter(|start| *start <= self.to) else {
             return self;
@@ -135,7 +138,8 @@ impl TimeRange {
         Self::ending_at(Timestamp(self.to.0 + distance), self.span_ms())
     }
 
-    /// Returns the position and the label of at most `count` ticks, which fall on round local times.
+    /// Returns the position and the label of at most `count` ticks, which fall on round local
+    /// times.
     pub fn ticks(self, count: i64, offset_minutes: i64) -> Vec<(f64, String)> {
         let is_wide = |interval: &i64| self.span_ms() / *interval < count;
         let interval = INTERVALS_MS

@@ -7,7 +7,8 @@ use zooscope_protocol::Timestamp;
 use crate::timeline::shapes::HEIGHT;
 use crate::timeline::{CHART_WIDTH, TimeRange};
 
-/// A step function over time. Each value applies from its own time until the time of the next. `None` is an unknown value, and the time before the first value is unknown too.
+/// A step function over time. Each value applies from its own time until the time of the next.
+/// `None` is an unknown value, and the time before the first value is unknown too.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Steps(pub Vec<(Timestamp, Option<f64>)>);
 
@@ -71,7 +72,8 @@ impl Steps {
         unknown
     }
 
-    /// Returns the line and the area below it, on a scale from 0 to `top`. Both are interrupted where values are unknown.
+    /// Returns the line and the area below it, on a scale from 0 to `top`. Both are interrupted
+    /// where values are unknown.
     pub fn paths(&self, range: TimeRange, top: f64) -> StepPaths {
         let mut paths = StepPaths::default();
 
@@ -108,7 +110,8 @@ impl Steps {
     }
 }
 
-/// Returns the upper end of a scale that has room for `highest`. Half of it is a whole number, so that the label in the middle is round too.
+/// Returns the upper end of a scale that has room for `highest`. Half of it is a whole number, so
+/// that the label in the middle is round too.
 pub fn scale_top(highest: f64) -> f64 {
     let power = 10_f64.powi(highest.max(1.0).log10() as i32);
     let mut tops = [2.0, 4.0, 6.0, 10.0]

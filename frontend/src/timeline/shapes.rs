@@ -70,7 +70,8 @@ pub fn bars(range: TimeRange, spans: &[Span]) -> String {
     path
 }
 
-/// Returns one SVG path with all columns. Each column is given by its left and right edge, and a height from 0 to 1.
+/// Returns one SVG path with all columns. Each column is given by its left and right edge, and a
+/// height from 0 to 1.
 pub fn columns(columns: impl Iterator<Item = ((f64, f64), f64)>) -> String {
     let mut path = String::new();
     for (sides, height) in columns {
@@ -112,7 +113,8 @@ pub fn thinned_shape(range: TimeRange, periods: &[ThinnedPeriod]) -> Shape {
     ("thinned", visible.map(frame).collect())
 }
 
-/// Returns the shape that covers the ends of a range whose data is not loaded yet. A thin strip at the right end is normal, so it is not covered.
+/// Returns the shape that covers the ends of a range whose data is not loaded yet. A thin strip at
+/// the right end is normal, so it is not covered.
 pub fn unloaded_shape(range: TimeRange, loaded: TimeRange) -> Shape {
     const MIN_WIDTH: f64 = 25.0;
 

@@ -8,22 +8,26 @@ use zooscope_protocol::history::{LockThroughput, RecordingGap};
 use crate::timeline::shapes::HEIGHT;
 use crate::timeline::{Shape, Span, TimeRange, scale_top, without_gaps};
 
-/// The window of the average. It is the same as for the live rate of a lock, so that the chart's line ends at that figure.
+/// The window of the average. It is the same as for the live rate of a lock, so that the chart's
+/// line ends at that figure.
 pub const RATE_WINDOW_MS: u64 = 30_000;
 
-/// How long the console needs to catch up after a gap. Changes that it finds in that time get timestamps that are too late.
+/// How long the console needs to catch up after a gap. Changes that it finds in that time get
+/// timestamps that are too late.
 const CATCH_UP_MS: u64 = 2_000;
 
 /// The acquisitions per minute over time, as a trailing average.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Throughput {
     pub window_ms: u64,
-    /// For each column, its recorded part and the rate at the end of that part. An entry is `None` if nothing of the column is recorded.
+    /// For each column, its recorded part and the rate at the end of that part. An entry is `None`
+    /// if nothing of the column is recorded.
     columns: Vec<Option<(Span, f64)>>,
 }
 
 impl Throughput {
-    /// Computes the rates. Only time that is within `known` and outside the `gaps` counts. Columns after the last one in `counts` have no acquisitions.
+    /// Computes the rates. Only time that is within `known` and outside the `gaps` counts. Columns
+    /// after the last one in `counts` have no acquisitions.
     pub fn new(counts: &LockThroughput, known: Span, gaps: &[RecordingGap]) -> Self {
         const MAX_COLUMNS: u64 = 1_000;
 
@@ -68,7 +72,8 @@ impl Throughput {
         let column = |(last, parts): (usize, &Vec<Span>)| {
             let span = (parts.first()?.0, parts.last()?.1);
 
-            // At the beginning of the chart, the window extends forwards instead, because an average over a few seconds would only show noise.
+            // At the beginning of the chart, the window extends forwards instead, because an
+            // average over a few seconds would only show noise.
             let first = (last + 1).saturating_sub(window);
             let length = (last + 1 - first).max(window / 3);
             let averaged = samples.iter().skip(first).take(length).flatten();
@@ -113,7 +118,8 @@ impl Throughput {
         scale_top(rates.fold(0.0, f64::max))
     }
 
-    /// Returns the area and the line of the chart, on a scale from zero. Both are interrupted where nothing is recorded.
+    /// Returns the area and the line of the chart, on a scale from zero. Both are interrupted where
+    /// nothing is recorded.
     pub fn shapes(&self, range: TimeRange) -> Vec<Shape> {
         let top = self.top();
         let y = |rate: f64| HEIGHT * (1.0 - rate / top);
@@ -145,7 +151,8 @@ impl Throughput {
     }
 }
 
-/// Returns a marker for each column that has failed attempts too short to be recorded individually. A marker is a span of zero length in the middle of its column.
+/// Returns a marker for each column that has failed attempts too short to be recorded individually.
+/// A marker is a span of zero length in the middle of its column.
 pub fn unrecorded_failures(counts: &LockThroughput) -> Vec<Span> {
     let middle = |(column, _): (u64, _)| {
         let offset = column * counts.column_ms + counts.column_ms / 2;

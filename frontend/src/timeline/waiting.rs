@@ -87,11 +87,13 @@ pub fn bar_averages(chart: &WaitingChart, millis: &[u64]) -> Steps {
     Steps::of_columns(chart.from, chart.bar_ms, &Vec::from_iter(averages))
 }
 
-/// Returns the averages over groups of three bars, because single bars would be too noisy for a small chart.
+/// Returns the averages over groups of three bars, because single bars would be too noisy for a
+/// small chart.
 pub fn coarse_averages(chart: &WaitingChart, millis: &[u64]) -> Steps {
     const BARS: usize = 3;
 
-    // The groups begin at multiples of their width, so that they keep their values while the range moves.
+    // The groups begin at multiples of their width, so that they keep their values while the range
+    // moves.
     let lead = (chart.from.0 / chart.bar_ms.max(1) as i64).rem_euclid(BARS as i64) as usize;
     let starts = (0..lead + millis.len()).step_by(BARS);
     let averages = starts.map(|start| {
@@ -103,9 +105,11 @@ pub fn coarse_averages(chart: &WaitingChart, millis: &[u64]) -> Steps {
     Steps::of_columns(from, chart.bar_ms * BARS as u64, &Vec::from_iter(averages))
 }
 
-/// Returns the upper end of the scale. It can be a fraction, because most locks have less than one waiter on average.
+/// Returns the upper end of the scale. It can be a fraction, because most locks have less than one
+/// waiter on average.
 pub fn waiting_top(chart: &WaitingChart, millis: &[u64]) -> f64 {
-    // A bar that has just begun is ignored, because its value is mostly chance and would make the scale jump.
+    // A bar that has just begun is ignored, because its value is mostly chance and would make the
+    // scale jump.
     let is_young = millis.len() > 1 && chart.recorded_ms.last() < Some(&(chart.bar_ms / 2));
     let settled = &millis[..millis.len() - usize::from(is_young)];
     let highest = bar_averages(chart, settled).highest().unwrap_or_default();
@@ -113,7 +117,8 @@ pub fn waiting_top(chart: &WaitingChart, millis: &[u64]) -> f64 {
         return 2.0;
     }
 
-    // From an average of one waiter upwards, the scale can use finer steps and still have a round number in the middle.
+    // From an average of one waiter upwards, the scale can use finer steps and still have a round
+    // number in the middle.
     let top = scale_top(highest * 100.0) / 100.0;
     let power = 10_f64.powi(highest.log10() as i32);
     let mut finer = [1.2, 1.6, 3.0, 8.0].into_iter().map(|it| it * power);
@@ -155,7 +160,8 @@ pub fn stacked_shapes(chart: &WaitingChart, layers: &[Layer], top: f64) -> Vec<S
     shapes.collect()
 }
 
-/// Returns an SVG path with one bar for each value above zero. Bars have a minimum height, so that even the smallest is visible.
+/// Returns an SVG path with one bar for each value above zero. Bars have a minimum height, so that
+/// even the smallest is visible.
 pub fn value_bars(values: &[u64], top: u64) -> String {
     const MIN_HEIGHT: f64 = 1.0;
 

@@ -5,7 +5,8 @@ use zooscope_protocol::finding::HarmLevel;
 use zooscope_protocol::history::problem::CycleWait;
 use zooscope_protocol::stream::view::{WaitEdge, WaitGraph, WaitNode};
 
-/// Builds the wait graph of a deadlock's cycle. `blocked_total` is always 0, because the cycle does not tell how many clients each session blocks.
+/// Builds the wait graph of a deadlock's cycle. `blocked_total` is always 0, because the cycle does
+/// not tell how many clients each session blocks.
 pub fn cycle_graph(cycle: &[CycleWait], since: Timestamp) -> WaitGraph {
     let node = |wait: &CycleWait| WaitNode {
         session: wait.session,

@@ -5,7 +5,8 @@ use crate::wait_graph::{Cell, Layout};
 pub const NODE_WIDTH: f64 = 184.0;
 pub const NODE_HEIGHT: f64 = 46.0;
 const CELL_WIDTH: f64 = 320.0;
-/// The length of the straight part at the start of an edge. The edge's label stands there, because no other edge crosses that part.
+/// The length of the straight part at the start of an edge. The edge's label stands there, because
+/// no other edge crosses that part.
 const LABEL_LENGTH: f64 = 100.0;
 const ARROW_LENGTH: f64 = 8.0;
 const CELL_HEIGHT: f64 = 66.0;

@@ -13,7 +13,8 @@ const MIN_GROUP_SIZE: usize = 2;
 
 type EdgesBySession<'a> = HashMap<SessionId, Vec<&'a WaitEdge>>;
 
-/// Builds the diagram, with all groups collapsed except those in `expanded`. Selected and deadlocked sessions are always visible.
+/// Builds the diagram, with all groups collapsed except those in `expanded`. Selected and
+/// deadlocked sessions are always visible.
 pub fn build_diagram(
     graph: &WaitGraph,
     expanded: &BTreeSet<Node>,
@@ -103,7 +104,8 @@ struct Grouping<'a> {
 }
 
 impl<'a> Grouping<'a> {
-    /// Returns the edges to a session's blocker and to its waiter, if the session is a link in a simple chain. Such a link has one blocker and at most one waiter, both at the same lock.
+    /// Returns the edges to a session's blocker and to its waiter, if the session is a link in a
+    /// simple chain. Such a link has one blocker and at most one waiter, both at the same lock.
     fn chain_link(&self, session: SessionId) -> Option<(&'a WaitEdge, Option<&'a WaitEdge>)> {
         let [before] = self.waits.get(&session)?.as_slice() else {
             return None;

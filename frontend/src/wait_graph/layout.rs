@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
 use crate::wait_graph::{Cell, Diagram, Edge, Layout, Node, OutgoingEdges};
 
-/// Assigns a column and a row to each node. Nodes that were in the `previous` layout keep their row if possible.
+/// Assigns a column and a row to each node. Nodes that were in the `previous` layout keep their row
+/// if possible.
 pub fn compute_layout(diagram: &Diagram, previous: Option<&Layout>) -> Layout {
     let outgoing = diagram.outgoing_edges();
     let Traversal {
@@ -15,7 +16,8 @@ pub fn compute_layout(diagram: &Diagram, previous: Option<&Layout>) -> Layout {
     let column = columns(&topological, &outgoing, &back_edges);
 
     let mut grid = Grid::default();
-    // Known nodes are placed first, so that new nodes don't move them. The previous layout is ignored if most of its cells would be empty.
+    // Known nodes are placed first, so that new nodes don't move them. The previous layout is
+    // ignored if most of its cells would be empty.
     let is_dense = |previous: &&Layout| previous.rows <= 2 * diagram.nodes.len().max(4);
 
     if let Some(previous) = previous.filter(is_dense) {
@@ -166,7 +168,8 @@ impl Grid {
         }
     }
 
-    /// Places a node in the first row that is empty from `column` on. The search starts at the row of the node's blocker.
+    /// Places a node in the first row that is empty from `column` on. The search starts at the row
+    /// of the node's blocker.
     fn place_new(&mut self, node: &Node, column: usize, blocker_row: Option<usize>) {
         let first = blocker_row.unwrap_or(0);
         let is_used = |row: &usize| {

@@ -1,4 +1,6 @@
-//! The access key with which other users of the machine reach a console in the authentication mode `none`. The key and the console's address are saved in the data folder, where commands and `zooscope link` find them.
+//! The access key with which other users of the machine reach a console in the authentication mode
+//! `none`. The key and the console's address are saved in the data folder, where commands and
+//! `zooscope link` find them.
 
 use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
@@ -23,7 +25,9 @@ pub(super) fn load_or_create(data_dir: &Path) -> Secret {
     Secret::load_or_create(&data_dir.join(KEY_FILE))
 }
 
-/// Saves the console's address in the data folder, or deletes the saved one if `url` is `None` because the console has no key. A failure is only logged, because the console can run without the file.
+/// Saves the console's address in the data folder, or deletes the saved one if `url` is `None`
+/// because the console has no key. A failure is only logged, because the console can run without
+/// the file.
 pub fn save_url(data_dir: &Path, url: Option<&str>) {
     let path = data_dir.join(URL_FILE);
     let Some(url) = url else {
@@ -47,7 +51,9 @@ impl SavedAccess {
     /// Reads the saved key and address from the data folder.
     ///
     /// # Errors
-    /// Returns advice for the operator if the last console on this folder had no key, if this user cannot read the files, or if the console is not running. In the last case, another user could be listening at its address to collect the key.
+    /// Returns advice for the operator if the last console on this folder had no key, if this user
+    /// cannot read the files, or if the console is not running. In the last case, another user
+    /// could be listening at its address to collect the key.
     pub fn read(data_dir: &Path) -> Result<Self, String> {
         let url = std::fs::read_to_string(data_dir.join(URL_FILE)).map_err(|error| {
             format!(
@@ -68,7 +74,8 @@ impl SavedAccess {
         Ok(Self { url, key })
     }
 
-    /// Like [`Self::read`], but returns `None` on an error, and also if the folder or its key belongs to another user.
+    /// Like [`Self::read`], but returns `None` on an error, and also if the folder or its key
+    /// belongs to another user.
     pub fn read_own(data_dir: &Path) -> Option<Self> {
         if !private::is_own(data_dir) || !private::is_own(&data_dir.join(KEY_FILE)) {
             return None;
@@ -82,7 +89,8 @@ impl SavedAccess {
     }
 }
 
-/// Returns the socket address of a URL if its host is a loopback IP address. A console with a key listens only on loopback, and never saves a host name.
+/// Returns the socket address of a URL if its host is a loopback IP address. A console with a key
+/// listens only on loopback, and never saves a host name.
 fn loopback_address(url: &str) -> Option<SocketAddr> {
     let url = Url::parse(url).ok()?;
     let host: IpAddr = url.host_str()?.trim_matches(['[', ']']).parse().ok()?;

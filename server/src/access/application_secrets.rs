@@ -1,4 +1,5 @@
-//! Masks for the keys and passwords that known applications keep in ZooKeeper. The masks are derived from the application roots that the mirrors recognise.
+//! Masks for the keys and passwords that known applications keep in ZooKeeper. The masks are
+//! derived from the application roots that the mirrors recognise.
 
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
@@ -10,7 +11,8 @@ use zooscope_protocol::{ClusterStatus, PathPattern, Role};
 
 use super::policy::Mask;
 
-/// The maximum number of masks that are kept for deleted applications. More masks would slow down each request.
+/// The maximum number of masks that are kept for deleted applications. More masks would slow down
+/// each request.
 const MAX_REMEMBERED: usize = 200;
 
 #[derive(Debug, Default)]
@@ -20,7 +22,8 @@ pub(super) struct ApplicationSecrets(Mutex<BTreeMap<String, ClusterSecrets>>);
 struct ClusterSecrets {
     /// The cluster's mirror, or `None` after the cluster was removed.
     mirror: Option<Mirror>,
-    /// The paths of the secrets, oldest first. They include the paths of deleted applications, whose data may still be in events and in the audit log.
+    /// The paths of the secrets, oldest first. They include the paths of deleted applications,
+    /// whose data may still be in events and in the audit log.
     remembered: Vec<PathPattern>,
 }
 
@@ -66,13 +69,17 @@ impl ApplicationSecrets {
 }
 
 impl ClusterSecrets {
-    /// Returns the paths to mask. Their order is stable, because callers share cached revisions only if their masks are equal.
+    /// Returns the paths to mask. Their order is stable, because callers share cached revisions
+    /// only if their masks are equal.
     fn paths(&mut self) -> Vec<PathPattern> {
         let Some(mirror) = self.mirror.clone() else {
             return self.remembered.clone();
         };
 
-        // All possible secrets are masked while the applications are unknown. A znode can be read from ZooKeeper before the scan has found its application, and from files before they are all replayed. In a tree that is too large the applications stay unknown, although the audit log has data from that tree.
+        // All possible secrets are masked while the applications are unknown. A znode can be read
+        // from ZooKeeper before the scan has found its application, and from files before they are
+        // all replayed. In a tree that is too large the applications stay unknown, although the
+        // audit log has data from that tree.
         let info = &mirror.current().info;
         let is_unknown = matches!(
             info.status,

@@ -1,4 +1,5 @@
-//! A shared flag that says whether the audit log is damaged. The log sets it, and the authorizer then refuses all changes.
+//! A shared flag that says whether the audit log is damaged. The log sets it, and the authorizer
+//! then refuses all changes.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 

@@ -36,7 +36,8 @@ pub struct Authenticator {
     pub cookies: Cookies,
     pub sessions: Sessions,
     pub keys: OneTimeKeys,
-    /// The key that other users of the machine need in the mode `none`. It is `None` if all of them are trusted.
+    /// The key that other users of the machine need in the mode `none`. It is `None` if all of them
+    /// are trusted.
     pub access_key: Option<Secret>,
     /// The OpenID provider, in the mode `oidc`.
     pub provider: Option<Provider>,
@@ -50,10 +51,12 @@ pub struct Authenticator {
 /// The names and the scope of the console's cookies.
 #[derive(Debug, Default)]
 pub struct Cookies {
-    /// Whether browsers reach the console over TLS, which the console or a trusted proxy terminates.
+    /// Whether browsers reach the console over TLS, which the console or a trusted proxy
+    /// terminates.
     secure: bool,
     base_path: String,
-    /// An id that keeps the cookies of different consoles apart. Browsers share cookies between the ports of a host, for example between two SSH tunnels.
+    /// An id that keeps the cookies of different consoles apart. Browsers share cookies between the
+    /// ports of a host, for example between two SSH tunnels.
     console_id: String,
 }
 
@@ -61,7 +64,8 @@ impl Cookies {
     const ID_FILE: &str = "console-id";
     const ID_DIGITS: usize = 8;
 
-    /// The id of the console is kept in the data folder, so that users stay signed in over a restart.
+    /// The id of the console is kept in the data folder, so that users stay signed in over a
+    /// restart.
     pub fn open(secure: bool, base_path: String, data_dir: &Path) -> Self {
         let path = data_dir.join(Self::ID_FILE);
         let is_valid = |id: &String| {
@@ -151,7 +155,8 @@ struct LoadedConfig {
 pub struct Error(String);
 
 impl Authenticator {
-    /// Behind an authenticating proxy, streams end after this time, so that the proxy authenticates the user again.
+    /// Behind an authenticating proxy, streams end after this time, so that the proxy authenticates
+    /// the user again.
     const PROXY_STREAM_LIFETIME: Duration = Duration::from_secs(900);
 
     pub fn new(
@@ -195,8 +200,9 @@ impl Authenticator {
         Ok(authenticator)
     }
 
-    /// Applies the users, tokens and roles of a new configuration. Users whose entry changed must sign in again, and their streams end
-    /// within a second. Returns how many sessions ended. Fails if other settings changed, which need a restart.
+    /// Applies the users, tokens and roles of a new configuration. Users whose entry changed must
+    /// sign in again, and their streams end within a second. Returns how many sessions ended. Fails
+    /// if other settings changed, which need a restart.
     pub fn reload(&self, auth: &Auth) -> Result<usize, &'static str> {
         let before = self.auth();
         if before.without_roles() != auth.without_roles() {
@@ -226,7 +232,8 @@ impl Authenticator {
             AuthMode::Static => {
                 auth.users.get(&principal.name) != before.users.get(&principal.name)
             }
-            // A user's groups are only known during the login, so a change of the OpenID roles ends all OpenID sessions.
+            // A user's groups are only known during the login, so a change of the OpenID roles ends
+            // all OpenID sessions.
             AuthMode::Oidc => oidc_changed,
             _ => false,
         };
@@ -266,8 +273,8 @@ impl Authenticator {
         self.config.read().auth.clone()
     }
 
-    /// Starts a session for an authenticated user and returns its id. `None` if the configuration was reloaded in the meantime: the user's
-    /// role may be outdated, so they must sign in again.
+    /// Starts a session for an authenticated user and returns its id. `None` if the configuration
+    /// was reloaded in the meantime: the user's role may be outdated, so they must sign in again.
     pub fn start_session(&self, principal: Principal, agent: &str) -> Option<String> {
         let role_checked_at = principal.role_checked_at;
         let auth = self.auth();
@@ -283,7 +290,8 @@ impl Authenticator {
         let guest = (principal.mode == AuthMode::Invitation).then(|| principal.subject.clone());
         let id = self.sessions.start(principal, agent, idle);
 
-        // This check runs after the session was created, so that no reload or revocation is missed: a later one finds the session and ends it.
+        // This check runs after the session was created, so that no reload or revocation is missed:
+        // a later one finds the session and ends it.
         let loaded_at = self.config.read().loaded_at;
         if loaded_at <= role_checked_at && guest.is_none_or(|guest| self.is_invited(&guest)) {
             return Some(id);
@@ -292,7 +300,8 @@ impl Authenticator {
         None
     }
 
-    /// Checks the key in a sign-in link, and returns its principal. A one-time key cannot be used again afterwards.
+    /// Checks the key in a sign-in link, and returns its principal. A one-time key cannot be used
+    /// again afterwards.
     pub fn redeem_key(&self, key: &str, address: IpAddr) -> Option<Principal> {
         let mode = match self.mode {
             AuthMode::None => return self.check_access_key(key, address),
@@ -308,7 +317,8 @@ impl Authenticator {
             return Some(guest(&guest_id(), "guest"));
         }
 
-        // A guest's name gets a suffix, so that the guest cannot be mistaken for a user in the audit log.
+        // A guest's name gets a suffix, so that the guest cannot be mistaken for a user in the
+        // audit log.
         let invitation = self.keys.redeem(key, self.auth().absolute)?;
         Some(guest(
             &invitation.id,
@@ -328,7 +338,8 @@ impl Authenticator {
             .any(|invitation| guest_subject(&invitation.id) == subject)
     }
 
-    /// Revokes an invitation, and signs out its guest. Returns `None` if there is no such invitation.
+    /// Revokes an invitation, and signs out its guest. Returns `None` if there is no such
+    /// invitation.
     pub fn revoke_invitation(&self, id: &str) -> Option<Invitation> {
         self.revoke_invitations(|invitation, _| invitation.id == id)
             .pop()
@@ -371,7 +382,8 @@ impl Authenticator {
         address
     }
 
-    /// Returns whether [`Self::authenticate`] needs to know if the peer is the console's own user (`is_own_user`), either to admit the caller or to name them.
+    /// Returns whether [`Self::authenticate`] needs to know if the peer is the console's own user
+    /// (`is_own_user`), either to admit the caller or to name them.
     pub fn needs_peer_user(&self) -> bool {
         self.access_key.is_some() || self.auth().trust_local_users
     }
@@ -461,7 +473,8 @@ impl Authenticator {
         }
     }
 
-    /// Returns whether the configuration still gives a user their role, even if they have signed out. A user's running jobs continue after a sign-out, but stop when the user loses the role.
+    /// Returns whether the configuration still gives a user their role, even if they have signed
+    /// out. A user's running jobs continue after a sign-out, but stop when the user loses the role.
     pub fn has_current_role(&self, principal: &Principal) -> bool {
         let config = self.config.read();
         match principal.mode {
@@ -515,7 +528,8 @@ impl Authenticator {
         let auth = self.auth();
         let user = auth.users.get(name);
 
-        // The attempt is counted as a failure before the password is verified, so that parallel attempts are throttled too.
+        // The attempt is counted as a failure before the password is verified, so that parallel
+        // attempts are throttled too.
         self.throttle.record_failure(name, address);
 
         let is_correct = verifier

@@ -1,4 +1,5 @@
-//! Checks the permissions of users. Every write to ZooKeeper needs a [`Permit`], which only [`Authorizer::authorize`] creates.
+//! Checks the permissions of users. Every write to ZooKeeper needs a [`Permit`], which only
+//! [`Authorizer::authorize`] creates.
 
 use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::sync::Arc;
@@ -56,7 +57,8 @@ pub struct Need {
 }
 
 impl Need {
-    /// Returns the need for the permission `delete` at these znodes and at their parents. Returns `None` if there are no znodes.
+    /// Returns the need for the permission `delete` at these znodes and at their parents. Returns
+    /// `None` if there are no znodes.
     pub fn to_delete<'a>(
         cluster: &str,
         znodes: impl IntoIterator<Item = &'a ZnodePath>,
@@ -129,7 +131,8 @@ pub struct Permit {
 }
 
 impl Permit {
-    /// A permit for one transaction of a job, which was authorized as a whole. `None` if the job's permit doesn't cover the paths.
+    /// A permit for one transaction of a job, which was authorized as a whole. `None` if the job's
+    /// permit doesn't cover the paths.
     pub fn subset(&self, cluster: &str, paths: &BTreeSet<ZnodePath>) -> Option<Self> {
         self.covers(cluster, paths).then(|| Self {
             cluster: self.cluster.clone(),
@@ -191,14 +194,16 @@ impl Authorizer {
         }
     }
 
-    /// Registers a cluster: applies its rules, and masks the secrets of the applications that its mirror recognises.
+    /// Registers a cluster: applies its rules, and masks the secrets of the applications that its
+    /// mirror recognises.
     pub fn add_cluster(&self, cluster: &str, rules: ClusterRules, mirror: Mirror) {
         self.cluster_rules.write().insert(cluster.to_owned(), rules);
         self.application_secrets.follow(cluster, mirror);
         self.change_count.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// Releases the mirror of a cluster. The cluster's masks stay, because the audit log may still contain its data.
+    /// Releases the mirror of a cluster. The cluster's masks stay, because the audit log may still
+    /// contain its data.
     pub fn remove_cluster(&self, cluster: &str) {
         self.application_secrets.unfollow(cluster);
         self.change_count.fetch_add(1, Ordering::Relaxed);
@@ -212,7 +217,8 @@ impl Authorizer {
             .unwrap_or_default()
     }
 
-    /// Regularly notes which applications exist, so that an application's secrets are masked even if it appears and disappears between two requests.
+    /// Regularly notes which applications exist, so that an application's secrets are masked even
+    /// if it appears and disappears between two requests.
     pub async fn follow_application_secrets(self: Arc<Self>, stop: CancellationToken) {
         let mut seconds = tokio::time::interval(Duration::from_secs(1));
         while stop.run_until_cancelled(seconds.tick()).await.is_some() {
@@ -236,7 +242,8 @@ impl Authorizer {
         policy
     }
 
-    /// Replaces the policy. Open streams apply the new one within a second. Rate limits keep their counts.
+    /// Replaces the policy. Open streams apply the new one within a second. Rate limits keep their
+    /// counts.
     pub fn replace_policy(&self, policy: Policy) {
         *self.policy.write() = Arc::new(policy);
         self.change_count.fetch_add(1, Ordering::Relaxed);
@@ -250,7 +257,8 @@ impl Authorizer {
         self.policy().visibility(principal.role, cluster)
     }
 
-    /// Checks permissions at all of these paths. Rate limits are not affected. Returns the requirements that the user must satisfy.
+    /// Checks permissions at all of these paths. Rate limits are not affected. Returns the
+    /// requirements that the user must satisfy.
     pub fn check(
         &self,
         principal: &Principal,
@@ -265,7 +273,8 @@ impl Authorizer {
         for permission in permissions.iter().copied() {
             self.check_actions_enabled(permission, cluster)?;
             if permission == Permission::Approve && principal.can_approve() {
-                // An approver needs no particular role, but a rule can still deny the permission to approve.
+                // An approver needs no particular role, but a rule can still deny the permission to
+                // approve.
                 let denial = paths
                     .iter()
                     .find_map(|path| policy.denial_reason(role, permission, cluster, path));
@@ -281,7 +290,8 @@ impl Authorizer {
 
             for path in paths {
                 if permission.writes() && !visibility.can_see(path) {
-                    // The role is checked first, so that a user who lacks it gets the same answer for a hidden path as for a missing one.
+                    // The role is checked first, so that a user who lacks it gets the same answer
+                    // for a hidden path as for a missing one.
                     check_role(permission, role)?;
                     return Err(AccessRefusal::PathsHidden { role }.into());
                 }
@@ -300,7 +310,8 @@ impl Authorizer {
         Ok(requirements)
     }
 
-    /// Counts an export, and fails if the user has started too many lately. Each export adds an entry to the audit log, and a full disk would stop all actions.
+    /// Counts an export, and fails if the user has started too many lately. Each export adds an
+    /// entry to the audit log, and a full disk would stop all actions.
     pub fn count_export(&self, principal: &Principal) -> Result<(), Refusal> {
         let limit = RateLimit {
             max_actions: 120,
@@ -314,7 +325,8 @@ impl Authorizer {
         counted.map_err(|_| RequestRefusal::TooManyExports.into())
     }
 
-    /// Counts a connection test, and fails if the user has tested or saved too many clusters lately. Each test makes the console connect to addresses of the user's choice.
+    /// Counts a connection test, and fails if the user has tested or saved too many clusters
+    /// lately. Each test makes the console connect to addresses of the user's choice.
     pub fn count_connection_test(&self, principal: &Principal) -> Result<(), Refusal> {
         let limit = RateLimit {
             max_actions: 15,
@@ -359,7 +371,8 @@ impl Authorizer {
             .map(drop)
     }
 
-    /// Applies the checks that go beyond permissions at paths: a plan must not expose a dead letter or masked data, and only administrators may act on an unreadable znode.
+    /// Applies the checks that go beyond permissions at paths: a plan must not expose a dead letter
+    /// or masked data, and only administrators may act on an unreadable znode.
     pub fn check_safeguards(
         &self,
         principal: &Principal,
@@ -398,7 +411,8 @@ impl Authorizer {
         })
     }
 
-    /// Returns whether a rule of `policy` explicitly allows the permission at this path, which lifts the protection of the znode.
+    /// Returns whether a rule of `policy` explicitly allows the permission at this path, which
+    /// lifts the protection of the znode.
     pub fn allows_by_name(
         &self,
         policy: &Policy,
@@ -412,7 +426,9 @@ impl Authorizer {
         policy.allows_by_name(role, permission, cluster, path, application_top.as_ref())
     }
 
-    /// Refuses to move an item to a dead letter directory in which more roles could see it. The rules for a queue also cover its default dead letter directory, but not a directory that `[[dead_letter]]` configures.
+    /// Refuses to move an item to a dead letter directory in which more roles could see it. The
+    /// rules for a queue also cover its default dead letter directory, but not a directory that
+    /// `[[dead_letter]]` configures.
     fn check_dead_letter_exposure(&self, plan: &Plan, cluster: &str) -> Result<(), Refusal> {
         let policy = self.policy();
         let exposed = plan.work.steps.iter().find_map(|step| match step {
@@ -433,7 +449,8 @@ impl Authorizer {
         .into())
     }
 
-    /// Checks that a user has all these permissions at some path of a cluster. A user who lacks them gets no details about an action.
+    /// Checks that a user has all these permissions at some path of a cluster. A user who lacks
+    /// them gets no details about an action.
     pub fn check_anywhere(
         &self,
         principal: &Principal,
@@ -452,7 +469,8 @@ impl Authorizer {
             .map(drop)
     }
 
-    /// Checks permissions and requirements, and counts the action for the rate limits. Returns a permit for each cluster that is written to.
+    /// Checks permissions and requirements, and counts the action for the rate limits. Returns a
+    /// permit for each cluster that is written to.
     pub fn authorize(
         &self,
         principal: &Principal,

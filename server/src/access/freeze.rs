@@ -1,4 +1,5 @@
-//! The switch that freezes all actions. It is saved in the data folder, so a restart doesn't lift the freeze.
+//! The switch that freezes all actions. It is saved in the data folder, so a restart doesn't lift
+//! the freeze.
 
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -81,7 +82,8 @@ impl FreezeSwitch {
         self.change_count.load(Ordering::Relaxed)
     }
 
-    /// Freezes all actions, or lifts the freeze if `by` is `None`. A freeze takes effect even if its file cannot be written, but it is lifted only if the file can be deleted.
+    /// Freezes all actions, or lifts the freeze if `by` is `None`. A freeze takes effect even if
+    /// its file cannot be written, but it is lifted only if the file can be deleted.
     pub fn set(&self, by: Option<String>, reason: &str) -> Result<(), FileError> {
         let mut frozen = self.frozen.lock();
         *frozen = if let Some(by) = by {

@@ -94,7 +94,8 @@ pub struct Provider {
     logout_tokens: Mutex<logout::LogoutTokens>,
 }
 
-/// A login that was redirected to the provider and waits for the callback. It is looked up by the hash of its `state` parameter.
+/// A login that was redirected to the provider and waits for the callback. It is looked up by the
+/// hash of its `state` parameter.
 #[derive(Debug)]
 struct PendingLogin {
     nonce: Nonce,
@@ -165,7 +166,8 @@ impl Provider {
         *self.roles.write() = roles;
     }
 
-    /// Starts a login. With a `step_up_subject` it starts a step-up instead, in which the provider asks for the user's credentials again.
+    /// Starts a login. With a `step_up_subject` it starts a step-up instead, in which the provider
+    /// asks for the user's credentials again.
     pub async fn start_login(
         &self,
         return_to: String,
@@ -204,7 +206,8 @@ impl Provider {
         let mut pending = self.pending_logins.lock();
         pending.retain(|_, login| login.started_at.elapsed() < Self::LOGIN_LIFETIME);
 
-        // If a client has too many pending logins, its own oldest login is dropped, not a login of another client.
+        // If a client has too many pending logins, its own oldest login is dropped, not a login of
+        // another client.
         let own = pending.iter().filter(|(_, login)| login.address == address);
         if own.clone().count() >= Self::MAX_PENDING_LOGINS_PER_ADDRESS {
             let oldest = own
@@ -224,7 +227,8 @@ impl Provider {
         })
     }
 
-    /// Completes a login from the provider's callback. Returns the principal, and the path to which the browser should return.
+    /// Completes a login from the provider's callback. Returns the principal, and the path to which
+    /// the browser should return.
     pub async fn finish_login(
         &self,
         callback: Callback,
@@ -240,7 +244,8 @@ impl Provider {
             .filter(|login| login.started_at.elapsed() < Self::LOGIN_LIFETIME)
             .ok_or(Error::Mismatch("unknown state"))?;
 
-        // The callback must come from the browser that started the login. Otherwise an attacker could sign a victim's browser in to the attacker's account.
+        // The callback must come from the browser that started the login. Otherwise an attacker
+        // could sign a victim's browser in to the attacker's account.
         if cookie.map(|cookie| sha256(cookie.as_bytes())) != Some(login.cookie_hash) {
             return Err(Error::Mismatch("another browser started the login"));
         }
@@ -281,7 +286,8 @@ impl Provider {
         Ok((principal, login.return_to))
     }
 
-    /// Verifies a token. After a failure, it retries with fresh keys from the provider, which are fetched at most once a minute.
+    /// Verifies a token. After a failure, it retries with fresh keys from the provider, which are
+    /// fetched at most once a minute.
     async fn verify_token<'a>(
         &self,
         token: &'a Token,
@@ -368,7 +374,8 @@ impl Provider {
         })
     }
 
-    /// Turns the provider's subject into the subject of a principal. The result includes the issuer, so subjects of different providers never collide.
+    /// Turns the provider's subject into the subject of a principal. The result includes the
+    /// issuer, so subjects of different providers never collide.
     fn subject(&self, subject: &str) -> Result<String, Error> {
         if subject.is_empty() || subject.len() > 255 {
             return Err(Error::Token("the subject is empty or too long".to_owned()));
@@ -376,7 +383,8 @@ impl Provider {
         Ok(format!("oidc:{}#{subject}", self.config.issuer))
     }
 
-    /// Returns a client with the provider's endpoints and keys. Cached ones are used unless they are older than `max_age`.
+    /// Returns a client with the provider's endpoints and keys. Cached ones are used unless they
+    /// are older than `max_age`.
     async fn client(&self, max_age: Duration) -> Result<Arc<ConfiguredClient>, Error> {
         let mut cache = self.client_cache.lock().await;
         if let Some((client, _)) = cache
@@ -413,7 +421,8 @@ fn provider_error(error: impl std::error::Error + 'static) -> Error {
     Error::Provider(error_chain(&error))
 }
 
-/// Sends a request to the provider. It takes the client by value, because the returned future must not borrow anything.
+/// Sends a request to the provider. It takes the client by value, because the returned future must
+/// not borrow anything.
 async fn send_request(
     client: reqwest::Client,
     request: HttpRequest,
@@ -483,7 +492,8 @@ mod tests {
                 .await
                 .unwrap_err()
             {
-                // For a known login, the console goes on to contact the provider, which does not exist in this test.
+                // For a known login, the console goes on to contact the provider, which does not
+                // exist in this test.
                 Error::Provider(_) => assert!(is_known),
                 error => assert!(
                     !is_known && matches!(error, Error::Mismatch("unknown state")),

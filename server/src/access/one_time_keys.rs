@@ -1,4 +1,5 @@
-//! One-time keys, each of which signs in one viewer. There are two kinds: the keys of invitations, whose hashes are in `invitations.json`, and the key that the console prints.
+//! One-time keys, each of which signs in one viewer. There are two kinds: the keys of invitations,
+//! whose hashes are in `invitations.json`, and the key that the console prints.
 
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
@@ -39,7 +40,8 @@ struct SavedInvitation {
     key_hash: String,
 }
 
-/// Validates a request for an invitation, and builds the invitation. It gets its key only in [`OneTimeKeys::add`].
+/// Validates a request for an invitation, and builds the invitation. It gets its key only in
+/// [`OneTimeKeys::add`].
 pub fn draft_invitation(
     request: &NewInvitation,
     author: &Principal,
@@ -81,7 +83,8 @@ impl OneTimeKeys {
         }
     }
 
-    /// Subscribes to the key that the console prints in the mode `key`. A new key replaces it each time it is used.
+    /// Subscribes to the key that the console prints in the mode `key`. A new key replaces it each
+    /// time it is used.
     pub fn printed(&self) -> watch::Receiver<Secret> {
         self.printed.subscribe()
     }
@@ -129,7 +132,8 @@ impl OneTimeKeys {
         })
     }
 
-    /// Marks the invitation with this key as used. The invitation stays listed for `session_lifetime`, so that it can still be revoked.
+    /// Marks the invitation with this key as used. The invitation stays listed for
+    /// `session_lifetime`, so that it can still be revoked.
     pub(super) fn redeem(&self, key: &str, session_lifetime: Duration) -> Option<Invitation> {
         let hash = sha256_hex(key.as_bytes());
 
@@ -146,7 +150,8 @@ impl OneTimeKeys {
         })
     }
 
-    /// Removes and returns the matching invitations. `matches` gets each invitation and the subject of its author.
+    /// Removes and returns the matching invitations. `matches` gets each invitation and the subject
+    /// of its author.
     pub(super) fn remove(&self, matches: impl Fn(&Invitation, &str) -> bool) -> Vec<Invitation> {
         self.with(|all| {
             let removed = all.extract_if(.., |saved| matches(&saved.invitation, &saved.author));
@@ -169,7 +174,8 @@ impl OneTimeKeys {
         write_atomic(&self.path, &SCHEMA.encode(&all))
     }
 
-    /// Saves the invitations, or deletes their file if that fails, because a used key must not become valid again after a restart. Deleting works even on a full disk.
+    /// Saves the invitations, or deletes their file if that fails, because a used key must not
+    /// become valid again after a restart. Deleting works even on a full disk.
     fn save_or_delete(&self, all: &[SavedInvitation]) {
         if self.save(all).is_err()
             && let Err(error) = std::fs::remove_file(&self.path)

@@ -1,4 +1,5 @@
-//! Argon2id password hashes. Only a few hashes are computed at the same time, because each takes 19 MiB or more.
+//! Argon2id password hashes. Only a few hashes are computed at the same time, because each takes 19
+//! MiB or more.
 
 use std::sync::Arc;
 
@@ -12,11 +13,13 @@ use zeroize::Zeroizing;
 
 pub const MAX_PASSWORD_BYTES: usize = 1_024;
 const MIN_PASSWORD_CHARS: usize = 8;
-// The parameters of new hashes, which are the minimum that OWASP recommends. Weaker hashes are rejected.
+// The parameters of new hashes, which are the minimum that OWASP recommends. Weaker hashes are
+// rejected.
 const MEMORY_KIB: u32 = 19_456;
 const PASSES: u32 = 2;
 const LANES: u32 = 1;
-// These are the limits for stored hashes. With a higher cost, sign-in attempts could be used for a denial of service.
+// These are the limits for stored hashes. With a higher cost, sign-in attempts could be used for a
+// denial of service.
 const MAX_MEMORY_KIB: u32 = 131_072;
 const MAX_PASSES: u32 = 16;
 
@@ -124,14 +127,17 @@ impl Phc {
     }
 }
 
-/// Verifies passwords, as many at a time as there are cores. A limited number of further requests can wait.
+/// Verifies passwords, as many at a time as there are cores. A limited number of further requests
+/// can wait.
 #[derive(Debug)]
 pub struct Verifier {
     running: Arc<Semaphore>,
-    /// Buffers for hashing that are not in use. They are reused, because the allocator would keep a freed buffer for each thread that ever verified a password.
+    /// Buffers for hashing that are not in use. They are reused, because the allocator would keep a
+    /// freed buffer for each thread that ever verified a password.
     idle_buffers: Arc<Mutex<Vec<Vec<Block>>>>,
     waiting: Semaphore,
-    /// The hash against which the passwords of unknown users are verified, so that the response time doesn't reveal which names exist.
+    /// The hash against which the passwords of unknown users are verified, so that the response
+    /// time doesn't reveal which names exist.
     dummy_hash: Phc,
 }
 
@@ -142,7 +148,8 @@ pub struct Busy;
 impl Verifier {
     const MAX_WAITING: usize = 64;
 
-    /// Creates a verifier whose dummy hash costs as much to verify as the most expensive hash in `known`.
+    /// Creates a verifier whose dummy hash costs as much to verify as the most expensive hash in
+    /// `known`.
     pub fn new<'a>(known: impl Iterator<Item = &'a Phc>) -> Result<Self, String> {
         let (memory, passes) = known.fold((MEMORY_KIB, PASSES), |(memory, passes), phc| {
             (memory.max(phc.memory), passes.max(phc.passes))

@@ -1,4 +1,5 @@
-//! Limits how often a user can guess the console's ZooKeeper password. A plan shows whether a new ACL admits the console, and so reveals whether a password in that ACL is the console's password.
+//! Limits how often a user can guess the console's ZooKeeper password. A plan shows whether a new
+//! ACL admits the console, and so reveals whether a password in that ACL is the console's password.
 
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
@@ -7,7 +8,8 @@ use parking_lot::Mutex;
 use sha2::{Digest as _, Sha256};
 use zooscope_protocol::action::refusal::AccessRefusal;
 
-/// The limit is generous, because the ACL editor requests plans while the user types, so entering one password can count as many guesses.
+/// The limit is generous, because the ACL editor requests plans while the user types, so entering
+/// one password can count as many guesses.
 const MAX_GUESSES: usize = 50;
 const GUESS_LIFETIME: Duration = Duration::from_secs(600);
 
@@ -19,9 +21,11 @@ type Guesses = HashMap<[u8; 32], Instant>;
 pub struct PasswordGuesses(Mutex<HashMap<String, Guesses>>);
 
 impl PasswordGuesses {
-    /// Counts a guess of a digest ID. A repeated ID counts once, so that a script can set one ACL on many znodes.
+    /// Counts a guess of a digest ID. A repeated ID counts once, so that a script can set one ACL
+    /// on many znodes.
     ///
-    /// At the limit, even a repeated ID is refused. A copy may have added the correct ID to the guesses, and the user would recognise it if it were the only one that passes.
+    /// At the limit, even a repeated ID is refused. A copy may have added the correct ID to the
+    /// guesses, and the user would recognise it if it were the only one that passes.
     pub fn count(&self, subject: &str, digest_id: &str) -> Result<(), AccessRefusal> {
         let mut by_subject = self.0.lock();
         let now = Instant::now();

@@ -33,7 +33,8 @@ pub fn affected_paths(plan: &Plan) -> BTreeSet<ZnodePath> {
     paths
 }
 
-/// The znodes that an undo deletes. The rules for `delete` apply to them in addition to those for `restore`.
+/// The znodes that an undo deletes. The rules for `delete` apply to them in addition to those for
+/// `restore`.
 pub fn deleted_by_undo(plan: &Plan) -> impl Iterator<Item = &ZnodePath> {
     let is_undo = matches!(plan.work.action, Action::Restore(_));
     let deleted = plan.work.steps.iter().filter_map(Step::deletes);
@@ -90,7 +91,8 @@ fn action_paths(action: &Action) -> Vec<&ZnodePath> {
             data: _,
             mode: _,
         }) => vec![path],
-        // The paths of an import, copy or move can be in two clusters, so they are taken from the steps of its plan instead.
+        // The paths of an import, copy or move can be in two clusters, so they are taken from the
+        // steps of its plan instead.
         Action::Import(_)
         | Action::Copy(_)
         | Action::Move(_)
@@ -143,13 +145,16 @@ fn step_paths(step: &Step) -> Vec<&ZnodePath> {
     }
 }
 
-/// Adds the parent of each path, because creating or deleting a znode changes its parent. A directory that is listed together with znodes below it does not get its parent added, because only those znodes are created or deleted.
+/// Adds the parent of each path, because creating or deleting a znode changes its parent. A
+/// directory that is listed together with znodes below it does not get its parent added, because
+/// only those znodes are created or deleted.
 fn with_parents<'a>(paths: impl IntoIterator<Item = &'a ZnodePath>) -> BTreeSet<ZnodePath> {
     let mut paths: BTreeSet<ZnodePath> = paths.into_iter().cloned().collect();
     let mut containers = BTreeSet::new();
     for parent in parents_of(paths.iter()) {
         let mut ancestor = Some(parent);
-        // The loop stops at an ancestor that is already in the set, because its own ancestors are then in the set too.
+        // The loop stops at an ancestor that is already in the set, because its own ancestors are
+        // then in the set too.
         while let Some(container) = ancestor.filter(|path| containers.insert(path.clone())) {
             ancestor = container.parent();
         }

@@ -1,6 +1,9 @@
 //! The `[[policy]]` rules: permissions and requirements by role and path.
 //!
-//! Any rule that denies wins. Otherwise the most specific rule with `allow` decides instead of the default roles, and the most specific rule with `require` sets the requirements. The most specific rule is the one with the longest literal path. In a tie, a rule that names the cluster wins, and then the earlier rule.
+//! Any rule that denies wins. Otherwise the most specific rule with `allow` decides instead of the
+//! default roles, and the most specific rule with `require` sets the requirements. The most
+//! specific rule is the one with the longest literal path. In a tie, a rule that names the cluster
+//! wins, and then the earlier rule.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -30,7 +33,8 @@ pub struct Rule {
     /// A pattern for the names of the clusters.
     pub cluster: String,
     pub path: PathPattern,
-    /// The permissions that the rule grants to each role. If this is set, all other writes are refused.
+    /// The permissions that the rule grants to each role. If this is set, all other writes are
+    /// refused.
     pub allow: Option<Vec<(Role, BTreeSet<Permission>)>>,
     /// The permissions that the rule denies to each role. A denial also applies to all lower roles.
     pub deny: Vec<(Role, BTreeSet<Permission>)>,
@@ -75,7 +79,8 @@ pub struct Mask {
 /// Detects copies that would expose hidden or masked znodes.
 #[derive(Debug)]
 pub struct Exposure {
-    /// One pair for each reader who is restricted at the source: what the reader may see at the source, and what they may see at the target.
+    /// One pair for each reader who is restricted at the source: what the reader may see at the
+    /// source, and what they may see at the target.
     readers: Vec<(Visibility, Visibility)>,
 }
 
@@ -141,9 +146,12 @@ impl Policy {
         requirements.any(|required| required.approvals > 0)
     }
 
-    /// Returns whether reclassifying a znode at or below `top` could change whether its removal needs a second person. That is possible because permissions depend on the kind of znode: a holder is released, but a plain znode is deleted.
+    /// Returns whether reclassifying a znode at or below `top` could change whether its removal
+    /// needs a second person. That is possible because permissions depend on the kind of znode: a
+    /// holder is released, but a plain znode is deleted.
     ///
-    /// Also returns true if a rule requires a second person for changes of settings, because such changes cannot be approved.
+    /// Also returns true if a rule requires a second person for changes of settings, because such
+    /// changes cannot be approved.
     pub fn kind_decides_approval(&self, cluster: Option<&str>, top: &ZnodePath) -> bool {
         use Permission::{DeadLetter, Delete, Evict, Fix, GiveBack, Release, Replay, Requeue};
         let removals = BTreeSet::from([
@@ -168,7 +176,8 @@ impl Policy {
                 .any(|rule| needs_approval(rule) && is_for_settings(rule))
     }
 
-    /// Masks each path at which a known application could keep secrets. This is for code that reads files without finding out where the applications were.
+    /// Masks each path at which a known application could keep secrets. This is for code that reads
+    /// files without finding out where the applications were.
     pub fn mask_possible_secrets(&mut self, cluster: &str) {
         if self.shows_application_secrets {
             return;
@@ -181,7 +190,8 @@ impl Policy {
             }));
     }
 
-    /// Checks that a role has a permission at a path. Returns the requirements that apply there, or the reason for the refusal.
+    /// Checks that a role has a permission at a path. Returns the requirements that apply there, or
+    /// the reason for the refusal.
     pub fn check(
         &self,
         role: Role,
@@ -217,9 +227,13 @@ impl Policy {
             .unwrap_or_default())
     }
 
-    /// Returns whether a rule for this path allows the permission explicitly. `*` allows all permissions, but does not count as explicit.
+    /// Returns whether a rule for this path allows the permission explicitly. `*` allows all
+    /// permissions, but does not count as explicit.
     ///
-    /// A rule that was evidently written for other znodes does not count either. If the path belongs to a known application, whose root is `application_top`, that is any rule that also covers the parent of this root. Elsewhere, it is any rule that a more specific one overrides.
+    /// A rule that was evidently written for other znodes does not count either. If the path
+    /// belongs to a known application, whose root is `application_top`, that is any rule that also
+    /// covers the parent of this root. Elsewhere, it is any rule that a more specific one
+    /// overrides.
     pub fn allows_by_name(
         &self,
         role: Role,
@@ -234,7 +248,8 @@ impl Policy {
             Some(outside) => rule.path.covers(outside),
             None => deciding.is_some_and(|deciding| rule.specificity() < deciding.specificity()),
         };
-        // A rule can allow `view` only through `*`, so that permission identifies the rules that use `*`.
+        // A rule can allow `view` only through `*`, so that permission identifies the rules that
+        // use `*`.
         let names =
             |rule: &Rule| rule.allows(role, permission) && !rule.allows(role, Permission::View);
 
@@ -242,7 +257,8 @@ impl Policy {
         rules.any(|rule| names(rule) && rule.matches(cluster, path) && !is_broad(rule))
     }
 
-    /// Returns the most specific matching rule. If several are equally specific, the first one wins.
+    /// Returns the most specific matching rule. If several are equally specific, the first one
+    /// wins.
     fn most_specific(
         &self,
         cluster: &str,
@@ -257,7 +273,9 @@ impl Policy {
         rules.max_by_key(|rule| rule.specificity())
     }
 
-    /// Returns sample paths for a family pattern such as `/locks/order-*`. There is one path for each set of rules that may apply to a member of the family, including members that don't exist yet.
+    /// Returns sample paths for a family pattern such as `/locks/order-*`. There is one path for
+    /// each set of rules that may apply to a member of the family, including members that don't
+    /// exist yet.
     pub fn examples_of(&self, family: &ZnodePath) -> Vec<ZnodePath> {
         fn ends(glob: &str) -> Option<(&str, &str)> {
             Some((glob.split_once('*')?.0, glob.rsplit_once('*')?.1))
@@ -324,7 +342,8 @@ impl Policy {
             .iter()
             .filter(|mask| role < mask.min_role && matches_cluster(&mask.cluster));
 
-        // The quota znodes of a hidden subtree are hidden too, because they reveal its path, its number of znodes and its size.
+        // The quota znodes of a hidden subtree are hidden too, because they reveal its path, its
+        // number of znodes and its size.
         let quota = |pattern: PathPattern| {
             PathPattern::parse(format!("/zookeeper/quota{pattern}").trim_end_matches('/')).ok()
         };
@@ -339,7 +358,9 @@ impl Policy {
         }
     }
 
-    /// Returns whether moving an item to the dead letters would expose it to a role that may not see it. The role could either see the dead letter, or read the item's path in the dead letter's `origin` znode.
+    /// Returns whether moving an item to the dead letters would expose it to a role that may not
+    /// see it. The role could either see the dead letter, or read the item's path in the dead
+    /// letter's `origin` znode.
     pub fn exposes_dead_letter(&self, cluster: &str, item: &ZnodePath, origin: &ZnodePath) -> bool {
         let dead_letter = origin.parent().unwrap_or_else(ZnodePath::root);
         Role::iter()
@@ -352,7 +373,9 @@ impl Policy {
             })
     }
 
-    /// Returns the check for copies from the cluster `from` to the cluster `to`. It considers each role as a reader, and also the audit log with its own masks. If the source cluster is unknown, the rules of the target cluster apply to the source too.
+    /// Returns the check for copies from the cluster `from` to the cluster `to`. It considers each
+    /// role as a reader, and also the audit log with its own masks. If the source cluster is
+    /// unknown, the rules of the target cluster apply to the source too.
     pub fn exposure(&self, from: Option<&str>, to: &str, audit_masks: &[PathPattern]) -> Exposure {
         let from = from.unwrap_or(to);
         let audit = Visibility {
@@ -379,7 +402,8 @@ impl Policy {
     }
 }
 
-/// Checks that the role has the permission by default, ignoring all rules. The refusal is always the same, so it doesn't reveal whether a rule for a hidden path exists.
+/// Checks that the role has the permission by default, ignoring all rules. The refusal is always
+/// the same, so it doesn't reveal whether a rule for a hidden path exists.
 pub(super) fn check_role(permission: Permission, role: Role) -> Result<(), AccessRefusal> {
     let needed = permission.min_role();
     if role >= needed {

@@ -28,7 +28,8 @@ pub(super) fn authenticate(
         return Err(OriginRefusal::ProxyBypassed.into());
     }
 
-    // Some proxies treat `X_User` and `X-User` as the same header, but only remove one of them from client requests.
+    // Some proxies treat `X_User` and `X-User` as the same header, but only remove one of them from
+    // client requests.
     let has_lookalike = |name: &String| {
         headers
             .keys()

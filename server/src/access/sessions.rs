@@ -1,4 +1,5 @@
-//! The sessions of signed-in users. The id of a session is known only to the browser; the server stores its hash.
+//! The sessions of signed-in users. The id of a session is known only to the browser; the server
+//! stores its hash.
 
 use std::collections::HashMap;
 use std::net::IpAddr;
@@ -26,7 +27,8 @@ pub struct Sessions {
     idle: Duration,
     absolute: Duration,
     sessions: Mutex<HashMap<SessionKey, UserSession>>,
-    /// The path of the file with the sessions. The mutex is held while the file is written or deleted.
+    /// The path of the file with the sessions. The mutex is held while the file is written or
+    /// deleted.
     file: Mutex<PathBuf>,
     unsaved: AtomicBool,
 }
@@ -96,7 +98,8 @@ impl SavedSession {
         }
     }
 
-    /// Restores a saved session. Returns `None` if the user's settings have changed since it was saved, or if the clock was set back.
+    /// Restores a saved session. Returns `None` if the user's settings have changed since it was
+    /// saved, or if the clock was set back.
     fn restore(self, settings: impl Fn(&Principal) -> String) -> Option<(SessionKey, UserSession)> {
         let instant = |at: Timestamp| {
             let age = u64::try_from(clock::now().0.saturating_sub(at.0)).ok()?;
@@ -138,7 +141,8 @@ impl Sessions {
     const MAX_SESSIONS: usize = 10_000;
     const MAX_SESSIONS_PER_PERSON: usize = 20;
 
-    /// Loads the saved sessions, and keeps those whose user still has the same `settings`. A session ends when it is idle for too long, and always when it reaches its maximum lifetime.
+    /// Loads the saved sessions, and keeps those whose user still has the same `settings`. A
+    /// session ends when it is idle for too long, and always when it reaches its maximum lifetime.
     pub(super) fn open(
         idle: Duration,
         absolute: Duration,
@@ -188,7 +192,8 @@ impl Sessions {
             .extract_if(|key, session| matches(key, session))
             .count();
 
-        // An ended session must not return after a crash, so the file is deleted now. Unlike writing, that works even on a full disk.
+        // An ended session must not return after a crash, so the file is deleted now. Unlike
+        // writing, that works even on a full disk.
         if ended > 0 {
             let file = self.file.lock();
             let removed = std::fs::remove_file(&*file)
@@ -313,7 +318,8 @@ impl Sessions {
         own
     }
 
-    /// Ends those sessions of a user that `matches` selects by their key and public id. Returns how many ended.
+    /// Ends those sessions of a user that `matches` selects by their key and public id. Returns how
+    /// many ended.
     pub fn end_for(&self, subject: &str, matches: impl Fn(&SessionKey, &str) -> bool) -> usize {
         self.remove(|key, session| {
             session.principal.subject == subject && matches(key, &session.public_id)

@@ -82,7 +82,8 @@ impl Auth {
         self.mode == AuthMode::None && !self.trust_local_users
     }
 
-    /// Returns a copy without users, tokens and roles. What remains are the settings that cannot be reloaded.
+    /// Returns a copy without users, tokens and roles. What remains are the settings that cannot be
+    /// reloaded.
     pub fn without_roles(&self) -> Self {
         let mut fixed = Self {
             users: BTreeMap::new(),
@@ -104,10 +105,12 @@ pub struct Roles {
 }
 
 impl Roles {
-    /// The highest role of a user, and whether the user is an approver. `None` if the user has no role.
+    /// The highest role of a user, and whether the user is an approver. `None` if the user has no
+    /// role.
     pub fn highest_role(&self, user: &str, groups: &BTreeSet<String>) -> Option<(Role, bool)> {
         let user = format!("user:{user}");
-        // Groups whose name starts with `user:` are ignored, so that a group cannot impersonate a user.
+        // Groups whose name starts with `user:` are ignored, so that a group cannot impersonate a
+        // user.
         let is_group = |group: &&String| !group.starts_with("user:");
 
         let matches = |names: &BTreeSet<String>| {
@@ -128,13 +131,15 @@ impl Roles {
     }
 }
 
-/// Returns whether one of the networks contains an address. An IPv4 address may be given in its IPv6-mapped form.
+/// Returns whether one of the networks contains an address. An IPv4 address may be given in its
+/// IPv6-mapped form.
 pub fn contains_address(networks: &[IpNet], address: IpAddr) -> bool {
     let address = address.to_canonical();
     networks.iter().any(|network| network.contains(&address))
 }
 
-/// Returns the address of an IPv4 client, or the /64 network of an IPv6 client, because such a client can choose any address in that network.
+/// Returns the address of an IPv4 client, or the /64 network of an IPv6 client, because such a
+/// client can choose any address in that network.
 pub fn client_network(address: IpAddr) -> IpAddr {
     match address.to_canonical() {
         IpAddr::V4(address) => address.into(),

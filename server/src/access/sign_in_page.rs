@@ -1,5 +1,5 @@
-//! A private file in the data folder that forwards a browser to a link with a key. The link itself cannot be passed to the browser,
-//! because other users can read the arguments of a process.
+//! A private file in the data folder that forwards a browser to a link with a key. The link itself
+//! cannot be passed to the browser, because other users can read the arguments of a process.
 
 use std::path::{Path, PathBuf};
 
@@ -7,7 +7,8 @@ use zooscope_host::storage::{FileError, write_atomic_unsynced};
 
 const FILE: &str = "sign-in.html";
 
-/// Writes the page, and returns its absolute path. `link` is not escaped, so it must be safe in HTML, as the console's own address and keys are.
+/// Writes the page, and returns its absolute path. `link` is not escaped, so it must be safe in
+/// HTML, as the console's own address and keys are.
 ///
 /// # Errors
 /// If the folder is not writable.
@@ -22,7 +23,8 @@ pub fn write(data_dir: &Path, link: &str) -> Result<PathBuf, FileError> {
     std::path::absolute(&path).map_err(|source| FileError::new("find", &path, source))
 }
 
-/// Deletes the page. Call it only when the console stops, because a browser may take arbitrarily long to start.
+/// Deletes the page. Call it only when the console stops, because a browser may take arbitrarily
+/// long to start.
 pub fn remove(data_dir: &Path) {
     std::fs::remove_file(data_dir.join(FILE)).ok();
 }

@@ -1,10 +1,13 @@
-//! Slows down password guessing. Failed logins are counted per account and address, per account, per address, and in total.
+//! Slows down password guessing. Failed logins are counted per account and address, per account,
+//! per address, and in total.
 //!
-//! The limit per account and address is strict. The others are loose, so that an attacker cannot lock a user out. The limit per account
-//! doesn't apply to addresses from which the account signed in before.
+//! The limit per account and address is strict. The others are loose, so that an attacker cannot
+//! lock a user out. The limit per account doesn't apply to addresses from which the account signed
+//! in before.
 //!
-//! The tables have a fixed size, and nothing is evicted: trying many names doesn't reset a counter. Each account has its own counter.
-//! Unknown names share counters by a keyed hash, and behave exactly like accounts.
+//! The tables have a fixed size, and nothing is evicted: trying many names doesn't reset a counter.
+//! Each account has its own counter. Unknown names share counters by a keyed hash, and behave
+//! exactly like accounts.
 //!
 //! The counters are saved at most once a second, so that a crash doesn't reset them.
 
@@ -35,7 +38,8 @@ pub(super) struct LoginThrottle {
     unsaved: AtomicBool,
 }
 
-/// The content of the file. Each entry has a name or an index, the number of failures, and the time of the last one in ms since 1970.
+/// The content of the file. Each entry has a name or an index, the number of failures, and the time
+/// of the last one in ms since 1970.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct SavedFailures {
@@ -70,7 +74,8 @@ enum Level {
 }
 
 impl Level {
-    /// Returns the number of failures that cause no wait, and the maximum wait. The first wait is five seconds, and each further failure doubles it.
+    /// Returns the number of failures that cause no wait, and the maximum wait. The first wait is
+    /// five seconds, and each further failure doubles it.
     fn limit(self) -> (u32, Duration) {
         let (free_failures, max_wait) = match self {
             Self::AccountAndAddress => (5, 900),
@@ -155,7 +160,8 @@ impl LoginThrottle {
         self.unsaved.load(Ordering::Relaxed)
     }
 
-    /// Writes the counters to their file. An error is logged, and the write is retried after the next failed login.
+    /// Writes the counters to their file. An error is logged, and the write is retried after the
+    /// next failed login.
     pub(super) fn save(&self) {
         self.unsaved.store(false, Ordering::Relaxed);
         let tables = self.failures.lock();
@@ -180,7 +186,8 @@ impl LoginThrottle {
         }
     }
 
-    /// Checks whether a login attempt is allowed now. The error is the time that the client still has to wait.
+    /// Checks whether a login attempt is allowed now. The error is the time that the client still
+    /// has to wait.
     pub(super) fn check(&self, name: &str, address: IpAddr) -> Result<(), Duration> {
         let mut wait = Duration::ZERO;
         self.for_each_level(name, address, |level, failures| {
@@ -201,7 +208,9 @@ impl LoginThrottle {
         self.unsaved.store(true, Ordering::Relaxed);
     }
 
-    /// Undoes the failure that was recorded before the password was verified, and forgets the account's other failures at this address. Failures at other addresses are kept, because they may come from an attacker.
+    /// Undoes the failure that was recorded before the password was verified, and forgets the
+    /// account's other failures at this address. Failures at other addresses are kept, because they
+    /// may come from an attacker.
     pub(super) fn record_success(&self, name: &str, address: IpAddr) {
         self.for_each_level(name, address, |level, failures| match level {
             Level::AccountAndAddress => *failures = Failures::default(),
@@ -284,7 +293,8 @@ fn load(file: &Path) -> SavedFailures {
 }
 
 impl Failures {
-    /// Restores a saved counter. A time in the future counts as now, because the clock may have been set back.
+    /// Restores a saved counter. A time in the future counts as now, because the clock may have
+    /// been set back.
     fn from_saved(count: u32, last: i64) -> Self {
         let ago = Duration::from_millis(u64::try_from(clock::now().0 - last).unwrap_or_default());
         let last = Instant::now().checked_sub(ago).unwrap_or_else(Instant::now);

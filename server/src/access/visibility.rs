@@ -1,4 +1,5 @@
-//! The znodes that a caller may see. Hidden znodes are missing in all lists, counts and texts. Masked znodes have no data.
+//! The znodes that a caller may see. Hidden znodes are missing in all lists, counts and texts.
+//! Masked znodes have no data.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -14,23 +15,28 @@ use zooscope_protocol::tree::recipe::Declaration;
 use zooscope_protocol::zookeeper::path_pattern::PatternProgress;
 use zooscope_protocol::{AclEntry, Node, PathPattern, Refusal, RevisionId, Role, ZnodePath};
 
-/// The znodes of a cluster that are hidden or masked for a caller. Callers with equal rules share their cached revisions.
+/// The znodes of a cluster that are hidden or masked for a caller. Callers with equal rules share
+/// their cached revisions.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
 pub struct Visibility {
     pub(super) hidden: Vec<PathPattern>,
     pub(super) masked: Vec<PathPattern>,
 }
 
-/// The state of the rules at one znode: for each pattern, how much of it the znode's path has matched.
+/// The state of the rules at one znode: for each pattern, how much of it the znode's path has
+/// matched.
 struct RulesAt<'a> {
     visibility: &'a Visibility,
     hidden: Vec<PatternProgress>,
     masked: Vec<PatternProgress>,
 }
 
-/// A revision as a caller may see it. HTTP handlers and the stream read it only with [`Self::get`], which redacts each answer.
+/// A revision as a caller may see it. HTTP handlers and the stream read it only with [`Self::get`],
+/// which redacts each answer.
 ///
-/// Znodes, searches and counts come from a restricted copy of the revision. Other answers are computed from the full revision, because hidden and masked znodes also determine who holds a lock.
+/// Znodes, searches and counts come from a restricted copy of the revision. Other answers are
+/// computed from the full revision, because hidden and masked znodes also determine who holds a
+/// lock.
 #[derive(Debug)]
 pub struct VisibleRevision {
     revision: Arc<Revision>,
@@ -53,7 +59,8 @@ impl Visibility {
         !self.hidden.is_empty()
     }
 
-    /// Whether the caller may know that a znode exists. Descendants of a hidden znode are hidden, too.
+    /// Whether the caller may know that a znode exists. Descendants of a hidden znode are hidden,
+    /// too.
     pub fn can_see(&self, path: &ZnodePath) -> bool {
         !self
             .hidden
@@ -65,7 +72,8 @@ impl Visibility {
         self.can_see(path) && !self.masked.iter().any(|pattern| pattern.covers(path))
     }
 
-    /// Returns whether a znode and all its possible children are visible. Only then may the caller learn the recorded number of its children.
+    /// Returns whether a znode and all its possible children are visible. Only then may the caller
+    /// learn the recorded number of its children.
     pub fn can_see_children(&self, path: &ZnodePath) -> bool {
         let mut names = path.as_str().split('/').filter(|name| !name.is_empty());
         let rules = names.try_fold(self.rules(), |rules, name| rules.of_child(name));
@@ -78,7 +86,8 @@ impl Visibility {
         self.masked.extend(other.masked);
     }
 
-    /// Refuses to change the ACL of a masked znode, because a new ACL could let the caller read the znode with any ZooKeeper client.
+    /// Refuses to change the ACL of a masked znode, because a new ACL could let the caller read the
+    /// znode with any ZooKeeper client.
     pub fn check_acl_change(&self, path: &ZnodePath) -> Result<(), Refusal> {
         if self.can_see_data(path) {
             return Ok(());
@@ -86,7 +95,8 @@ impl Visibility {
         Err(AccessRefusal::AclOfMaskedZnode { path: path.into() }.into())
     }
 
-    /// Whether the directories that a declared recipe names are visible. Its pattern is checked as if it were a path.
+    /// Whether the directories that a declared recipe names are visible. Its pattern is checked as
+    /// if it were a path.
     pub fn can_see_declaration(&self, declaration: &Declaration) -> bool {
         ZnodePath::parse(&declaration.path).is_ok_and(|path| {
             let claims = declaration.claims_of(&path);
@@ -171,16 +181,19 @@ fn accepts_any(patterns: &[PathPattern], progress: &[PatternProgress]) -> bool {
 }
 
 impl VisibleRevisions {
-    /// How long an unused revision stays in the cache. It cannot stay for ever, because it keeps old subtrees in memory, but computing it again from scratch takes time.
+    /// How long an unused revision stays in the cache. It cannot stay for ever, because it keeps
+    /// old subtrees in memory, but computing it again from scratch takes time.
     const UNUSED_LIFETIME: Duration = Duration::from_secs(600);
 
-    /// The part of the newest revision that a caller may see. Only changes since the last call with the same rules are processed.
+    /// The part of the newest revision that a caller may see. Only changes since the last call with
+    /// the same rules are processed.
     pub fn get(&self, newest: Arc<Revision>, visibility: &Visibility) -> Arc<VisibleRevision> {
         if visibility.is_unrestricted() {
             return Arc::new(VisibleRevision::new(newest, Arc::default()));
         }
 
-        // The cache stays locked during the computation, so that other callers with the same rules wait for the result.
+        // The cache stays locked during the computation, so that other callers with the same rules
+        // wait for the result.
         let mut revisions = self.0.lock();
         let cached = revisions.get(visibility).map(|(cached, _)| cached.clone());
         let visible = match cached {
@@ -246,7 +259,8 @@ impl VisibleRevision {
     pub fn redact_node(&self, node: &mut Node, role: Role) {
         node.redact(&*self.visibility);
 
-        // ZooKeeper's `num_children`, `cversion` and `pzxid` reflect hidden children too, so they are taken from the restricted tree.
+        // ZooKeeper's `num_children`, `cversion` and `pzxid` reflect hidden children too, so they
+        // are taken from the restricted tree.
         if !self.visibility.is_unrestricted()
             && let Some(visible) = self.get(&NodeQuery(&node.path))
         {
@@ -329,7 +343,8 @@ mod tests {
         );
     }
 
-    /// Generates a member of a lock, an item of a queue or any other znode, with its session and its data. Hidden names and data contain `xyzzy` or `canary`.
+    /// Generates a member of a lock, an item of a queue or any other znode, with its session and
+    /// its data. Hidden names and data contain `xyzzy` or `canary`.
     fn znode() -> impl Strategy<Value = (String, i64, Vec<u8>)> {
         let directory = prop_oneof![
             Just("/xyzzy/a"),
@@ -421,7 +436,8 @@ mod tests {
         views
     }
 
-    /// Finds hidden names and data, as text and in base64. Paths that the view itself names don't count.
+    /// Finds hidden names and data, as text and in base64. Paths that the view itself names don't
+    /// count.
     fn leak(content: &impl serde::Serialize) -> Option<&'static str> {
         let text = serde_json::to_string(content).unwrap();
         ["xyzzy", "canary", "Y2FuYXJ5", "NhbmFyeQ", "jYW5hcn"]

@@ -1,17 +1,21 @@
 //! Lets only one action at a time change a lock.
 //!
-//! ZooKeeper checks only the version of a deleted znode. If a lock consists of a single znode, its next holder has the same path and version. So if two releases had both verified the old holder, the second would delete its successor.
+//! ZooKeeper checks only the version of a deleted znode. If a lock consists of a single znode, its
+//! next holder has the same path and version. So if two releases had both verified the old holder,
+//! the second would delete its successor.
 
 use std::collections::BTreeSet;
 
 use tokio::sync::watch;
 use zooscope_protocol::ZnodePath;
 
-/// The paths of the locks that actions are changing right now. They are not grouped by cluster, because two clusters may show the same tree. Clones share the same set.
+/// The paths of the locks that actions are changing right now. They are not grouped by cluster,
+/// because two clusters may show the same tree. Clones share the same set.
 #[derive(Debug, Clone, Default)]
 pub(super) struct BusyLocks(watch::Sender<BTreeSet<ZnodePath>>);
 
-/// The exclusive right of one action to change some locks. Dropping it lets the next action proceed.
+/// The exclusive right of one action to change some locks. Dropping it lets the next action
+/// proceed.
 #[derive(Debug)]
 pub(super) struct Turn {
     busy: BusyLocks,

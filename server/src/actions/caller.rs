@@ -1,4 +1,5 @@
-//! The context of a request: one user in one cluster, with the cluster's unredacted mirror. Planning and the executor need nothing else.
+//! The context of a request: one user in one cluster, with the cluster's unredacted mirror.
+//! Planning and the executor need nothing else.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -21,7 +22,8 @@ pub(super) struct Caller {
     pub(super) cluster: MirroredCluster,
     pub(super) mirror: Mirror,
     pub(super) principal: Principal,
-    /// Whether a form is planning input that the user is still typing. That is not an attempt to act, so denials are not audited.
+    /// Whether a form is planning input that the user is still typing. That is not an attempt to
+    /// act, so denials are not audited.
     pub(super) is_dry_run: bool,
     pub(super) busy_locks: BusyLocks,
     clusters: Arc<RwLock<Clusters>>,
@@ -71,7 +73,9 @@ impl Caller {
         })
     }
 
-    /// Calls `access`, and keeps all clusters from being withdrawn meanwhile. Fails if any cluster was withdrawn since the request began, because its name may now stand for another ensemble, on which the plan must never run.
+    /// Calls `access`, and keeps all clusters from being withdrawn meanwhile. Fails if any cluster
+    /// was withdrawn since the request began, because its name may now stand for another ensemble,
+    /// on which the plan must never run.
     pub(super) fn unless_clusters_changed<T>(
         &self,
         access: impl FnOnce() -> T,
@@ -92,7 +96,8 @@ impl Caller {
         self.app.authorizer.visibility(&self.principal, self.name())
     }
 
-    /// Whether the audit log masks the saved data of this znode. Only an administrator can get such data, with a download that is itself audited.
+    /// Whether the audit log masks the saved data of this znode. Only an administrator can get such
+    /// data, with a download that is itself audited.
     pub(super) fn is_masked_in_audit(&self, path: &ZnodePath) -> bool {
         let masks = &self.app.config.audit.masks;
         masks.iter().any(|mask| mask.covers(path))

@@ -1,4 +1,5 @@
-//! The secret key that goes into the digests of plans. A digest covers masked data and password hashes, so without the key a restricted user could find a short value by brute force.
+//! The secret key that goes into the digests of plans. A digest covers masked data and password
+//! hashes, so without the key a restricted user could find a short value by brute force.
 
 use std::path::Path;
 
@@ -6,7 +7,8 @@ use zooscope_host::secret::{Secret, sha256_hex};
 
 const FILE: &str = "digest-key";
 
-/// Reads the key from the data folder, or creates it. The key must survive a restart, because a repeated request needs the same digest to arrive at the same commit marker.
+/// Reads the key from the data folder, or creates it. The key must survive a restart, because a
+/// repeated request needs the same digest to arrive at the same commit marker.
 pub fn load_digest_key(data_dir: &Path) -> Secret {
     Secret::load_or_create(&data_dir.join(FILE))
 }

@@ -1,4 +1,5 @@
-//! Landmarks are a few long-lived znodes that each transaction saves in the audit log. An undo looks for them to check that it runs on the same ensemble.
+//! Landmarks are a few long-lived znodes that each transaction saves in the audit log. An undo
+//! looks for them to check that it runs on the same ensemble.
 
 use zooscope_changes::{SavedChange, ZnodeSnapshot, data_hash, marker_directory};
 use zooscope_cluster::Landmark;
@@ -11,7 +12,8 @@ use super::caller::Caller;
 pub(super) async fn read_landmarks(caller: &Caller, session: &SessionHandle) -> Vec<ZnodeSnapshot> {
     let mut landmarks = caller.mirror.landmarks();
 
-    // The mirror may not have the console's own znode yet, because the first action has just created it.
+    // The mirror may not have the console's own znode yet, because the first action has just
+    // created it.
     let path = marker_directory().parent().unwrap_or_default();
     if !landmarks.iter().any(|landmark| landmark.path == path)
         && let Ok(Some(stat)) = session.stat(&path).await
@@ -24,14 +26,16 @@ pub(super) async fn read_landmarks(caller: &Caller, session: &SessionHandle) -> 
     landmarks.into_iter().map(snapshot).collect()
 }
 
-/// Whether the saved znodes are known to come from the ensemble of this cluster, with the same chroot.
+/// Whether the saved znodes are known to come from the ensemble of this cluster, with the same
+/// chroot.
 pub(super) fn has_landmarks(caller: &Caller, saved: &[ZnodeSnapshot]) -> bool {
     let own = landmark_change(caller);
     let has_other_chroot = |znode: &ZnodeSnapshot| {
         matches!(znode.change, SavedChange::Landmark { .. }) && znode.change != own
     };
 
-    // Any saved znode that still exists counts as a landmark, including one that the action has edited.
+    // Any saved znode that still exists counts as a landmark, including one that the action has
+    // edited.
     let revision = caller.mirror.current();
     let is_here = |ZnodeSnapshot { path, stat, .. }: &ZnodeSnapshot| {
         let (path, stat) = (path.clone(), *stat);

@@ -1,5 +1,6 @@
-//! Makes the plans of actions and jobs, and checks them against the policy. The plans themselves come from `zooscope-model` and
-//! `zooscope-changes`; this module gathers their input. It neither stores operations nor changes znodes.
+//! Makes the plans of actions and jobs, and checks them against the policy. The plans themselves
+//! come from `zooscope-model` and `zooscope-changes`; this module gathers their input. It neither
+//! stores operations nor changes znodes.
 
 pub(super) mod conflict;
 mod defaults;
@@ -54,7 +55,8 @@ pub(super) enum ReviewedPlan {
 }
 
 impl ReviewedPlan {
-    /// Returns the permissions that the execution needs. `cluster` is used only for a single action, because a job names its own clusters.
+    /// Returns the permissions that the execution needs. `cluster` is used only for a single
+    /// action, because a job names its own clusters.
     pub(super) fn needs(&self, cluster: &str) -> Cow<'_, [Need]> {
         match self {
             Self::Action(plan, _) => Cow::Owned(needs_of(plan, cluster)),
@@ -80,9 +82,11 @@ impl ReviewedPlan {
 
 /// Plans a single action. An action on a tree becomes a job if it needs several transactions.
 ///
-/// This checks the permission, brings the mirror up to date, fills in the defaults of the action, and checks the completed action again. Only then does it choose a planner.
+/// This checks the permission, brings the mirror up to date, fills in the defaults of the action,
+/// and checks the completed action again. Only then does it choose a planner.
 pub(super) async fn plan_action(caller: &Caller, action: &Action) -> Result<ReviewedPlan, Refusal> {
-    // The permission is checked first, so that a refusal reveals nothing about paths that the caller cannot see.
+    // The permission is checked first, so that a refusal reveals nothing about paths that the
+    // caller cannot see.
     require_permission(caller, action).await?;
 
     // The plan is made from the mirror, so the mirror must first catch up with ZooKeeper.
@@ -92,7 +96,8 @@ pub(super) async fn plan_action(caller: &Caller, action: &Action) -> Result<Revi
     let revision = live_revision(caller, action).await?;
     let action = resolve_defaults(caller, &revision, action)?;
 
-    // The defaults may have added the configured directory for dead letters, which needs the permission too.
+    // The defaults may have added the configured directory for dead letters, which needs the
+    // permission too.
     require_permission(caller, &action).await?;
     let checked = check_claims(caller, &revision, &action);
     caller
@@ -100,7 +105,8 @@ pub(super) async fn plan_action(caller: &Caller, action: &Action) -> Result<Revi
         .await?;
     count_guesses_in(caller, &action)?;
 
-    // An action that fits into one transaction returns from inside this `match`. All others yield a job.
+    // An action that fits into one transaction returns from inside this `match`. All others yield a
+    // job.
     let job = match &action {
         Action::Import(transfer) | Action::Copy(transfer) | Action::Move(transfer) => {
             plan_transfer(caller, &action, transfer).await
@@ -137,7 +143,8 @@ pub(super) async fn plan_job(
     Ok(ReviewedPlan::Job(Arc::new(job)))
 }
 
-/// Plans an action as one transaction. Returns the plan, and the data that the transaction writes but the plan does not contain.
+/// Plans an action as one transaction. Returns the plan, and the data that the transaction writes
+/// but the plan does not contain.
 pub(super) async fn make_plan(
     caller: &Caller,
     revision: &Revision,
@@ -150,7 +157,8 @@ pub(super) async fn make_plan(
         };
     }
 
-    // The model plans from the mirror, so a znode that the console may not read needs its own planner.
+    // The model plans from the mirror, so a znode that the console may not read needs its own
+    // planner.
     let (mut plan, payloads) = match unreadable_target(revision, action) {
         Some(target) => plan_unreadable(caller, revision, target).await?,
         None => (
@@ -179,7 +187,8 @@ pub(super) async fn make_plan(
     Ok((plan, payloads))
 }
 
-/// Checks a plan against the policy, and attaches the requirements of the policy to it. Fails if the policy forbids the plan.
+/// Checks a plan against the policy, and attaches the requirements of the policy to it. Fails if
+/// the policy forbids the plan.
 pub(super) async fn with_requirements(
     caller: &Caller,
     plan: Plan,
@@ -195,14 +204,17 @@ pub(super) async fn with_requirements(
 
 /// Plans a job with the planner that fits its selection.
 ///
-/// The undo of a job, the deletion of several trees and the deletion of left-over directories go straight to their planners. For one tree or for the items of a queue, this first checks the permissions and lets the mirror catch up.
+/// The undo of a job, the deletion of several trees and the deletion of left-over directories go
+/// straight to their planners. For one tree or for the items of a queue, this first checks the
+/// permissions and lets the mirror catch up.
 async fn plan_by_selection(
     caller: &Caller,
     mut request: JobRequest,
 ) -> Result<PlannedJob, Refusal> {
     request.action = resolve_job_defaults(request.action)?;
 
-    // Applying the job's action to a made-up item gives a sample action, which shows the permissions and the data that the job needs.
+    // Applying the job's action to a made-up item gives a sample action, which shows the
+    // permissions and the data that the job needs.
     let item = Target {
         path: ZnodePath::root(),
         czxid: Zxid(0),
@@ -233,7 +245,8 @@ async fn plan_by_selection(
         actions: vec![sample],
     });
 
-    // The permission is checked first, so that a refusal reveals nothing about paths that the caller cannot see.
+    // The permission is checked first, so that a refusal reveals nothing about paths that the
+    // caller cannot see.
     check_selection(caller, &sample.permissions(), &request.select)?;
     count_guesses_in(caller, &sample)?;
 

@@ -1,5 +1,5 @@
-//! Keeps each plan as an operation until it has run, and decides when it may start: with the confirmation of its owner, and with the
-//! approval of a second person if the policy asks for one.
+//! Keeps each plan as an operation until it has run, and decides when it may start: with the
+//! confirmation of its owner, and with the approval of a second person if the policy asks for one.
 
 pub(super) mod approvals;
 mod changes;
@@ -71,9 +71,11 @@ impl Reviews {
         caller.unless_clusters_changed(|| self.store.reserve(owner, id, request))?
     }
 
-    /// Marks a reserved operation as started and returns its permits, or requests the approval that it lacks.
+    /// Marks a reserved operation as started and returns its permits, or requests the approval that
+    /// it lacks.
     ///
-    /// The confirmation, the reason and the limit on running jobs are checked before the authorizer is asked, so that a request that fails these checks does not use up the rate limit.
+    /// The confirmation, the reason and the limit on running jobs are checked before the authorizer
+    /// is asked, so that a request that fails these checks does not use up the rate limit.
     pub(super) async fn authorize(
         &self,
         reservation: &mut Reservation,
@@ -137,7 +139,8 @@ impl Reviews {
 
     /// Approves or rejects a request for approval, with an entry in the audit log before and after.
     ///
-    /// Fails if the request is the caller's own, is already decided or is hidden from the caller. Approving also fails if the plan of the action has changed.
+    /// Fails if the request is the caller's own, is already decided or is hidden from the caller.
+    /// Approving also fails if the plan of the action has changed.
     pub async fn decide(
         &self,
         id: &str,
@@ -166,7 +169,8 @@ impl Reviews {
             return Err(OperationRefusal::ApprovalRequestOutdated.into());
         }
 
-        // The remaining checks come after the intent is recorded, so that the audit log also shows their refusals.
+        // The remaining checks come after the intent is recorded, so that the audit log also shows
+        // their refusals.
         let audit = &caller.app.audit;
         let detail = decision_detail(&request, verdict, reason);
         let event = audit
@@ -188,7 +192,8 @@ impl Reviews {
         operation_summary(caller, &*decided?)
     }
 
-    /// Stops a job after its current batch. Stopping does no harm, so every operator may stop the jobs of others.
+    /// Stops a job after its current batch. Stopping does no harm, so every operator may stop the
+    /// jobs of others.
     ///
     /// Fails if the job is unknown, hidden or not started.
     pub async fn stop(&self, id: &str) -> Result<api::Operation, Refusal> {
@@ -225,7 +230,8 @@ impl Reviews {
         visible
     }
 
-    /// Returns an operation with its plan. For a job, it includes up to `limit` results, starting at the index `after`. Fails if the operation is unknown or hidden.
+    /// Returns an operation with its plan. For a job, it includes up to `limit` results, starting
+    /// at the index `after`. Fails if the operation is unknown or hidden.
     pub async fn get(
         &self,
         id: &str,
@@ -244,13 +250,15 @@ impl Reviews {
         Ok(body)
     }
 
-    /// Returns up to `limit` planned changes of a job on trees, starting at the index `after`. Fails unless the caller may read the job's plan.
+    /// Returns up to `limit` planned changes of a job on trees, starting at the index `after`.
+    /// Fails unless the caller may read the job's plan.
     pub fn changes(&self, id: &str, after: usize, limit: usize) -> Result<PlannedChanges, Refusal> {
         let operation = self.readable(id)?;
         Ok(tree_job(&operation)?.page(after, limit))
     }
 
-    /// Returns the data and the ACL that the change at `index` will write. Fails like [`Self::changes`].
+    /// Returns the data and the ACL that the change at `index` will write. Fails like
+    /// [`Self::changes`].
     pub async fn change_content(&self, id: &str, index: usize) -> Result<ChangeContent, Refusal> {
         let caller = &self.caller;
         let operation = self.readable(id)?;
@@ -271,7 +279,8 @@ impl Reviews {
         Ok(operation.ok_or(OperationRefusal::OperationMissing)?)
     }
 
-    /// Finds an operation that the caller may see. `id` may also be the digest of a plan. A digest selects the job that was last started with it, or else one of the caller's own plans.
+    /// Finds an operation that the caller may see. `id` may also be the digest of a plan. A digest
+    /// selects the job that was last started with it, or else one of the caller's own plans.
     fn find(&self, id: &str) -> Option<Arc<Operation>> {
         let caller = &self.caller;
         let mut candidates = self.store.matching(|known| {

@@ -1,4 +1,5 @@
-//! Executes reviewed plans. An action is one [`Execution`], and a job has one for each batch. No other module changes znodes.
+//! Executes reviewed plans. An action is one [`Execution`], and a job has one for each batch. No
+//! other module changes znodes.
 
 mod acl;
 mod commit_marker;
@@ -44,7 +45,8 @@ use crate::clock;
 #[derive(Debug)]
 pub struct Runner {
     pub(super) reviews: Reviews,
-    /// A lock that all runners share. It is held from the check that a new job overlaps no running job until the new job counts as running.
+    /// A lock that all runners share. It is held from the check that a new job overlaps no running
+    /// job until the new job counts as running.
     job_start: Arc<Mutex<()>>,
 }
 
@@ -53,9 +55,11 @@ impl Runner {
         Self { reviews, job_start }
     }
 
-    /// Plans a reviewed action again on the newest revision, and executes it if the plan is still the same.
+    /// Plans a reviewed action again on the newest revision, and executes it if the plan is still
+    /// the same.
     ///
-    /// The comparison comes before the authorization, because authorizing uses up the plan and its approval.
+    /// The comparison comes before the authorization, because authorizing uses up the plan and its
+    /// approval.
     pub(super) async fn execute_action(
         &self,
         mut reservation: Reservation,
@@ -70,7 +74,8 @@ impl Runner {
         let (mut plan, payloads) = make_plan(caller, &revision, action).await?;
         let current = with_requirements(caller, plan.clone()).await?;
 
-        // A changed plan is stored as a new operation, so that the user can review and execute it instead.
+        // A changed plan is stored as a new operation, so that the user can review and execute it
+        // instead.
         if plan.digest != reviewed.digest {
             self.reviews.add(current)?;
             redact_plan(caller, &mut plan);
@@ -85,7 +90,8 @@ impl Runner {
             .pop();
         let permit = permit.ok_or(Refusal::from(ExecutionRefusal::PermitForOtherPaths))?;
 
-        // The audit ID is derived from the idempotency key, so a repeated request gets the same commit marker. The subject is included because two users may choose the same key.
+        // The audit ID is derived from the idempotency key, so a repeated request gets the same
+        // commit marker. The subject is included because two users may choose the same key.
         let key = format!("{}/{}", caller.principal.subject, request.idempotency_key);
         let audit_id = commit_marker::execution_id(caller.name(), &plan.digest, &key);
         let mut execution = Execution::new(caller, plan, permit, request, &audit_id);
@@ -97,7 +103,8 @@ impl Runner {
         Ok(result)
     }
 
-    /// Authorizes a reviewed job and starts it in a background task. Returns without waiting for the job.
+    /// Authorizes a reviewed job and starts it in a background task. Returns without waiting for
+    /// the job.
     pub(super) async fn start_job(
         &self,
         mut reservation: Reservation,
@@ -108,7 +115,8 @@ impl Runner {
         let revision = caller.mirror.outwait_lapse().await;
         check_live(&revision)?;
 
-        // Authorizing marks the job as running. The lock is held until then, so that two overlapping jobs cannot both pass the check.
+        // Authorizing marks the job as running. The lock is held until then, so that two
+        // overlapping jobs cannot both pass the check.
         let starting = self.job_start.lock().await;
         self.check_regions(&planned).await?;
 
@@ -131,7 +139,8 @@ impl Runner {
         Ok(operation_summary(caller, &started)?)
     }
 
-    /// Fails if the job overlaps a running job in a subtree that at least one of them writes to. Hold `job_start` while calling this.
+    /// Fails if the job overlaps a running job in a subtree that at least one of them writes to.
+    /// Hold `job_start` while calling this.
     async fn check_regions(&self, job: &PlannedJob) -> Result<(), Refusal> {
         let caller = &self.reviews.caller;
         let running = self.reviews.running();
@@ -164,7 +173,8 @@ async fn run_job(job: RunningJob) {
     job.reservation.finish(Report::Job { ended, stop_reason });
 }
 
-/// Returns the answer to a repeated request, whose idempotency key has already finished this action or started this job.
+/// Returns the answer to a repeated request, whose idempotency key has already finished this action
+/// or started this job.
 pub(super) async fn earlier_answer(
     caller: &Caller,
     operation: &Operation,
@@ -177,7 +187,8 @@ pub(super) async fn earlier_answer(
     })
 }
 
-/// Replaces an unknown outcome with the final one, if the audit log has recorded that in the meantime.
+/// Replaces an unknown outcome with the final one, if the audit log has recorded that in the
+/// meantime.
 async fn with_final_outcome(caller: &Caller, result: ExecutionResult) -> ExecutionResult {
     if result.outcome != Outcome::Unknown {
         return result;

@@ -1,4 +1,5 @@
-//! Opens the ZooKeeper sessions in which actions are checked and executed, and reads many znodes through them in chunks.
+//! Opens the ZooKeeper sessions in which actions are checked and executed, and reads many znodes
+//! through them in chunks.
 
 use std::time::Duration;
 
@@ -17,7 +18,8 @@ const MAX_READS: usize = 1_000;
 
 pub(super) type ZnodeRead = Result<(Option<Vec<u8>>, Stat), Error>;
 
-/// Opens a session with the permissions for actions, on a writable server that is up to date with the leader.
+/// Opens a session with the permissions for actions, on a writable server that is up to date with
+/// the leader.
 pub(super) async fn open_session(cluster: &Cluster) -> Result<SessionHandle, Error> {
     let mut attempts_left = cluster.action_access.connect.servers().len();
     loop {
@@ -31,7 +33,8 @@ pub(super) async fn open_session(cluster: &Cluster) -> Result<SessionHandle, Err
     }
 }
 
-/// Reads znodes in chunks of a bounded size, and passes each znode to `receive`, in order. Each path comes with the expected size of its data.
+/// Reads znodes in chunks of a bounded size, and passes each znode to `receive`, in order. Each
+/// path comes with the expected size of its data.
 pub(super) async fn read_in_chunks(
     session: &SessionHandle,
     mut znodes: &[(ZnodePath, i32)],

@@ -1,6 +1,9 @@
 //! Alerts for Alertmanager's API v2, and their series for Prometheus.
 //!
-//! Alertmanager keeps alerts only in memory, and resolves those that are not repeated. So nothing is queued, and all alerts are posted again and again. Alertmanager identifies an alert by its labels. The labels come from the alert's first finding, so they stay the same after a new blocker, a new cause or a restart.
+//! Alertmanager keeps alerts only in memory, and resolves those that are not repeated. So nothing
+//! is queued, and all alerts are posted again and again. Alertmanager identifies an alert by its
+//! labels. The labels come from the alert's first finding, so they stay the same after a new
+//! blocker, a new cause or a restart.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,7 +22,8 @@ use crate::clock;
 
 /// The path of the API, below Alertmanager's address.
 pub const ALERTS_PATH: &str = "/api/v2/alerts";
-/// How long an alert stays open without a repetition, whatever `resolve_timeout` is. It covers a restart of the console.
+/// How long an alert stays open without a repetition, whatever `resolve_timeout` is. It covers a
+/// restart of the console.
 const LIFETIME_MS: u64 = 10 * 60 * 1_000;
 /// The number of alerts in one request. Prometheus uses the same number.
 pub(super) const BATCH_SIZE: usize = 64;
@@ -64,7 +68,8 @@ pub(super) struct Wording<'a> {
 impl Wording<'_> {
     /// Returns the alerts to post, one for each set of labels.
     ///
-    /// Successive alerts of one problem have the same labels. Among those, a firing alert is chosen, or else the newest.
+    /// Successive alerts of one problem have the same labels. Among those, a firing alert is
+    /// chosen, or else the newest.
     pub(super) fn alerts(&self, alerts: &[Alert]) -> Vec<PostableAlert> {
         // An alert that ended more than a lifetime ago has expired in Alertmanager anyway.
         let recent = alerts.iter().rev().filter(|alert| {
@@ -77,7 +82,8 @@ impl Wording<'_> {
             .flatten()
             .collect();
 
-        // The sort is stable and puts firing alerts first, and `dedup_by` keeps the first of each run.
+        // The sort is stable and puts firing alerts first, and `dedup_by` keeps the first of each
+        // run.
         all.sort_by(|a, b| {
             (&a.labels, a.firing_at.is_none()).cmp(&(&b.labels, b.firing_at.is_none()))
         });
@@ -85,9 +91,11 @@ impl Wording<'_> {
         all
     }
 
-    /// Returns one postable alert for each severity that an alert has reached, or `None` if the receiver does not get the alert.
+    /// Returns one postable alert for each severity that an alert has reached, or `None` if the
+    /// receiver does not get the alert.
     ///
-    /// The severity is a label, so an escalation creates a second alert. The warning stays open beside the critical alert, because Alertmanager would otherwise report it as resolved.
+    /// The severity is a label, so an escalation creates a second alert. The warning stays open
+    /// beside the critical alert, because Alertmanager would otherwise report it as resolved.
     fn by_severity(&self, alert: &Alert) -> Option<Vec<PostableAlert>> {
         let highest = self.receiver.severity_of(alert, self.reader)?;
         let (first, _) = alert.identity(self.reader)?;
@@ -108,7 +116,8 @@ impl Wording<'_> {
         let mut postable = Vec::new();
         for severity in reached {
             let mut labels = labels(self.cluster, first, severity);
-            // Without this label, the end of one console's own problem would also resolve the same problem of another console.
+            // Without this label, the end of one console's own problem would also resolve the same
+            // problem of another console.
             if self.addresses.is_in_group && is_own_problem(first) {
                 labels.insert("console", self.addresses.public_url.clone());
             }
@@ -157,7 +166,8 @@ impl PostableAlert {
         }
     }
 
-    /// Marks the alert as ended at `until`. The start is moved back if necessary, because Alertmanager refuses an end before the start, which can happen after a clock was set back.
+    /// Marks the alert as ended at `until`. The start is moved back if necessary, because
+    /// Alertmanager refuses an end before the start, which can happen after a clock was set back.
     fn resolved(self, until: Timestamp) -> Self {
         Self {
             starts_at: self.starts_at.min(until),
@@ -173,7 +183,8 @@ pub(super) fn body(alerts: &[PostableAlert]) -> String {
     serde_json::to_string(alerts).unwrap_or_default()
 }
 
-/// Returns the labels that every alert has. They are spelled as in the alert rules for Prometheus, so that the same routes apply.
+/// Returns the labels that every alert has. They are spelled as in the alert rules for Prometheus,
+/// so that the same routes apply.
 fn common_labels(name: &str, cluster: &str, severity: Severity) -> Labels {
     Labels::from([
         ("alertname", name.to_owned()),
@@ -182,7 +193,8 @@ fn common_labels(name: &str, cluster: &str, severity: Severity) -> Labels {
     ])
 }
 
-/// Returns the labels that identify an alert. The incident number is not a label, so that a silence still applies when the problem returns.
+/// Returns the labels that identify an alert. The incident number is not a label, so that a silence
+/// still applies when the problem returns.
 fn labels(cluster: &str, first: &Finding, severity: Severity) -> Labels {
     let subject = match &first.about {
         FindingScope::Lock(_) | FindingScope::Sessions(_) => {
@@ -201,9 +213,11 @@ fn labels(cluster: &str, first: &Finding, severity: Severity) -> Labels {
     labels
 }
 
-/// Returns one series for each open alert. The label `alertname` is left out, because the rule in Prometheus adds it.
+/// Returns one series for each open alert. The label `alertname` is left out, because the rule in
+/// Prometheus adds it.
 ///
-/// Critical alerts come first, and older ones before newer ones, so that a new alert does not displace one that has already paged.
+/// Critical alerts come first, and older ones before newer ones, so that a new alert does not
+/// displace one that has already paged.
 pub(crate) fn series(cluster: &str, alerts: &[Alert], reader: &dyn Reader) -> Vec<Series> {
     let open = alerts.iter().filter(|alert| alert.ended_at().is_none());
     let mut open: Vec<_> = open
@@ -253,7 +267,9 @@ fn annotations(message: &Message<'_>, blocker: Option<&str>) -> Annotations {
     annotations
 }
 
-/// Adds a link as an annotation. The link `Pod logs` is named `link_pod_logs`, and `link_pod_logs_2` for the next client. Other characters are replaced, because older versions of Alertmanager refuse them.
+/// Adds a link as an annotation. The link `Pod logs` is named `link_pod_logs`, and
+/// `link_pod_logs_2` for the next client. Other characters are replaced, because older versions of
+/// Alertmanager refuse them.
 fn add_link(annotations: &mut Annotations, link: &Link) {
     let word = link.name.replace(|c: char| !c.is_ascii_alphanumeric(), "_");
     let first = format!("link_{}", word.to_ascii_lowercase());

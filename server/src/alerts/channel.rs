@@ -26,14 +26,18 @@ use crate::clock;
 use crate::metrics::Metrics;
 
 const MIN_RETRY_DELAY: Duration = Duration::from_secs(1);
-/// The interval at which alerts are repeated to Alertmanager. It is also the longest delay between retries for other receivers.
+/// The interval at which alerts are repeated to Alertmanager. It is also the longest delay between
+/// retries for other receivers.
 const REPEAT_INTERVAL: Duration = Duration::from_secs(10);
-/// How long a running request may continue when the console stops. Requests and the shutdown both time out after 10 s. A request that is cut off is repeated after the next start.
+/// How long a running request may continue when the console stops. Requests and the shutdown both
+/// time out after 10 s. A request that is cut off is repeated after the next start.
 const STOP_TIMEOUT: Duration = Duration::from_millis(9_500);
-/// How long a receiver must fail before that is reported as a problem. The texts of [`ReceiverFailing`] mention this duration.
+/// How long a receiver must fail before that is reported as a problem. The texts of
+/// [`ReceiverFailing`] mention this duration.
 const MAX_FAILURE_MS: u64 = 5 * 60_000;
 
-/// The delivery state of one receiver. Webhooks and Slack get each notification once, from the outbox. Alertmanager gets all current alerts repeatedly.
+/// The delivery state of one receiver. Webhooks and Slack get each notification once, from the
+/// outbox. Alertmanager gets all current alerts repeatedly.
 #[derive(Debug)]
 pub(crate) struct Channel {
     pub(crate) receiver: Receiver,
@@ -42,9 +46,11 @@ pub(crate) struct Channel {
     authorizer: Arc<Authorizer>,
     metrics: Metrics,
     outbox: Mutex<Outbox>,
-    /// The current alerts of each cluster, which are repeated to Alertmanager. The map is empty for other receivers.
+    /// The current alerts of each cluster, which are repeated to Alertmanager. The map is empty for
+    /// other receivers.
     repeated: Mutex<BTreeMap<String, Vec<Alert>>>,
-    /// The alerts that Alertmanager has accepted in the last round, and whether each was firing. They are kept so that a repetition does not count as a new delivery.
+    /// The alerts that Alertmanager has accepted in the last round, and whether each was firing.
+    /// They are kept so that a repetition does not count as a new delivery.
     accepted: Mutex<BTreeSet<(Labels, bool)>>,
     /// Wakes up the delivery loop before its next attempt is due.
     pub(crate) news: Notify,
@@ -75,7 +81,8 @@ impl Channel {
         }
     }
 
-    /// Takes the current alerts of a cluster, and wakes up the delivery loop if the receiver has something new to learn. `stands_by` means that another console of the group is the sender.
+    /// Takes the current alerts of a cluster, and wakes up the delivery loop if the receiver has
+    /// something new to learn. `stands_by` means that another console of the group is the sender.
     pub(super) fn update(
         &self,
         cluster: &str,
@@ -83,7 +90,8 @@ impl Channel {
         stands_by: bool,
         now: Timestamp,
     ) {
-        // Alertmanager has no queue of notifications. Its alerts are only stored for the next repetition.
+        // Alertmanager has no queue of notifications. Its alerts are only stored for the next
+        // repetition.
         if self.receiver.format == Format::Alertmanager {
             alerts.retain(|alert| !stands_by || is_sent_by_each(alert));
             let earlier = self
@@ -103,7 +111,8 @@ impl Channel {
             .visibility(self.receiver.role, cluster);
         let mut outbox = self.outbox.lock();
 
-        // A failing receiver is not alerted about its own failure, because that alert would arrive only after the failure is over.
+        // A failing receiver is not alerted about its own failure, because that alert would arrive
+        // only after the failure is over.
         for alert in alerts
             .iter_mut()
             .filter(|alert| self.receiver.is_subject_of(alert))
@@ -116,7 +125,8 @@ impl Channel {
         }
     }
 
-    /// Returns the severity of the worst undelivered alert, if the receiver has been failing for [`MAX_DELAY`].
+    /// Returns the severity of the worst undelivered alert, if the receiver has been failing for
+    /// [`MAX_DELAY`].
     pub(super) fn lasting_failure(&self, now: Timestamp) -> Option<Severity> {
         let failure = self.outbox.lock().failure?;
         let failing = Duration::from_millis(failure.since.millis_until(now));
@@ -140,7 +150,8 @@ impl Channel {
             .then(|| Finding::new(fact, severity, FindingScope::Ensemble, Vec::new()))
     }
 
-    /// Describes the receiver and its deliveries for the settings of a cluster. `find` looks up an incident of that cluster by its number, and returns `None` if it is hidden from the reader.
+    /// Describes the receiver and its deliveries for the settings of a cluster. `find` looks up an
+    /// incident of that cluster by its number, and returns `None` if it is hidden from the reader.
     pub(crate) fn listed(
         &self,
         cluster: &str,
@@ -191,7 +202,8 @@ impl Channel {
         }
     }
 
-    /// Sends a test message. A failed test is not retried, and so is not recorded as a failure of the receiver.
+    /// Sends a test message. A failed test is not retried, and so is not recorded as a failure of
+    /// the receiver.
     pub(crate) async fn test(&self, cluster: &str) -> ReceiverTest {
         let error = send_test(&self.receiver, cluster, &self.addresses.public_url)
             .await
@@ -220,7 +232,8 @@ impl Channel {
 
     /// Delivers alerts and saves the outbox until the console stops.
     ///
-    /// The two loops run concurrently, so that the outbox is saved even while a request hangs. A last save follows when both have ended.
+    /// The two loops run concurrently, so that the outbox is saved even while a request hangs. A
+    /// last save follows when both have ended.
     pub(super) async fn run(self: Arc<Self>, client: reqwest::Client, stop: CancellationToken) {
         let deliver = async {
             tokio::select! {
@@ -243,7 +256,8 @@ impl Channel {
         run_blocking(move || self.save()).await;
     }
 
-    /// Calls [`Self::deliver`] whenever it is due or there is news. A stop ends the pause between two calls, but not a running request.
+    /// Calls [`Self::deliver`] whenever it is due or there is news. A stop ends the pause between
+    /// two calls, but not a running request.
     async fn deliver_until_stop(&self, client: &reqwest::Client, stop: &CancellationToken) {
         let receiver = &self.receiver;
 
@@ -259,9 +273,11 @@ impl Channel {
         }
     }
 
-    /// Makes one delivery attempt, and returns how long to wait before the next one unless there is [news](Self::news).
+    /// Makes one delivery attempt, and returns how long to wait before the next one unless there is
+    /// [news](Self::news).
     ///
-    /// Alertmanager gets all alerts. Any other receiver gets the oldest notification, which then either leaves the outbox or stays for a retry.
+    /// Alertmanager gets all alerts. Any other receiver gets the oldest notification, which then
+    /// either leaves the outbox or stays for a retry.
     pub(crate) async fn deliver<F>(&self, post: impl Fn(String) -> F, now: Timestamp) -> Duration
     where
         F: Future<Output = Result<(), SendError>>,
@@ -291,7 +307,9 @@ impl Channel {
             outbox.mark_oldest_as_sent();
         }
 
-        // A notification is retried after a temporary error. After a permanent error it is dropped, so that it does not block the next one. If there is no next one, it is still retried, which shows when the receiver works again.
+        // A notification is retried after a temporary error. After a permanent error it is dropped,
+        // so that it does not block the next one. If there is no next one, it is still retried,
+        // which shows when the receiver works again.
         let is_kept = error.is_some_and(|error| error.is_temporary() || !outbox.has_several());
         if let Some(failure) = outbox.failure.filter(|_| is_kept) {
             let failing = Duration::from_millis(failure.since.millis_until(now));
@@ -302,7 +320,8 @@ impl Channel {
         Duration::ZERO
     }
 
-    /// Returns the request body for the oldest notification. The policy may change while a notification waits, so it is redacted again for each attempt.
+    /// Returns the request body for the oldest notification. The policy may change while a
+    /// notification waits, so it is redacted again for each attempt.
     fn next_body(&self) -> Option<String> {
         let policy = self.authorizer.policy();
         let notification = self
@@ -317,14 +336,16 @@ impl Channel {
         )
     }
 
-    /// Posts all current alerts to Alertmanager in batches, and records the result. A failed batch is not retried here, because the next repetition sends it again.
+    /// Posts all current alerts to Alertmanager in batches, and records the result. A failed batch
+    /// is not retried here, because the next repetition sends it again.
     async fn repeat<F>(&self, post: impl Fn(String) -> F, now: Timestamp)
     where
         F: Future<Output = Result<(), SendError>>,
     {
         let alerts = self.postable_alerts(now);
         let mut batches: Vec<&[PostableAlert]> = alerts.chunks(BATCH_SIZE).collect();
-        // If there are no alerts, post an empty list to find out whether a failing Alertmanager has recovered.
+        // If there are no alerts, post an empty list to find out whether a failing Alertmanager has
+        // recovered.
         if batches.is_empty() && self.outbox.lock().failure.is_some() {
             batches.push(&[]);
         }
@@ -337,7 +358,8 @@ impl Channel {
                 continue;
             };
 
-            // A permanent error concerns only this batch. A temporary error would probably hit the other batches too.
+            // A permanent error concerns only this batch. A temporary error would probably hit the
+            // other batches too.
             if last_error.insert(error).is_temporary() {
                 break;
             }
@@ -379,7 +401,8 @@ impl Channel {
         postable
     }
 
-    /// Records the result of an attempt in the outbox, the metrics and the log. `severity` is the severity of the worst open alert that was waiting for delivery.
+    /// Records the result of an attempt in the outbox, the metrics and the log. `severity` is the
+    /// severity of the worst open alert that was waiting for delivery.
     fn record(
         &self,
         outbox: &mut Outbox,

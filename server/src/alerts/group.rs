@@ -1,6 +1,10 @@
 //! Elects the one console of a group that sends the alerts of a cluster.
 //!
-//! Each console that could send has an ephemeral znode below `/zooscope/groups/NAME`, and the console with the oldest znode sends. Any client can write there, so a znode counts only if it is signed with the group's secret for the session that owns it. A console gives up its place by closing its session, which no ACL can prevent. A console that cannot tell who the sender is sends too, because a double page is better than none.
+//! Each console that could send has an ephemeral znode below `/zooscope/groups/NAME`, and the
+//! console with the oldest znode sends. Any client can write there, so a znode counts only if it is
+//! signed with the group's secret for the session that owns it. A console gives up its place by
+//! closing its session, which no ACL can prevent. A console that cannot tell who the sender is
+//! sends too, because a double page is better than none.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -24,9 +28,11 @@ use crate::clock;
 const INTERVAL: Duration = Duration::from_secs(3);
 /// The session timeout, which is how long the znode of a dead console stays.
 const SESSION_TIMEOUT: Duration = Duration::from_secs(10);
-/// The pause after ZooKeeper has refused to create the console's znode. It is long because even a refused write is a transaction.
+/// The pause after ZooKeeper has refused to create the console's znode. It is long because even a
+/// refused write is a transaction.
 const JOIN_RETRY_PAUSE: Duration = Duration::from_secs(60);
-/// The limit on znodes in a group's directory. If there are more, the console does not read them, and cannot tell who sends.
+/// The limit on znodes in a group's directory. If there are more, the console does not read them,
+/// and cannot tell who sends.
 const MAX_MEMBERS: usize = 32;
 
 /// The `[group]` table of the configuration.
@@ -41,14 +47,16 @@ pub struct GroupSettings {
 #[derive(Debug)]
 pub(crate) struct Group {
     settings: GroupSettings,
-    /// The ID of this console. It stays the same across restarts, so that the console never stands by for an earlier session of its own.
+    /// The ID of this console. It stays the same across restarts, so that the console never stands
+    /// by for an earlier session of its own.
     console: String,
     public_url: String,
     /// The latest result of the election in each cluster, by cluster name.
     verdicts: Mutex<HashMap<String, Verdict>>,
 }
 
-/// The result of an election in one cluster. It stays valid for [`MAX_DELAY`], which is longer than a leader election among ZooKeeper's servers.
+/// The result of an election in one cluster. It stays valid for [`MAX_DELAY`], which is longer than
+/// a leader election among ZooKeeper's servers.
 #[derive(Debug, Clone)]
 struct Verdict {
     role: GroupRole,
@@ -112,7 +120,8 @@ impl Group {
         self.verdicts.lock().insert(cluster.to_owned(), verdict);
     }
 
-    /// Runs one round of the election: joins the group if `is_fit` and leaves it otherwise, and then finds out who sends. Returns `None` if the znodes do not show that.
+    /// Runs one round of the election: joins the group if `is_fit` and leaves it otherwise, and
+    /// then finds out who sends. Returns `None` if the znodes do not show that.
     async fn take_turn(
         &self,
         seat: &mut Option<Seat>,
@@ -141,7 +150,8 @@ impl Group {
         };
         let role = self.role_among(&members, own.znode.as_ref());
         if role.is_none() {
-            // Another client has changed this console's znode. Closing the session removes the znode, so that no other console stands by for it.
+            // Another client has changed this console's znode. Closing the session removes the
+            // znode, so that no other console stands by for it.
             *seat = None;
         }
         Ok(role)
@@ -171,12 +181,14 @@ impl Group {
         }
     }
 
-    /// Returns the path, the czxid and the data of each member's znode that has a valid signature. Returns `None` if there are too many znodes.
+    /// Returns the path, the czxid and the data of each member's znode that has a valid signature.
+    /// Returns `None` if there are too many znodes.
     async fn read_members(
         &self,
         session: &SessionHandle,
     ) -> Result<Option<Vec<(ZnodePath, Zxid, Member)>>, Error> {
-        // Without a sync, a follower that has lost its leader would still show a member that has died.
+        // Without a sync, a follower that has lost its leader would still show a member that has
+        // died.
         session.sync().await?;
 
         let directory = &self.settings.directory;
@@ -200,7 +212,8 @@ impl Group {
         Ok(Some(members.collect()))
     }
 
-    /// Returns this console's role, which depends on who has the oldest znode. Returns `None` if the console has joined but its znode is not among the members.
+    /// Returns this console's role, which depends on who has the oldest znode. Returns `None` if
+    /// the console has joined but its znode is not among the members.
     fn role_among(
         &self,
         members: &[(ZnodePath, Zxid, Member)],
@@ -210,7 +223,8 @@ impl Group {
             members.iter().find(|(path, ..)| path == own)?;
         }
 
-        // This console also sends if the oldest znode is from an earlier session of its own, because the other consoles stand by while that znode exists.
+        // This console also sends if the oldest znode is from an earlier session of its own,
+        // because the other consoles stand by while that znode exists.
         Some(match members.iter().min_by_key(|(_, czxid, _)| *czxid) {
             Some((.., oldest)) if oldest.console != self.console => GroupRole::StandsBy {
                 url: oldest.url.clone(),
@@ -245,14 +259,16 @@ impl Group {
 }
 
 impl Member {
-    /// Returns the text that a member signs. The name of the group is covered too, because the path contains it.
+    /// Returns the text that a member signs. The name of the group is covered too, because the path
+    /// contains it.
     fn signed_text(&self, session: SessionId, path: &ZnodePath) -> String {
         json!([session, path, self.console, self.url]).to_string()
     }
 }
 
 impl Alerts {
-    /// Takes part in the election for one cluster, until the future is dropped. Does nothing if no group is configured.
+    /// Takes part in the election for one cluster, until the future is dropped. Does nothing if no
+    /// group is configured.
     pub(crate) async fn follow_group(
         self: Arc<Self>,
         name: String,
@@ -286,7 +302,8 @@ impl Alerts {
                     decided_at = now;
                 }
                 Ok(Err(Error::SessionEnded)) => seat = None,
-                // The ZooKeeper client keeps its session through a short outage, so the console keeps its place in the group.
+                // The ZooKeeper client keeps its session through a short outage, so the console
+                // keeps its place in the group.
                 _ if decided_at.elapsed() < MAX_DELAY => {}
                 Ok(Err(Error::NoAuth)) => drop(seat.take_if(|seat| seat.znode.is_some())),
                 _ => seat = None,

@@ -12,7 +12,8 @@ use super::{SendError, check_answer};
 use crate::clock;
 
 const INTERVAL: Duration = Duration::from_secs(60);
-/// The delay after a call that failed or was withheld. The first call is delayed too, so that a console in a crash loop, which opens no incidents, does not appear healthy.
+/// The delay after a call that failed or was withheld. The first call is delayed too, so that a
+/// console in a crash loop, which opens no incidents, does not appear healthy.
 const RETRY_DELAY: Duration = Duration::from_secs(15);
 
 /// The `[heartbeat]` table of the configuration.
@@ -50,7 +51,8 @@ impl Heartbeat {
         check_answer(client.get(self.url.expose()).send().await)
     }
 
-    /// Calls the heartbeat regularly while `can_alert` returns `true`. Runs until the future is dropped.
+    /// Calls the heartbeat regularly while `can_alert` returns `true`. Runs until the future is
+    /// dropped.
     pub(super) async fn run<F>(&self, can_alert: impl Fn() -> bool, call: impl Fn() -> F)
     where
         F: Future<Output = Result<(), SendError>>,

@@ -35,7 +35,8 @@ pub struct Addresses {
     pub links: Vec<LinkTemplate>,
 }
 
-/// The news that an alert has opened, escalated or ended. It holds only facts, and its text is made when it is sent.
+/// The news that an alert has opened, escalated or ended. It holds only facts, and its text is made
+/// when it is sent.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Notification {
     pub(super) event: Event,
@@ -57,7 +58,8 @@ pub(super) struct Notification {
     pub(super) until: Option<Timestamp>,
     ended_after: Option<Timestamp>,
     lesson: Option<Lesson>,
-    /// The time at which the notification was created. Durations in its text are measured up to this time, however late it is delivered.
+    /// The time at which the notification was created. Durations in its text are measured up to
+    /// this time, however late it is delivered.
     pub(super) raised_at: Timestamp,
 }
 
@@ -97,7 +99,8 @@ pub(super) struct Message<'a> {
     pub(super) note: Option<&'a TeamNote>,
     pub(super) since: Timestamp,
     until: Option<Timestamp>,
-    /// If the incident ended while the console had no live data, its end lies between this time and `until`.
+    /// If the incident ended while the console had no live data, its end lies between this time and
+    /// `until`.
     #[serde(skip_serializing_if = "Option::is_none")]
     ended_after: Option<Timestamp>,
     /// The limit that the incident has raised, if any. Only an ending has this field.
@@ -141,7 +144,8 @@ impl Notification {
         notification.redacted(reader)
     }
 
-    /// Creates the ending for an alert of which the console has no record, for example because its file was damaged.
+    /// Creates the ending for an alert of which the console has no record, for example because its
+    /// file was damaged.
     pub(super) fn of_lost_alert(
         cluster: &str,
         id: u64,
@@ -175,7 +179,9 @@ impl Notification {
         self.incident == other.incident && self.cluster == other.cluster
     }
 
-    /// Redacts the notification. If the incident is hidden, all details are removed but the notification remains, because a receiver that got the opening earlier still needs the ending.
+    /// Redacts the notification. If the incident is hidden, all details are removed but the
+    /// notification remains, because a receiver that got the opening earlier still needs the
+    /// ending.
     pub(super) fn redacted(mut self, reader: &dyn Reader) -> Self {
         self.finding = self.finding.and_then(|finding| finding.redacted(reader));
         self.severity_reason = self
@@ -193,7 +199,8 @@ impl Notification {
         self
     }
 
-    /// Fills in the link templates for the holder, or without a holder for the clients that are not waiters. The notification must already be redacted.
+    /// Fills in the link templates for the holder, or without a holder for the clients that are not
+    /// waiters. The notification must already be redacted.
     fn links(&self, templates: &[LinkTemplate]) -> Vec<Link> {
         let Some(finding) = &self.finding else {
             return Vec::new();
@@ -205,7 +212,8 @@ impl Notification {
             None => suspects.map(LinkClient::from).collect(),
         };
 
-        // The links cover the time from the start of the hold, the finding or the incident, whichever was first.
+        // The links cover the time from the start of the hold, the finding or the incident,
+        // whichever was first.
         let held_since = self.holder.as_ref().map(|holder| holder.since);
         let starts = [held_since, finding.began(), Some(self.since)];
         let began = starts.into_iter().flatten().min();
@@ -311,7 +319,8 @@ impl<'a> Message<'a> {
         }
     }
 
-    /// Returns the request body for a webhook or Slack. Alertmanager does not use this, because it gets all open alerts instead of one message.
+    /// Returns the request body for a webhook or Slack. Alertmanager does not use this, because it
+    /// gets all open alerts instead of one message.
     pub(super) fn body(&self, format: Format) -> String {
         if format == Format::Slack {
             return serde_json::json!({ "text": self.slack_text() }).to_string();
@@ -322,7 +331,8 @@ impl<'a> Message<'a> {
     }
 
     fn slack_text(&self) -> String {
-        // Texts are escaped, because otherwise a client named `<!channel>` could notify a whole channel.
+        // Texts are escaped, because otherwise a client named `<!channel>` could notify a whole
+        // channel.
         let escape = |text: &str| {
             let text = escape_invisible(text);
             text.replace('&', "&amp;")
@@ -365,7 +375,8 @@ impl<'a> Message<'a> {
     }
 }
 
-/// Returns the URL of the page of one incident. It keeps showing that incident even if the problem returns.
+/// Returns the URL of the page of one incident. It keeps showing that incident even if the problem
+/// returns.
 pub fn incident_link(public_url: &str, cluster: &str, incident: u64) -> String {
     format!("{public_url}/c/{cluster}/incident?id={incident}")
 }

@@ -1,4 +1,6 @@
-//! The outbox of one receiver: the alerts that the receiver considers open, and the notifications that wait for delivery. A notification is queued whenever the current alerts differ from what the receiver was told.
+//! The outbox of one receiver: the alerts that the receiver considers open, and the notifications
+//! that wait for delivery. A notification is queued whenever the current alerts differ from what
+//! the receiver was told.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -26,17 +28,21 @@ pub(crate) const SCHEMA: DocumentSchema = DocumentSchema {
         add_optional_fields,
     ],
 };
-/// The queue length at which further openings and escalations wait for room. Endings are always queued, but each follows an opening, so their number is bounded too.
+/// The queue length at which further openings and escalations wait for room. Endings are always
+/// queued, but each follows an opening, so their number is bounded too.
 const QUEUE_LENGTH: usize = 1_000;
-/// How long a standby console remembers that an alert has ended. If it takes over within this time, it sends the ending, because the previous sender may have failed before doing so.
+/// How long a standby console remembers that an alert has ended. If it takes over within this time,
+/// it sends the ending, because the previous sender may have failed before doing so.
 const TAKEOVER_MS: u64 = 120_000;
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(super) struct Outbox {
     pending: VecDeque<Notification>,
-    /// The alerts that the receiver will consider open once it has got all pending notifications, by cluster and alert ID.
+    /// The alerts that the receiver will consider open once it has got all pending notifications,
+    /// by cluster and alert ID.
     ///
-    /// The value is the severity that was sent, or `None` in files of version 4, which did not save it. `Severity::Info` means that this console has not sent the opening yet.
+    /// The value is the severity that was sent, or `None` in files of version 4, which did not save
+    /// it. `Severity::Info` means that this console has not sent the opening yet.
     open: BTreeMap<String, BTreeMap<u64, Option<Severity>>>,
     /// Whether a failed attempt may have delivered the oldest notification.
     #[serde(default)]
@@ -64,11 +70,14 @@ pub(super) struct Failure {
 }
 
 impl Outbox {
-    /// Compares the alerts of a cluster with what the receiver was told, and queues a notification for each difference. Returns whether it has queued any.
+    /// Compares the alerts of a cluster with what the receiver was told, and queues a notification
+    /// for each difference. Returns whether it has queued any.
     ///
-    /// Each alert is taken out of the earlier open alerts, and is put back if it stays open for the receiver. The ones that are left over have vanished without an ending, and are ended last.
+    /// Each alert is taken out of the earlier open alerts, and is put back if it stays open for the
+    /// receiver. The ones that are left over have vanished without an ending, and are ended last.
     ///
-    /// A console that `stands_by` opens only the alerts that [each console sends](is_sent_by_each). It still ends every alert that it has opened.
+    /// A console that `stands_by` opens only the alerts that [each console sends](is_sent_by_each).
+    /// It still ends every alert that it has opened.
     pub(super) fn update(
         &mut self,
         cluster: &str,
@@ -85,14 +94,16 @@ impl Outbox {
         for alert in alerts {
             let notification = || Notification::new(cluster, alert, reader, now);
 
-            // `known` is the severity that the receiver was told: `None` if the alert is new, and `Info` if its opening was not sent.
+            // `known` is the severity that the receiver was told: `None` if the alert is new, and
+            // `Info` if its opening was not sent.
             let mut known = earlier
                 .remove(&alert.record.id)
                 .map(|sent| sent.unwrap_or_else(|| first_severity(alert, receiver)));
 
             let is_left_to_sender = stands_by && !is_sent_by_each(alert);
 
-            // An ended alert is reported only if it is known. A standby that has not opened it holds the ending back, in case it takes over.
+            // An ended alert is reported only if it is known. A standby that has not opened it
+            // holds the ending back, in case it takes over.
             if let Some(at) = alert.ended_at() {
                 if !is_left_to_sender || known > Some(Severity::Info) {
                     self.pending.extend(known.map(|_| notification()));
@@ -114,7 +125,8 @@ impl Outbox {
                 self.pending.push_back(notification().with_event(event));
                 known = severity;
             } else if !may_page && !receiver.is_subject_of(alert) {
-                // The opening is not sent now. But the receiver may know the alert from another console, or from before its settings changed, so it must at least get the ending.
+                // The opening is not sent now. But the receiver may know the alert from another
+                // console, or from before its settings changed, so it must at least get the ending.
                 known = known.or(severity.and(Some(Severity::Info)));
             }
             if known.is_some() {
@@ -122,7 +134,8 @@ impl Outbox {
             }
         }
 
-        // The remaining alerts have no record any more. End them, except for those that a standby has never opened.
+        // The remaining alerts have no record any more. End them, except for those that a standby
+        // has never opened.
         earlier.retain(|_, severity| !stands_by || *severity != Some(Severity::Info));
         for (id, severity) in earlier {
             let severity = severity.unwrap_or(Severity::Warn);
@@ -137,7 +150,8 @@ impl Outbox {
 
     /// Returns the next notification to send, redacted by the reader for its cluster.
     ///
-    /// An ending is always returned. An opening or escalation is dropped if it is hidden by now, or if its resolution is already queued, because it would page too late.
+    /// An ending is always returned. An opening or escalation is dropped if it is hidden by now, or
+    /// if its resolution is already queued, because it would page too late.
     pub(super) fn oldest<R: Reader>(&mut self, reader: impl Fn(&str) -> R) -> Option<Notification> {
         loop {
             let oldest = self.pending.front()?;
@@ -163,7 +177,8 @@ impl Outbox {
         })
     }
 
-    /// Removes all traces of an alert whose opening was never sent, so that the receiver does not learn of a hidden alert from its ending.
+    /// Removes all traces of an alert whose opening was never sent, so that the receiver does not
+    /// learn of a hidden alert from its ending.
     fn forget(&mut self, opening: &Notification) {
         self.pending.retain(|other| !other.has_same_alert(opening));
         if let Some(open) = self.open.get_mut(&opening.cluster) {
@@ -201,7 +216,8 @@ impl Outbox {
     }
 }
 
-/// Estimates the severity with which an alert was opened for a receiver. Version 4 of the file did not save it.
+/// Estimates the severity with which an alert was opened for a receiver. Version 4 of the file did
+/// not save it.
 fn first_severity(alert: &Alert, receiver: &Receiver) -> Severity {
     let first = alert.record.findings.first();
     receiver
@@ -209,7 +225,8 @@ fn first_severity(alert: &Alert, receiver: &Receiver) -> Severity {
         .max(first.map_or(Severity::Warn, |first| first.severity))
 }
 
-/// Version 1 does not say when an alert was raised. The start of its incident is the closest time that it has.
+/// Version 1 does not say when an alert was raised. The start of its incident is the closest time
+/// that it has.
 fn add_raised_at(mut state: Value) -> Value {
     let pending = state.get_mut("pending").and_then(Value::as_array_mut);
     let alerts = pending.into_iter().flatten();
@@ -220,12 +237,15 @@ fn add_raised_at(mut state: Value) -> Value {
     state
 }
 
-/// Changes nothing, because these upgrades only add optional fields: version 2 has no `holder`, version 3 has no `continued_by`, `ended_after` and `severity_reason`, and version 6 has no `delivery`.
+/// Changes nothing, because these upgrades only add optional fields: version 2 has no `holder`,
+/// version 3 has no `continued_by`, `ended_after` and `severity_reason`, and version 6 has no
+/// `delivery`.
 fn add_optional_fields(state: Value) -> Value {
     state
 }
 
-/// Version 4 lists only the openings that were sent, in `unresolved`, and its notifications have no `event`.
+/// Version 4 lists only the openings that were sent, in `unresolved`, and its notifications have no
+/// `event`.
 fn add_open_alerts(mut state: Value) -> Value {
     let mut pending = state
         .get_mut("pending")
@@ -269,7 +289,8 @@ fn merge_types(mut state: Value) -> Value {
     state
 }
 
-/// Returns the name of a receiver's outbox file. The name depends on the receiver's settings, so that saved alerts cannot reach another receiver after a change of the configuration.
+/// Returns the name of a receiver's outbox file. The name depends on the receiver's settings, so
+/// that saved alerts cannot reach another receiver after a change of the configuration.
 pub(super) fn file_name(receiver: &Receiver) -> String {
     let Receiver {
         url,
@@ -363,7 +384,8 @@ mod tests {
         }
     }
 
-    /// Each step is a tuple of the time in seconds, whether the console stands by, and whether the alert is open. The alert ends at second 5.
+    /// Each step is a tuple of the time in seconds, whether the console stands by, and whether the
+    /// alert is open. The alert ends at second 5.
     #[test]
     fn standby_sends_only_what_the_sender_may_have_missed() {
         use Event::{Opened, Resolved};

@@ -1,4 +1,5 @@
-//! Answers the [requests](zooscope_protocol::api::request) of the API, with one file for each topic. Each answer is redacted before it leaves this module.
+//! Answers the [requests](zooscope_protocol::api::request) of the API, with one file for each
+//! topic. Each answer is redacted before it leaves this module.
 
 mod applications;
 pub mod audit;
@@ -34,11 +35,14 @@ use crate::access::visibility::VisibleRevision;
 
 /// A request about one cluster.
 pub trait Read: Request<Answer: Redact> {
-    /// Computes the answer, which is redacted afterwards. Hidden rows must already be left out here if they would affect a total or the paging. A hidden znode must get the same refusal as a missing one.
+    /// Computes the answer, which is redacted afterwards. Hidden rows must already be left out here
+    /// if they would affect a total or the paging. A hidden znode must get the same refusal as a
+    /// missing one.
     fn answer(self, source: Source) -> impl Future<Output = Result<Self::Answer, Refusal>> + Send;
 }
 
-/// The cluster that a request reads. Only [`ClusterContext::read`] creates a `Source`, so no other code can call [`Read::answer`].
+/// The cluster that a request reads. Only [`ClusterContext::read`] creates a `Source`, so no other
+/// code can call [`Read::answer`].
 #[derive(Debug)]
 pub struct Source {
     unredacted: Cluster,
@@ -46,7 +50,8 @@ pub struct Source {
     context: ClusterContext,
 }
 
-/// A request about the whole console. Its answer may name znodes of several clusters, each with rules of its own.
+/// A request about the whole console. Its answer may name znodes of several clusters, each with
+/// rules of its own.
 pub trait ConsoleRead: Request {
     /// Computes the answer, which is redacted afterwards.
     fn answer(
@@ -57,7 +62,8 @@ pub trait ConsoleRead: Request {
     fn redact(answer: &mut Self::Answer, caller: &Caller<'_>);
 }
 
-/// The caller of a request about the whole console. Only [`read_console`] creates a `Caller`, so no other code can call [`ConsoleRead::answer`].
+/// The caller of a request about the whole console. Only [`read_console`] creates a `Caller`, so no
+/// other code can call [`ConsoleRead::answer`].
 #[derive(Debug)]
 pub struct Caller<'a> {
     app: &'a App,
@@ -97,18 +103,21 @@ impl ClusterContext {
 }
 
 impl Source {
-    /// Returns the context of the request, for reads that other modules implement. The context gives no access to unredacted data.
+    /// Returns the context of the request, for reads that other modules implement. The context
+    /// gives no access to unredacted data.
     pub fn context(&self) -> &ClusterContext {
         &self.context
     }
 
-    /// Returns the source as it was at a time in the past. Fails unless the whole tree of that time is available.
+    /// Returns the source as it was at a time in the past. Fails unless the whole tree of that time
+    /// is available.
     async fn at(self, at: Option<Timestamp>) -> Result<Self, Refusal> {
         let visible = self.visible.at(at, None).await?;
         Ok(Self { visible, ..self })
     }
 
-    /// Returns the revision at a time in the past. Without a time, it waits briefly for the details of sessions and returns the newest revision.
+    /// Returns the revision at a time in the past. Without a time, it waits briefly for the details
+    /// of sessions and returns the newest revision.
     async fn revision_with_sessions(
         &self,
         at: Option<Timestamp>,
@@ -119,21 +128,24 @@ impl Source {
         self.visible.revision_at(at).await
     }
 
-    /// Returns whether the caller cannot read the data of a znode because of its ACL, as opposed to a mask.
+    /// Returns whether the caller cannot read the data of a znode because of its ACL, as opposed to
+    /// a mask.
     fn is_unreadable(&self, path: &ZnodePath) -> bool {
         let znode = self.visible.revision().get(&StoredQuery(path));
         let lacks_data = znode.is_some_and(|znode| !znode.record.readable);
         lacks_data && self.visible.visibility.can_see_data(path)
     }
 
-    /// Returns a predicate for whether the caller may see a znode. The predicate can be sent to another thread.
+    /// Returns a predicate for whether the caller may see a znode. The predicate can be sent to
+    /// another thread.
     fn path_filter(&self) -> impl Fn(&ZnodePath) -> bool + Send + Sync + use<> {
         let visibility = self.visible.visibility.clone();
         move |path| visibility.can_see(path)
     }
 }
 
-/// Returns the parameter `limit`, or its default. Fails unless it is between 1 and [`View::MAX_ROWS`].
+/// Returns the parameter `limit`, or its default. Fails unless it is between 1 and
+/// [`View::MAX_ROWS`].
 pub fn check_limit(given: Option<u32>, default: u32) -> Result<usize, RequestRefusal> {
     let max = View::MAX_ROWS;
     match given.unwrap_or(default) {

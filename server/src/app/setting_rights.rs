@@ -12,7 +12,8 @@ use crate::access::{Permission, Principal};
 use crate::audit::ALL_CLUSTERS;
 
 impl AppState {
-    /// Returns whether the caller may see a setting. That is not the case if its path is hidden in any cluster to which it applies.
+    /// Returns whether the caller may see a setting. That is not the case if its path is hidden in
+    /// any cluster to which it applies.
     pub fn shows_setting(&self, principal: &Principal, setting: &Declaration) -> bool {
         let is_shown = |cluster: &String| {
             self.authorizer
@@ -40,7 +41,9 @@ impl AppState {
         checked.is_ok() && self.shows_setting(principal, setting)
     }
 
-    /// Checks that the caller may change the limits of a setting. The setting must be for exactly one lock, queue or family on which the caller may act. A hidden path gets the same answer as a missing one.
+    /// Checks that the caller may change the limits of a setting. The setting must be for exactly
+    /// one lock, queue or family on which the caller may act. A hidden path gets the same answer as
+    /// a missing one.
     pub fn check_limit_change(
         &self,
         principal: &Principal,
@@ -94,7 +97,8 @@ impl AppState {
         Ok(())
     }
 
-    /// Authorizes the change of a setting from `earlier` to `wanted`, and returns the setting to save. For both arguments, an empty setting means that there is no setting.
+    /// Authorizes the change of a setting from `earlier` to `wanted`, and returns the setting to
+    /// save. For both arguments, an empty setting means that there is no setting.
     pub fn authorize_setting(
         &self,
         principal: &Principal,
@@ -110,7 +114,8 @@ impl AppState {
         Ok(with_limits_of(earlier, &wanted)?)
     }
 
-    /// Refuses a change of a path's recipe that could affect approvals. Otherwise one person could avoid the need for a second person by reclassifying the znodes.
+    /// Refuses a change of a path's recipe that could affect approvals. Otherwise one person could
+    /// avoid the need for a second person by reclassifying the znodes.
     fn check_keeps_approvals(
         &self,
         earlier: &Declaration,
@@ -130,7 +135,8 @@ impl AppState {
     }
 }
 
-/// Returns the part of a setting that declares which recipe its path follows. Returns `None` if the setting has only limits and notes.
+/// Returns the part of a setting that declares which recipe its path follows. Returns `None` if the
+/// setting has only limits and notes.
 fn recipe_of(setting: &Declaration) -> Option<Declaration> {
     let mut recipe = Declaration {
         name: String::new(),
@@ -145,7 +151,8 @@ fn recipe_of(setting: &Declaration) -> Option<Declaration> {
     Some(recipe).filter(|recipe| !recipe.is_empty())
 }
 
-/// Returns the roots of the subtrees whose znodes a recipe can classify: the root for its own path, and the root for its claims.
+/// Returns the roots of the subtrees whose znodes a recipe can classify: the root for its own path,
+/// and the root for its claims.
 fn affected_tops(recipe: &Declaration) -> impl Iterator<Item = ZnodePath> {
     let parent = recipe.path.rsplit_once('/').unwrap_or_default().0;
     let claims = recipe.claims.as_ref();
@@ -156,7 +163,8 @@ fn affected_tops(recipe: &Declaration) -> impl Iterator<Item = ZnodePath> {
         .map(|text| PathPattern::parse(&text).map_or(ZnodePath::root(), |it| it.literal_prefix()))
 }
 
-/// Returns `earlier` with the limits and the note of `wanted`. Fails unless each other field of `wanted` is unchanged or left out.
+/// Returns `earlier` with the limits and the note of `wanted`. Fails unless each other field of
+/// `wanted` is unchanged or left out.
 fn with_limits_of(
     earlier: &Declaration,
     wanted: &Declaration,
@@ -171,7 +179,8 @@ fn with_limits_of(
             return Err(RequestRefusal::TimeNeedsAdministrator);
         }
 
-        // A family consists of locks, but its pattern may later match a queue, so only the limits of locks can be set for a pattern.
+        // A family consists of locks, but its pattern may later match a queue, so only the limits
+        // of locks can be set for a pattern.
         if earlier.path.contains('*') && !limit.is_of_lock() && value != earlier.limit(limit) {
             match value {
                 Some(_) => return Err(RequestRefusal::PathNeedsAdministrator),

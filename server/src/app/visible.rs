@@ -1,4 +1,5 @@
-//! A cluster as one caller may see it, either now or at a chosen moment of a data directory. Everything that this module returns to code outside `app` is redacted.
+//! A cluster as one caller may see it, either now or at a chosen moment of a data directory.
+//! Everything that this module returns to code outside `app` is redacted.
 
 use std::sync::Arc;
 
@@ -27,7 +28,8 @@ use crate::access::Visibility;
 use crate::access::visibility::{VisibleRevision, VisibleRevisions, redact_acl};
 use crate::alerts;
 
-/// A cluster as a caller may see it. Its methods are shared by several reads, the stream, exports and metrics.
+/// A cluster as a caller may see it. Its methods are shared by several reads, the stream, exports
+/// and metrics.
 #[derive(Debug)]
 pub struct VisibleCluster {
     cluster: MirroredCluster,
@@ -71,7 +73,8 @@ impl VisibleCluster {
         }
     }
 
-    /// The time of [`Self::revision`]: the wall clock, the end of the files, or the moment of [`Self::at`].
+    /// The time of [`Self::revision`]: the wall clock, the end of the files, or the moment of
+    /// [`Self::at`].
     pub fn now(&self) -> Timestamp {
         match &self.pinned {
             Some(moment) => moment.time,
@@ -89,8 +92,8 @@ impl VisibleCluster {
             .get(self.cluster.unredacted.mirror().current(), &self.visibility)
     }
 
-    /// Like [`Self::revision`], with all writes in `subtree` that were confirmed before this call. Fails if the mirror is out of date
-    /// after a short wait, and in a gap of the files.
+    /// Like [`Self::revision`], with all writes in `subtree` that were confirmed before this call.
+    /// Fails if the mirror is out of date after a short wait, and in a gap of the files.
     pub async fn current_revision(
         &self,
         subtree: &ZnodePath,
@@ -99,7 +102,8 @@ impl VisibleCluster {
             .await
     }
 
-    /// Like [`Self::current_revision`], for several subtrees. It reads all their leaves from ZooKeeper again, however long that takes.
+    /// Like [`Self::current_revision`], for several subtrees. It reads all their leaves from
+    /// ZooKeeper again, however long that takes.
     pub async fn revision_for_export(
         &self,
         subtrees: &[ZnodePath],
@@ -113,7 +117,8 @@ impl VisibleCluster {
         subtrees: &[ZnodePath],
         reread: fn(&[ZnodePath]) -> Reread<'_>,
     ) -> Result<Arc<VisibleRevision>, ReadRefusal> {
-        // Hidden subtrees are not refreshed, because the time that this takes would reveal whether they exist.
+        // Hidden subtrees are not refreshed, because the time that this takes would reveal whether
+        // they exist.
         let mut visible = subtrees.to_vec();
         visible.retain(|top| self.visibility.can_see(top));
 
@@ -129,13 +134,15 @@ impl VisibleCluster {
         }
     }
 
-    /// Returns how certain it is that [`Self::revision`] shows the true tree of its moment. Returns `None` unless the cluster shows a data directory.
+    /// Returns how certain it is that [`Self::revision`] shows the true tree of its moment. Returns
+    /// `None` unless the cluster shows a data directory.
     pub fn certainty(&self) -> Option<Certainty> {
         let (files, position) = self.files()?;
         Some(files.directory().certainty(position))
     }
 
-    /// The last transaction of [`Self::revision`]. `None` unless the cluster shows a data directory.
+    /// The last transaction of [`Self::revision`]. `None` unless the cluster shows a data
+    /// directory.
     pub fn shown_zxid(&self) -> Option<Zxid> {
         let (files, position) = self.files()?;
         Some(files.directory().step(position).zxid)
@@ -206,20 +213,23 @@ impl VisibleCluster {
     fn redact_ensemble(&self, mut ensemble: Ensemble) -> Ensemble {
         ensemble.redact(&self.visibility);
 
-        // The servers' znode counts are removed, because subtracting the visible count would reveal the number of hidden znodes.
+        // The servers' znode counts are removed, because subtracting the visible count would reveal
+        // the number of hidden znodes.
         if self.visibility.hides_znodes() {
             for server in &mut ensemble.servers {
                 server.znodes = None;
             }
 
-            // The console's traffic and memory are removed too, because they grow with the size of the whole tree.
+            // The console's traffic and memory are removed too, because they grow with the size of
+            // the whole tree.
             ensemble.console.traffic = None;
             ensemble.console.memory = None;
         }
         ensemble
     }
 
-    /// Returns the contention counters, without the sums that may include a hidden lock or contender.
+    /// Returns the contention counters, without the sums that may include a hidden lock or
+    /// contender.
     pub fn contention_counters(&self) -> ContentionCounters {
         let mut counters = self.cluster.unredacted.recorder().counters();
         counters.total.take_if(|_| self.visibility.hides_znodes());
@@ -233,13 +243,15 @@ impl VisibleCluster {
         self.cluster.stats()
     }
 
-    /// Returns the newest events with their version, or `None` if they have not changed since the last call with this cursor.
+    /// Returns the newest events with their version, or `None` if they have not changed since the
+    /// last call with this cursor.
     pub fn latest_events(
         &self,
         filter: &EventFilter,
         cursor: &mut EventCursor,
     ) -> Option<(RevisionId, Journal)> {
-        // The cursor starts again if its rows were selected and redacted by other rules, or come from an earlier run of the cluster.
+        // The cursor starts again if its rows were selected and redacted by other rules, or come
+        // from an earlier run of the cluster.
         let owner = Some((self.cluster.instance, self.visibility.clone()));
         if cursor.owner != owner {
             let feed = EventFeed::default();
@@ -279,13 +291,15 @@ impl VisibleCluster {
         Problems::present(causes, is_complete, caveats, self.incidents(), self.now())
     }
 
-    /// Returns the problems at a time in the past, or the current ones. For the past, problems of the ensemble are known only from their incidents.
+    /// Returns the problems at a time in the past, or the current ones. For the past, problems of
+    /// the ensemble are known only from their incidents.
     pub async fn problems_at(&self, at: Option<Timestamp>) -> Problems {
         let Some(at) = at else {
             return self.problems();
         };
 
-        // The revision may be missing while incidents exist: incidents are kept longer than the recording, and an outage leaves a gap in the recording.
+        // The revision may be missing while incidents exist: incidents are kept longer than the
+        // recording, and an outage leaves a gap in the recording.
         let revision = self.revision_at(Some(at)).await.ok();
         let is_recorded =
             revision.is_some() && self.gap_at(at).is_none() && !self.is_thinned_at(at);
@@ -317,13 +331,15 @@ impl VisibleCluster {
         alerts::series(&self.cluster.config.name, &all, &self.visibility)
     }
 
-    /// Reads a znode from ZooKeeper, with its whole data and its ACL. If ZooKeeper doesn't answer, the znode is taken from the mirror, without its ACL.
+    /// Reads a znode from ZooKeeper, with its whole data and its ACL. If ZooKeeper doesn't answer,
+    /// the znode is taken from the mirror, without its ACL.
     pub async fn read_node(&self, path: &ZnodePath) -> Result<Node, ReadRefusal> {
         if !self.visibility.can_see(path) {
             return Err(self.missing_znode(path));
         }
 
-        // Nothing inside a left-out subtree is read, because masks can depend on znodes that the mirror has left out.
+        // Nothing inside a left-out subtree is read, because masks can depend on znodes that the
+        // mirror has left out.
         let revision = self.revision();
         let left_out = revision.get(&LeftOutQuery(path));
         if let Some(top) = left_out.as_ref().filter(|top| top.path != *path) {
@@ -347,7 +363,8 @@ impl VisibleCluster {
         Ok(node)
     }
 
-    /// Returns the refusal for a znode that is not in the caller's tree. Inside a left-out subtree, a hidden znode gets the same refusal as any other.
+    /// Returns the refusal for a znode that is not in the caller's tree. Inside a left-out subtree,
+    /// a hidden znode gets the same refusal as any other.
     pub fn missing_znode(&self, path: &ZnodePath) -> ReadRefusal {
         self.left_out(path).unwrap_or_else(|| missing_znode(path))
     }
@@ -358,7 +375,8 @@ impl VisibleCluster {
         Some(left_out_refusal(&top))
     }
 
-    /// Reads the whole data of a znode from ZooKeeper, no faster than the limits of the mirror allow. The data is `None` if it is `null` in ZooKeeper.
+    /// Reads the whole data of a znode from ZooKeeper, no faster than the limits of the mirror
+    /// allow. The data is `None` if it is `null` in ZooKeeper.
     pub async fn read_data(
         &self,
         path: &ZnodePath,
@@ -397,10 +415,12 @@ impl VisibleCluster {
         Ok((acl, stat))
     }
 
-    /// Returns the cluster as it was at a time, or after a transaction. If neither is given, the result shows the present.
+    /// Returns the cluster as it was at a time, or after a transaction. If neither is given, the
+    /// result shows the present.
     ///
     /// # Errors
-    /// If the cluster is a running one, because its tree is not recorded, or if the moment is outside the files.
+    /// If the cluster is a running one, because its tree is not recorded, or if the moment is
+    /// outside the files.
     pub async fn at(self, at: Option<Timestamp>, zxid: Option<Zxid>) -> Result<Self, Refusal> {
         if at.is_none() && zxid.is_none() {
             return Ok(self);
@@ -432,7 +452,8 @@ impl VisibleCluster {
         self.reader().is_some()
     }
 
-    /// Returns the last transaction at a moment, and how certain the tree of that moment is. Returns `None` for a running cluster, and for a moment outside the files.
+    /// Returns the last transaction at a moment, and how certain the tree of that moment is.
+    /// Returns `None` for a running cluster, and for a moment outside the files.
     pub fn log_moment(
         &self,
         at: Option<Timestamp>,

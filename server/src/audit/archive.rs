@@ -1,5 +1,5 @@
-//! Moves old entries to an archive with the same schema. The log keeps an anchor with the number and hash of the last archived entry, and
-//! an entry that confirms the anchor.
+//! Moves old entries to an archive with the same schema. The log keeps an anchor with the number
+//! and hash of the last archived entry, and an entry that confirms the anchor.
 
 use std::path::{Path, PathBuf};
 
@@ -16,7 +16,8 @@ use super::entry::{
 };
 use super::store::{self, Store};
 
-/// Archives the entries before a time, and returns the path of the archive. Unfinished actions, and all entries after them, stay in the log. This call blocks.
+/// Archives the entries before a time, and returns the path of the archive. Unfinished actions, and
+/// all entries after them, stay in the log. This call blocks.
 pub(super) fn archive(store: &Store, before: Timestamp) -> Result<Option<PathBuf>, AuditError> {
     let mut writer = store.writer.lock();
     store.check_intact()?;
@@ -26,7 +27,8 @@ pub(super) fn archive(store: &Store, before: Timestamp) -> Result<Option<PathBuf
         return Ok(None);
     };
 
-    // The name includes the hash, because entry numbers start again in a new log, and its archives must not replace those of the old log.
+    // The name includes the hash, because entry numbers start again in a new log, and its archives
+    // must not replace those of the old log.
     let name = format!("audit-{seq}-{}.db", hex::encode(&hash[..4]));
     let path = store.folder.join(&name);
 
@@ -121,7 +123,8 @@ fn remove_archived(
     transaction.commit()
 }
 
-/// Returns the detail of the entry that confirms an anchor. Its fields must never change, because verification compares the stored detail with this one.
+/// Returns the detail of the entry that confirms an anchor. Its fields must never change, because
+/// verification compares the stored detail with this one.
 fn confirmation(seq: u64, hash: &Hash, file: &str) -> AuditDetail {
     AuditDetail::Archived {
         seq,

@@ -1,7 +1,8 @@
 //! Entries of the audit log, with their authors, database rows and hashes.
 //!
-//! A hash covers the stored values themselves. Each is preceded by its type and length, so that different rows have different bytes.
-//! Verifying a log requires only SHA-256 and the order of the columns.
+//! A hash covers the stored values themselves. Each is preceded by its type and length, so that
+//! different rows have different bytes. Verifying a log requires only SHA-256 and the order of the
+//! columns.
 
 use std::net::IpAddr;
 
@@ -151,7 +152,8 @@ pub(super) const COLUMNS: [&str; 25] = [
 /// A prefix that distinguishes the hashes of entries from all other hashes.
 const HASH_PREFIX: &[u8] = b"zooscope audit 1\n";
 
-/// Inserts an entry, and returns its hash. `snapshots` is the hash of the znodes that are saved with it.
+/// Inserts an entry, and returns its hash. `snapshots` is the hash of the znodes that are saved
+/// with it.
 pub(super) fn insert_entry(
     transaction: &Transaction<'_>,
     entry: &AuditEntry,
@@ -183,7 +185,8 @@ pub(super) fn insert_entry(
             .into(),
         entry.plan.as_ref().map(ToString::to_string).into(),
         entry.outcome.map(|outcome| outcome.to_string()).into(),
-        // The detail is also stored as a sentence, for searches and for programs that read the file but cannot decode the structured fact.
+        // The detail is also stored as a sentence, for searches and for programs that read the file
+        // but cannot decode the structured fact.
         entry.detail.as_ref().map(ToString::to_string).into(),
         entry.created.clone().into(),
         snapshots.map(|hash| hash.to_vec()).into(),
@@ -254,7 +257,8 @@ pub(super) fn entry_from_row(row: &Row<'_>) -> rusqlite::Result<AuditEntry> {
     })
 }
 
-/// Reads the detail of an entry. If its structured fact is missing or cannot be decoded, the result has only the stored sentence.
+/// Reads the detail of an entry. If its structured fact is missing or cannot be decoded, the result
+/// has only the stored sentence.
 fn detail_from_row(row: &Row<'_>) -> rusqlite::Result<Option<Statement<AuditDetail>>> {
     let fact: Option<String> = row.get("fact")?;
     let json = fact.and_then(|fact| serde_json::from_str(&fact).ok());
@@ -322,7 +326,8 @@ pub(super) fn hash_value(hash: &mut Sha256, value: ValueRef<'_>) {
         }
         ValueRef::Text(bytes) => (2, bytes),
         ValueRef::Blob(bytes) => (3, bytes),
-        // No column has this type, but a forged value of this type must still get a hash of its own.
+        // No column has this type, but a forged value of this type must still get a hash of its
+        // own.
         ValueRef::Real(number) => {
             hash.update([4]);
             return hash.update(number.to_bits().to_be_bytes());

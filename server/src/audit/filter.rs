@@ -19,7 +19,8 @@ pub struct Filter {
     pub cluster: Option<String>,
     /// The entry must concern this znode or one below it.
     pub path: Option<ZnodePath>,
-    /// The entry must be at or below one of these znodes. Evictions, freezes and mutes without a path match too, because they may concern any znode.
+    /// The entry must be at or below one of these znodes. Evictions, freezes and mutes without a
+    /// path match too, because they may concern any znode.
     pub concerns: Option<Vec<ZnodePath>>,
     pub outcome: Option<OutcomeFilter>,
     pub from: Option<Timestamp>,
@@ -27,7 +28,8 @@ pub struct Filter {
     pub to: Option<Timestamp>,
     /// A text that must occur in any text field of the entry. The case of ASCII letters is ignored.
     pub text: Option<String>,
-    /// Whether the search for `text` skips the details of entries. A match there would reveal what redaction removes from them.
+    /// Whether the search for `text` skips the details of entries. A match there would reveal what
+    /// redaction removes from them.
     pub ignores_details: bool,
     /// Whether only the newest entry of each action matches.
     pub newest: bool,
@@ -148,7 +150,8 @@ fn subtree_range(path: &ZnodePath) -> [Value; 3] {
     [path.to_string(), format!("{path}/"), format!("{path}0")].map(Value::from)
 }
 
-/// Returns the SQL condition for the filter `concerns`. Returns `None` if the paths exclude nothing, or if there are too many for one SQLite expression.
+/// Returns the SQL condition for the filter `concerns`. Returns `None` if the paths exclude
+/// nothing, or if there are too many for one SQLite expression.
 fn concerns_sql(paths: &[ZnodePath]) -> Option<(String, Vec<Value>)> {
     const MAX_PATHS: usize = 500;
     const WITHOUT_PATH: &str = "path IS NULL AND kind IN ('evict', 'freeze', 'mute')";

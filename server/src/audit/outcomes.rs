@@ -1,4 +1,6 @@
-//! Writes the outcomes of actions. An action cannot be undone just because its outcome cannot be written, for example on a full disk, so the outcome waits in a queue in memory. The queue stays short, because no action starts while the log is unwritable.
+//! Writes the outcomes of actions. An action cannot be undone just because its outcome cannot be
+//! written, for example on a full disk, so the outcome waits in a queue in memory. The queue stays
+//! short, because no action starts while the log is unwritable.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -17,7 +19,8 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 const PROBE_INTERVAL: Duration = Duration::from_secs(5);
 
 impl AuditLog {
-    /// Records how an action ended, now or as soon as the log is writable. The znodes in `unchanged` are removed from the action's snapshots.
+    /// Records how an action ended, now or as soon as the log is writable. The znodes in
+    /// `unchanged` are removed from the action's snapshots.
     pub async fn conclude_action(
         &self,
         action: &AuditEntry,
@@ -43,7 +46,9 @@ impl AuditLog {
         self.run_blocking(write_pending).await
     }
 
-    /// Writes the queued outcomes, probes the disk, and sets the log aside on request. Runs until the server stops. Outcomes that are still unwritten at that point are determined after the next start.
+    /// Writes the queued outcomes, probes the disk, and sets the log aside on request. Runs until
+    /// the server stops. Outcomes that are still unwritten at that point are determined after the
+    /// next start.
     pub async fn maintain(self, stop: CancellationToken) {
         let mut probed_at = Instant::now();
 
@@ -78,7 +83,8 @@ fn write_pending(store: &Store) -> Result<(), AuditError> {
     Ok(())
 }
 
-/// Removes the unchanged znodes from an action's snapshots. It does so by saving the other znodes again, because only an action's newest snapshots count.
+/// Removes the unchanged znodes from an action's snapshots. It does so by saving the other znodes
+/// again, because only an action's newest snapshots count.
 fn discard_unchanged(store: &Store, outcome: &PendingOutcome) -> Result<(), AuditError> {
     let PendingOutcome { entry, unchanged } = outcome;
     if unchanged.is_empty() {

@@ -1,6 +1,7 @@
 //! The znodes that are saved with an entry: the rows of the table `image`, and their hash.
 //!
-//! An action may save 100,000 znodes, so the rows avoid JSON: the stat is binary, and an empty `acl` means the same ACL as in the previous row.
+//! An action may save 100,000 znodes, so the rows avoid JSON: the stat is binary, and an empty
+//! `acl` means the same ACL as in the previous row.
 
 use rusqlite::types::{FromSqlError, ToSqlOutput, ValueRef};
 use rusqlite::{Connection, Row, Transaction};

@@ -1,6 +1,7 @@
 //! The SQLite database of the audit log.
 //!
-//! One connection writes. Readers have read-only connections of their own. In WAL mode, readers and the writer don't wait for each other.
+//! One connection writes. Readers have read-only connections of their own. In WAL mode, readers and
+//! the writer don't wait for each other.
 
 pub(super) mod recovery;
 
@@ -35,13 +36,15 @@ const MAX_READERS: usize = 4;
 /// The size of a test write, which is about as much as the entries of one action take.
 const PROBE_BYTES: usize = 64 * 1024;
 
-/// The schema of the log. An upgrade step must not change any value that a hash covers. Archives are never upgraded, so verification must be able to read all versions.
+/// The schema of the log. An upgrade step must not change any value that a hash covers. Archives
+/// are never upgraded, so verification must be able to read all versions.
 pub(crate) const SCHEMA: DatabaseSchema = DatabaseSchema {
     first_version: 5,
     steps: &[TABLES, JOB_INDEX],
 };
 
-/// The tables of the log. Entries are never changed, and are deleted only after they were archived, up to the newest anchor.
+/// The tables of the log. Entries are never changed, and are deleted only after they were archived,
+/// up to the newest anchor.
 const TABLES: &str = "
 CREATE TABLE log (
     seq INTEGER PRIMARY KEY, audit_id TEXT NOT NULL, at INTEGER NOT NULL, phase TEXT NOT NULL, cluster TEXT NOT NULL,
@@ -157,7 +160,8 @@ impl Store {
         self.append_to(&mut writer, entry, snapshots)
     }
 
-    /// Appends an entry through the given connection. The caller must hold the lock of `writer`, so that `audit.head` is written in order.
+    /// Appends an entry through the given connection. The caller must hold the lock of `writer`, so
+    /// that `audit.head` is written in order.
     fn append_to(
         &self,
         writer: &mut Connection,
@@ -186,7 +190,9 @@ impl Store {
         Ok(())
     }
 
-    /// Tests whether an entry could be written, so that a fault shows before an operator needs the log. It writes a scratch file, and tries the log itself only if the result differs from the last known state. This call blocks.
+    /// Tests whether an entry could be written, so that a fault shows before an operator needs the
+    /// log. It writes a scratch file, and tries the log itself only if the result differs from the
+    /// last known state. This call blocks.
     pub(super) fn probe(&self) {
         let _running = self.writes.start();
         let has_failed = self.write_error.lock().is_some();
@@ -202,7 +208,8 @@ impl Store {
         *self.write_error.lock() = result.as_ref().err().map(ToString::to_string);
     }
 
-    /// Returns the newest intent of an action. This call blocks. It reads through the writer's connection, so that slow searches of the log don't delay actions.
+    /// Returns the newest intent of an action. This call blocks. It reads through the writer's
+    /// connection, so that slow searches of the log don't delay actions.
     pub(super) fn newest_intent(&self, audit_id: &str) -> Result<Option<AuditEntry>, AuditError> {
         let sql =
             "SELECT * FROM log WHERE audit_id = ? AND phase = 'intent' ORDER BY seq DESC LIMIT 1";
@@ -227,7 +234,8 @@ impl Store {
 
         let store = self.clone();
         let result = tokio::task::spawn_blocking(move || {
-            // The task owns the permit, because the query continues even if its caller is cancelled.
+            // The task owns the permit, because the query continues even if its caller is
+            // cancelled.
             let _permit = permit;
             let reader = open_read_only(&store.path).map_err(store.database_error("open"))?;
             query(&reader).map_err(store.database_error("read"))
@@ -269,7 +277,8 @@ pub(super) fn open(path: &Path) -> Result<Connection, AuditError> {
     SCHEMA.open(path, "full").map_err(database_error)
 }
 
-/// Writes a temporary file to test the disk. A network file system may report a full disk only if `syncs` is set.
+/// Writes a temporary file to test the disk. A network file system may report a full disk only if
+/// `syncs` is set.
 fn write_scratch_file(folder: &Path, syncs: bool) -> std::io::Result<()> {
     let mut file = tempfile::tempfile_in(folder)?;
     file.write_all(&vec![1; PROBE_BYTES])?;
@@ -279,7 +288,8 @@ fn write_scratch_file(folder: &Path, syncs: bool) -> std::io::Result<()> {
     Ok(())
 }
 
-/// Tests the database with a write that is rolled back. The pages reach the write-ahead log, but no reader ever sees them.
+/// Tests the database with a write that is rolled back. The pages reach the write-ahead log, but no
+/// reader ever sees them.
 fn write_and_roll_back(connection: &mut Connection) -> rusqlite::Result<()> {
     let transaction = connection.transaction_with_behavior(TransactionBehavior::Immediate)?;
     transaction.execute_batch(&format!(

@@ -477,7 +477,8 @@ async fn verify_reports_first_tampered_entry() {
         );
     }
 
-    // If `audit.head` is gone too, only a hash that was stored elsewhere shows that the end is missing.
+    // If `audit.head` is gone too, only a hash that was stored elsewhere shows that the end is
+    // missing.
     let cut = "DELETE FROM log WHERE seq > 4; DELETE FROM image WHERE line > 4";
     assert_eq!(tampered(cut, false, &[]).unwrap().seq, 4);
     assert!(matches!(
@@ -524,7 +525,8 @@ async fn entry_hash_covers_every_column() {
             .unwrap();
 
             let connection = rusqlite::Connection::open(copy.path().join(store::FILE)).unwrap();
-            // The forged value has the column's type and differs from the original, even if that was NULL.
+            // The forged value has the column's type and differs from the original, even if that
+            // was NULL.
             let other = match column {
                 "seq" => "seq + 10",
                 "at" | "czxid" | "version" | "session" | "has_marker" => {
@@ -562,7 +564,8 @@ async fn verify_finds_every_flipped_byte() {
     let bytes = std::fs::read(&path).unwrap();
     let needle = b"an-entry-to-find";
 
-    // The entry occurs in the table and in the index. In both places, the test flips bytes from the entry to the end of the page.
+    // The entry occurs in the table and in the index. In both places, the test flips bytes from the
+    // entry to the end of the page.
     let offsets = bytes
         .windows(needle.len())
         .enumerate()

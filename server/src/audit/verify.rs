@@ -1,7 +1,8 @@
 //! Verification of a log: recomputes the hash of each entry.
 //!
-//! The hashes alone don't show that entries are missing at the end. `audit.head`, the hash of the newest entry, reveals accidents and
-//! careless changes. Only hashes that are stored elsewhere reveal an attacker who can write to both files.
+//! The hashes alone don't show that entries are missing at the end. `audit.head`, the hash of the
+//! newest entry, reveals accidents and careless changes. Only hashes that are stored elsewhere
+//! reveal an attacker who can write to both files.
 
 use std::path::{Path, PathBuf};
 
@@ -24,9 +25,11 @@ pub struct VerifiedLog {
     pub seq: u64,
     /// The hash of the newest entry, in hexadecimal.
     pub hash: String,
-    /// Whether the log was compared with a known entry. If not, entries could be missing at the end.
+    /// Whether the log was compared with a known entry. If not, entries could be missing at the
+    /// end.
     pub end_checked: bool,
-    /// The entries that record a loss of earlier entries. A loss is left out if one of the caller's expected entries comes at or after it.
+    /// The entries that record a loss of earlier entries. A loss is left out if one of the caller's
+    /// expected entries comes at or after it.
     pub losses: Vec<AuditEntry>,
 }
 
@@ -73,7 +76,8 @@ pub fn verify(
     let known_until = expected.iter().map(|entry| entry.seq).max();
     let mut expected = expected.to_vec();
     if archive.is_none() {
-        // `audit.head` is read before the log, because a running server may append entries in the meantime.
+        // `audit.head` is read before the log, because a running server may append entries in the
+        // meantime.
         expected.extend(store::read_head(data_dir).map(ExpectedEntry::from));
     }
 
@@ -129,7 +133,8 @@ fn defect<T>(reason: impl Into<String>) -> Result<T, Defect> {
     Err(Defect(reason.into()))
 }
 
-/// Checks that a row is the entry that follows `last`, and that it is unchanged. Returns its number and hash.
+/// Checks that a row is the entry that follows `last`, and that it is unchanged. Returns its number
+/// and hash.
 fn check_entry(connection: &Connection, row: &Row<'_>, last: &LastEntry) -> Result<Link, Defect> {
     let seq = row.get::<_, i64>("seq")?.cast_unsigned();
     if seq != last.seq + 1 {
@@ -166,7 +171,8 @@ fn check(
     let connection: &Connection = &transaction;
     if let Some(anchor) = last_anchor(connection)? {
         (last.seq, last.hash) = anchor;
-        // The entry that confirms an archive's anchor is in the log, so it cannot be checked in the archive itself.
+        // The entry that confirms an archive's anchor is in the log, so it cannot be checked in the
+        // archive itself.
         if !is_archive && !archive::is_recorded(connection, last.seq, &last.hash)? {
             return defect("no entry confirms that the entries before it were archived");
         }

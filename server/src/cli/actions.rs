@@ -1,4 +1,5 @@
-//! The commands `release` and `undo`, and the steps that all commands share when they change znodes: show a plan, prompt for the required input, execute the plan, and report the result.
+//! The commands `release` and `undo`, and the steps that all commands share when they change
+//! znodes: show a plan, prompt for the required input, execute the plan, and report the result.
 
 use std::fs::File;
 use std::io::{BufRead, BufReader, IsTerminal as _};
@@ -46,7 +47,8 @@ pub(crate) struct ActionFlags {
     /// Also show the final checks of the plan, and what other libraries do after it.
     #[arg(long)]
     verbose: bool,
-    /// The reason for the audit log. It is optional, except in production or if a policy requires one.
+    /// The reason for the audit log. It is optional, except in production or if a policy requires
+    /// one.
     #[arg(long, value_name = "TEXT")]
     reason: Option<String>,
     /// The confirmation that the plan asks for, such as the name of the lock.
@@ -79,7 +81,8 @@ struct Summary {
     undo_arguments: Option<String>,
 }
 
-/// Runs `zooscope release`: finds the one holder that the arguments select, releases it, and prints who holds the lock afterwards.
+/// Runs `zooscope release`: finds the one holder that the arguments select, releases it, and prints
+/// who holds the lock afterwards.
 pub(super) async fn release(
     lock: &LockArgument,
     session: Option<SessionId>,
@@ -184,7 +187,8 @@ pub(super) fn target_of(node: &Node) -> Target {
     }
 }
 
-/// Calls [`execute`] for a command that never leaves znodes out, and therefore has no `--allow-incomplete` flag.
+/// Calls [`execute`] for a command that never leaves znodes out, and therefore has no
+/// `--allow-incomplete` flag.
 pub(super) async fn execute_action(
     client: &Client,
     action: Action,
@@ -196,7 +200,8 @@ pub(super) async fn execute_action(
 
 /// Plans a change, lets the operator review and confirm it, executes it, and reports the result.
 ///
-/// With `--json`, the answer of the API is printed before the result is judged. A script therefore gets the JSON even if the command then fails, for example because a job is incomplete.
+/// With `--json`, the answer of the API is printed before the result is judged. A script therefore
+/// gets the JSON even if the command then fails, for example because a job is incomplete.
 pub(super) async fn execute(
     client: &Client,
     request: &PlanRequest,
@@ -239,7 +244,8 @@ pub(super) async fn execute(
     note_unwrapped(&description);
     let request = ask_for_input(&body, flags)?;
 
-    // Execute the plan. A job would continue without this process, so Ctrl-C is caught before the request that starts the job.
+    // Execute the plan. A job would continue without this process, so Ctrl-C is caught before the
+    // request that starts the job.
     let interrupt = body.plan.is_job().then(Interrupt::listen);
     let command = ExecutePlan {
         id: body.plan.digest.clone(),
@@ -263,9 +269,11 @@ pub(super) async fn execute(
     print_summary(summary, body.requirements.undo, flags)
 }
 
-/// Interprets the answer to an execution request. If the request has started a job, this follows the job to its end.
+/// Interprets the answer to an execution request. If the request has started a job, this follows
+/// the job to its end.
 ///
-/// `interrupt` is `Some` exactly if the plan is a job. The returned JSON is the finished operation for a job, and otherwise the unchanged `answer`.
+/// `interrupt` is `Some` exactly if the plan is a job. The returned JSON is the finished operation
+/// for a job, and otherwise the unchanged `answer`.
 async fn wait_for_end(
     client: &Client,
     answer: Value,
@@ -284,7 +292,8 @@ async fn wait_for_end(
     Ok((Execution::Job(job), answer))
 }
 
-/// Decides whether the command has succeeded, and returns its summary if it has. `answer` is the JSON from [`wait_for_end`].
+/// Decides whether the command has succeeded, and returns its summary if it has. `answer` is the
+/// JSON from [`wait_for_end`].
 async fn summarize(
     client: &Client,
     execution: Execution,
@@ -325,7 +334,8 @@ fn print_summary(summary: Summary, can_undo: bool, flags: &ActionFlags) -> Resul
     Ok(())
 }
 
-/// Returns the arguments of the command that undoes a single action. A move to the dead letters is undone by requeueing the dead letter.
+/// Returns the arguments of the command that undoes a single action. A move to the dead letters is
+/// undone by requeueing the dead letter.
 fn undo_arguments_of_action(plan: &OperationPlan, result: &ExecutionResult) -> Option<String> {
     match plan.transaction().map(|work| &work.action) {
         Some(Action::DeadLetter(_)) => {
@@ -336,7 +346,8 @@ fn undo_arguments_of_action(plan: &OperationPlan, result: &ExecutionResult) -> O
     }
 }
 
-/// Returns a refusal as the failure of the command, unless it only says that there is nothing to write. That case is reported as a success, so that a script can run twice.
+/// Returns a refusal as the failure of the command, unless it only says that there is nothing to
+/// write. That case is reported as a success, so that a script can run twice.
 fn report_refusal(
     failure: Failure,
     completeness: CompletenessFlag,
@@ -364,7 +375,8 @@ fn report_refusal(
     print(output + "\n").map(drop)
 }
 
-/// Collects the reason, the ticket and the confirmation from the flags, and prompts for each one that is required but missing.
+/// Collects the reason, the ticket and the confirmation from the flags, and prompts for each one
+/// that is required but missing.
 fn ask_for_input(body: &OperationPlanBody, flags: &ActionFlags) -> Result<ExecuteRequest, Failure> {
     let reason = if body.requirements.reason {
         let advice = "--reason with the reason for this action";
@@ -393,7 +405,8 @@ fn ask_for_input(body: &OperationPlanBody, flags: &ActionFlags) -> Result<Execut
     })
 }
 
-/// Lets the operator confirm the plan. Returns the confirmation text, which is empty if the plan needs none and none was given.
+/// Lets the operator confirm the plan. Returns the confirmation text, which is empty if the plan
+/// needs none and none was given.
 fn ask_for_confirmation(body: &OperationPlanBody, flags: &ActionFlags) -> Result<String, Failure> {
     let confirmation = &body.plan.confirm;
     let text = one_line(&confirmation.expected);
@@ -402,7 +415,8 @@ fn ask_for_confirmation(body: &OperationPlanBody, flags: &ActionFlags) -> Result
         return ask(&flags.confirm, &advice, &format!("Type {text} to confirm"));
     }
 
-    // A script may pass `--confirm` even if the plan does not require it, to make sure of the target or the number of items.
+    // A script may pass `--confirm` even if the plan does not require it, to make sure of the
+    // target or the number of items.
     if let Some(given) = &flags.confirm {
         return match confirmation.accepts(given) {
             true => Ok(given.clone()),
@@ -429,7 +443,8 @@ fn ask_for_confirmation(body: &OperationPlanBody, flags: &ActionFlags) -> Result
     }
 }
 
-/// Returns the last line of the output for a single action. Fails if the action was refused, is incomplete, or has an unknown outcome.
+/// Returns the last line of the output for a single action. Fails if the action was refused, is
+/// incomplete, or has an unknown outcome.
 fn last_line_of_action(
     result: &ExecutionResult,
     plan: &OperationPlan,
@@ -460,7 +475,8 @@ fn last_line_of_action(
             let line = omissions.last_line(&format!("{count} of {count}"), flag);
             with_reference(line, &format!("Audit entry: {audit_id}"))
         }
-        // The console compares long data only during the execution, so it may find out this late that there is nothing to write.
+        // The console compares long data only during the execution, so it may find out this late
+        // that there is nothing to write.
         (Outcome::Refused, Some(refusal)) if refusal.code == RefusalCode::SameData => {
             omissions.last_line(NOTHING_TO_WRITE, flag)
         }
@@ -475,7 +491,8 @@ fn last_line_of_action(
     }
 }
 
-/// Returns the value of a flag, or prompts for it if the flag is missing. Without a terminal, this fails with `advice` on which flag to add.
+/// Returns the value of a flag, or prompts for it if the flag is missing. Without a terminal, this
+/// fails with `advice` on which flag to add.
 fn ask(given: &Option<String>, advice: &str, prompt: &str) -> Result<String, Failure> {
     if let Some(given) = given {
         return Ok(given.clone());
@@ -492,7 +509,9 @@ fn ask(given: &Option<String>, advice: &str, prompt: &str) -> Result<String, Fai
     }
 }
 
-/// Opens the input from which answers are read. If the standard input is a pipe, as for `set PATH -`, this opens the terminal directly, so that an operator who sees the plan can still answer.
+/// Opens the input from which answers are read. If the standard input is a pipe, as for
+/// `set PATH -`, this opens the terminal directly, so that an operator who sees the plan can still
+/// answer.
 fn open_terminal() -> Option<Box<dyn BufRead>> {
     if std::io::stdin().is_terminal() {
         return Some(Box::new(std::io::stdin().lock()));

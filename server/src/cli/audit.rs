@@ -1,4 +1,5 @@
-//! `zooscope audit`, which reads the data folder directly and so works with or without a running console.
+//! `zooscope audit`, which reads the data folder directly and so works with or without a running
+//! console.
 
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -10,7 +11,8 @@ use super::{Failure, say};
 use crate::audit::{self, AuditLog, ExpectedEntry, VerifiedLog, VerifyError};
 use crate::{config, data_dir};
 
-/// How long to wait for a running console to set a damaged log aside. The console looks for such a request once a second.
+/// How long to wait for a running console to set a damaged log aside. The console looks for such a
+/// request once a second.
 const SET_ASIDE_TIMEOUT: Duration = Duration::from_secs(10);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
@@ -87,7 +89,8 @@ pub(crate) fn set_aside(folder: &Path) -> Result<(), Failure> {
     say("actions work again, but earlier ones can no longer be undone")
 }
 
-/// Fails unless the audit log is damaged, so that nobody can use this command to get rid of an intact log.
+/// Fails unless the audit log is damaged, so that nobody can use this command to get rid of an
+/// intact log.
 fn check_damaged(folder: &Path) -> Result<(), Failure> {
     if audit::was_damage_reported(folder) {
         return Ok(());

@@ -1,4 +1,5 @@
-//! Opens the browser for a user who starts the console in a terminal. Over SSH, it prints how to open a tunnel instead.
+//! Opens the browser for a user who starts the console in a terminal. Over SSH, it prints how to
+//! open a tunnel instead.
 
 use std::ffi::OsString;
 use std::io::IsTerminal as _;
@@ -38,7 +39,8 @@ impl BrowserFlag {
         self.open(&app.config, address, key.as_ref());
     }
 
-    /// Starts the browser without waiting for it. A failure is only a warning, because the caller has already printed the link.
+    /// Starts the browser without waiting for it. A failure is only a warning, because the caller
+    /// has already printed the link.
     pub(super) fn open(self, config: &Config, address: SocketAddr, key: Option<&Secret>) {
         if !std::io::stdout().is_terminal() {
             return;
@@ -82,7 +84,8 @@ fn start_browser(
 ) -> anyhow::Result<Child> {
     let url = config.browser_url(on_loopback(address));
 
-    // Prefer the plain address to a sign-in page in the data folder, which a browser in a Snap or a Flatpak may not be allowed to read.
+    // Prefer the plain address to a sign-in page in the data folder, which a browser in a Snap or a
+    // Flatpak may not be allowed to read.
     let needs_key = config.auth.mode == AuthMode::Key || !desktop::recognizes_own_browser();
     let target: OsString = match key.filter(|_| needs_key) {
         Some(key) => sign_in_page::write(&config.data_dir, &access_key::link(&url, key))
@@ -95,7 +98,9 @@ fn start_browser(
         .context("cannot start a browser, so open the link yourself or set BROWSER")
 }
 
-/// Returns a numeric address at which the browser reaches the console. `localhost` is avoided because browsers try `::1` first. If the console listens on `0.0.0.0`, another user could listen on `::1` and get the access key.
+/// Returns a numeric address at which the browser reaches the console. `localhost` is avoided
+/// because browsers try `::1` first. If the console listens on `0.0.0.0`, another user could listen
+/// on `::1` and get the access key.
 fn on_loopback(address: SocketAddr) -> SocketAddr {
     let host = match address.ip() {
         IpAddr::V4(Ipv4Addr::UNSPECIFIED) => IpAddr::V4(Ipv4Addr::LOCALHOST),

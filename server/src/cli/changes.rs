@@ -9,7 +9,8 @@ use super::terminal::{STANDARD_WIDTH, Tone, break_data, one_line};
 /// The columns that remain for data in a line of a plan, after the label and the `+` or `-` sign.
 pub(super) const DATA_WIDTH: usize = STANDARD_WIDTH - 13;
 
-/// Returns the lines in which two znodes differ. Lines of the source have the sign `-`, and lines of the target `+`.
+/// Returns the lines in which two znodes differ. Lines of the source have the sign `-`, and lines
+/// of the target `+`.
 pub(super) fn znode_changes(compared: &ComparedZnode, kind: DifferenceKind) -> Vec<String> {
     let (Some(source), Some(target)) = (&compared.source, &compared.target) else {
         return vec![Tone::Muted.paint("This znode no longer exists on both sides.")];
@@ -73,7 +74,8 @@ pub(super) fn acl_entry(entry: &AclEntry) -> String {
     one_line(&format!("{scheme}:{id}:{}", entry.permission_letters()))
 }
 
-/// Formats an ACL as text for a diff. The entries are sorted, because ZooKeeper ignores their order.
+/// Formats an ACL as text for a diff. The entries are sorted, because ZooKeeper ignores their
+/// order.
 fn acl_text(acl: &[AclEntry]) -> String {
     let line = |entry| format!("ACL {}\n", acl_entry(entry));
 
@@ -120,7 +122,8 @@ fn text_changes(before: &str, after: &str) -> Vec<String> {
 
 /// Formats one line of a diff with its sign. A long line is broken, and continues after `↪`.
 fn signed_lines(line: &DiffLine) -> Vec<String> {
-    // A carriage return would overwrite the sign. The one at the end of a CRLF line is dropped, because it belongs to the line ending.
+    // A carriage return would overwrite the sign. The one at the end of a CRLF line is dropped,
+    // because it belongs to the line ending.
     let text = line.text.strip_suffix('\r').unwrap_or(&line.text);
     let text = text.replace('\r', "\\r").replace('\n', "\\n");
     // A tab is escaped, because it has no fixed width.
@@ -138,7 +141,8 @@ fn signed_lines(line: &DiffLine) -> Vec<String> {
     pieces.into_iter().enumerate().map(signed).collect()
 }
 
-/// Returns the line that stands for `count` omitted lines. The text is always plural, because at least two lines are omitted.
+/// Returns the line that stands for `count` omitted lines. The text is always plural, because at
+/// least two lines are omitted.
 fn fold_line(kind: DiffKind, count: usize) -> String {
     let lines = match kind {
         DiffKind::Same => "unchanged lines",

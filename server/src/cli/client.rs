@@ -40,20 +40,24 @@ const DEFAULT_URL: &str = "http://127.0.0.1:9180";
 const PACKAGE_DATA_DIR: &str = "/var/lib/zooscope";
 /// The timeout of an ordinary request. It is longer than the server's own timeout.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(40);
-/// The timeout of uploads, comparisons and plans. It is longer than the server's own timeout for them.
+/// The timeout of uploads, comparisons and plans. It is longer than the server's own timeout for
+/// them.
 const SLOW_REQUEST_TIMEOUT: Duration = Duration::from_secs(610);
 /// The server has no timeout for an export, which may need a request to ZooKeeper for each znode.
 const EXPORT_TIMEOUT: Duration = Duration::from_secs(24 * 3_600);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long a command lets the mirror try again after a connection attempt has failed or has found only a read-only server.
+/// How long a command lets the mirror try again after a connection attempt has failed or has found
+/// only a read-only server.
 const RETRY_TIMEOUT: Duration = Duration::from_millis(1_500);
 
 #[derive(Debug, Args)]
 pub(super) struct ConnectionFlags {
-    /// The address of a running console. Default: $ZOOSCOPE_URL, or without a token the console in this user's data folder, or http://127.0.0.1:9180.
+    /// The address of a running console. Default: $ZOOSCOPE_URL, or without a token the console in
+    /// this user's data folder, or http://127.0.0.1:9180.
     #[arg(long, conflicts_with_all = ["zookeeper", "config"])]
     url: Option<String>,
-    /// A file with a token for the console. Default: the token in $ZOOSCOPE_TOKEN, or the key in the data folder of a console on this machine.
+    /// A file with a token for the console. Default: the token in $ZOOSCOPE_TOKEN, or the key in
+    /// the data folder of a console on this machine.
     #[arg(long, value_name = "FILE")]
     token_file: Option<PathBuf>,
     /// Read this ZooKeeper directly, as HOST:PORT[,HOST:PORT…][/chroot].
@@ -61,7 +65,8 @@ pub(super) struct ConnectionFlags {
     zookeeper: Option<String>,
     #[command(flatten)]
     login: config::LoginFlags,
-    /// Read ZooKeeper directly, with the address, credentials and recipes in this configuration. With --from, show only what it lets viewers see.
+    /// Read ZooKeeper directly, with the address, credentials and recipes in this configuration.
+    /// With --from, show only what it lets viewers see.
     #[arg(long, value_name = "FILE")]
     pub(super) config: Option<PathBuf>,
     /// The cluster, if there are several.
@@ -70,7 +75,8 @@ pub(super) struct ConnectionFlags {
 }
 
 impl ConnectionFlags {
-    /// Returns the flags that chose the console and the cluster, to append to a command that the user can copy. Each flag is preceded by a space.
+    /// Returns the flags that chose the console and the cluster, to append to a command that the
+    /// user can copy. Each flag is preceded by a space.
     pub(super) fn repeated(&self) -> String {
         let flags = [("url", &self.url), ("cluster", &self.cluster)];
         let given = |(name, value): (&str, &Option<String>)| {
@@ -82,7 +88,8 @@ impl ConnectionFlags {
         flags.into_iter().filter_map(given).collect()
     }
 
-    /// Fails if a flag names a console or a ZooKeeper server. Commands that read only files call this.
+    /// Fails if a flag names a console or a ZooKeeper server. Commands that read only files call
+    /// this.
     pub(super) fn check_no_server(&self) -> Result<(), Failure> {
         if self.url.is_some() || self.zookeeper.is_some() {
             return Err(Failure::usage(
@@ -93,7 +100,8 @@ impl ConnectionFlags {
     }
 }
 
-/// Hides the flags for reading ZooKeeper directly from the help of a command that needs a console. The command still accepts them, so that it can explain why it cannot use them.
+/// Hides the flags for reading ZooKeeper directly from the help of a command that needs a console.
+/// The command still accepts them, so that it can explain why it cannot use them.
 pub(super) fn hide_direct_flags(flag: Arg) -> Arg {
     match flag.get_long() {
         Some(
@@ -140,7 +148,8 @@ struct Payload {
     bytes: Bytes,
 }
 
-/// An answer as the console has sent it. `--json` prints this, so that it keeps the fields and codes of a newer console.
+/// An answer as the console has sent it. `--json` prints this, so that it keeps the fields and
+/// codes of a newer console.
 pub(super) struct Json<T> {
     pub(super) value: Value,
     answer: PhantomData<T>,
@@ -168,7 +177,8 @@ impl Client {
         Self::connect_with_source(flags, needs_console, None).await
     }
 
-    /// Connects for a command that needs only one subtree. Without a running console, this process reads only that subtree and the children of its ancestors.
+    /// Connects for a command that needs only one subtree. Without a running console, this process
+    /// reads only that subtree and the children of its ancestors.
     pub(super) async fn connect_for(
         flags: &ConnectionFlags,
         path: &ZnodePath,
@@ -227,7 +237,8 @@ impl Client {
             .transpose()
             .map_err(Failure::usage)?;
         let token = token.or_else(|| variable("ZOOSCOPE_TOKEN").map(Secret::new));
-        // The user's own console is looked up only if there is no token, because a console that has an access key accepts no tokens.
+        // The user's own console is looked up only if there is no token, because a console that has
+        // an access key accepts no tokens.
         let url = url.or_else(|| token.is_none().then(find_console_url).flatten());
         let url = parse_url(url.as_deref().unwrap_or(DEFAULT_URL), token.is_some())?;
         let token = token.or_else(|| find_access_key(&url));
@@ -302,7 +313,9 @@ impl Client {
 
         if flags.config.is_some() {
             config.policy = Config::load_policy_for_files(&source)?;
-            // Mask every path where an application might keep secrets. The application may not be recognised, because it may have been partly deleted before the first replayed transaction.
+            // Mask every path where an application might keep secrets. The application may not be
+            // recognised, because it may have been partly deleted before the first replayed
+            // transaction.
             config.policy.mask_possible_secrets(crate::open::CLUSTER);
             config.auth.loopback_role = Role::Viewer;
             note!(
@@ -359,7 +372,8 @@ impl Client {
         cluster.ok_or_else(|| Failure::usage(format!("there is no cluster called `{name}`")))
     }
 
-    /// Waits until the mirrors of the cluster and of the source cluster are live, or until more waiting is unlikely to help.
+    /// Waits until the mirrors of the cluster and of the source cluster are live, or until more
+    /// waiting is unlikely to help.
     pub(super) async fn wait_for_mirror(&self) -> Result<(), Failure> {
         if let Some(name) = &self.source_cluster {
             self.wait_for_cluster(name).await?;
@@ -392,12 +406,14 @@ impl Client {
         self.freshness.lock().is_some_and(Freshness::is_live)
     }
 
-    /// Returns how fresh the answers since the last call were, and where they came from. Returns `None` if there were no answers.
+    /// Returns how fresh the answers since the last call were, and where they came from. Returns
+    /// `None` if there were no answers.
     pub(super) async fn take_source(&self) -> Option<Source> {
         let freshness = self.freshness.lock().take()?;
         let files = self.moment.lock().take();
 
-        // A failure of this request is ignored, because the earlier answers are valid even if the console has stopped since.
+        // A failure of this request is ignored, because the earlier answers are valid even if the
+        // console has stopped since.
         let info = self
             .status(&self.cluster)
             .await
@@ -429,7 +445,8 @@ impl Client {
         })
     }
 
-    /// Reads all pages of a list, and merges them into one. `page_after` makes the request for the page that follows a cursor.
+    /// Reads all pages of a list, and merges them into one. `page_after` makes the request for the
+    /// page that follows a cursor.
     pub(super) async fn read_all<R: request::Request>(
         &self,
         page_after: impl Fn(Option<String>) -> R,
@@ -493,7 +510,8 @@ impl Client {
         parse_json(&self.send(&address, Some(payload)).await?)
     }
 
-    /// Sends a request, and returns the body of the answer. `address` is a path below `/api/v1`, including its query.
+    /// Sends a request, and returns the body of the answer. `address` is a path below `/api/v1`,
+    /// including its query.
     async fn send(&self, address: &str, body: Option<Payload>) -> Result<Bytes, Failure> {
         let (path, query) = address.split_once('?').unwrap_or((address, ""));
         let base_path = self.url.path().trim_end_matches('/');
@@ -634,11 +652,13 @@ fn configured_data_dir() -> Option<PathBuf> {
     Config::load_data_dir(&flags).ok()
 }
 
-/// Returns the address of the console in this user's data folder. Only a console that has an access key can be found.
+/// Returns the address of the console in this user's data folder. Only a console that has an access
+/// key can be found.
 fn find_console_url() -> Option<String> {
     let saved = SavedAccess::read_own(&configured_data_dir()?)?;
 
-    // Say which console is used, because the user may expect the one at the default address, such as a demo, a tunnel or a service.
+    // Say which console is used, because the user may expect the one at the default address, such
+    // as a demo, a tunnel or a service.
     if saved.url != DEFAULT_URL {
         note!(
             "Using your console at {}; --url chooses another one.",
@@ -648,7 +668,8 @@ fn find_console_url() -> Option<String> {
     Some(saved.url)
 }
 
-/// Returns the access key of the console at this address, if this user can read the console's data folder.
+/// Returns the access key of the console at this address, if this user can read the console's data
+/// folder.
 fn find_access_key(url: &Url) -> Option<Secret> {
     let configured = configured_data_dir();
 
@@ -674,7 +695,8 @@ fn read_freshness(headers: &HeaderMap) -> Option<Freshness> {
     })
 }
 
-/// Combines the freshness of two answers. The result is the first one that is not live or, if both are live, has the greater age.
+/// Combines the freshness of two answers. The result is the first one that is not live or, if both
+/// are live, has the greater age.
 fn worse(earlier: Freshness, later: Freshness) -> Freshness {
     if !earlier.is_live() {
         return earlier;

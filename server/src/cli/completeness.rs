@@ -1,4 +1,5 @@
-//! Decides the last line and the exit code of a command that may leave znodes out. An incomplete result is a failure, so that `copy … && delete …` cannot lose znodes.
+//! Decides the last line and the exit code of a command that may leave znodes out. An incomplete
+//! result is a failure, so that `copy … && delete …` cannot lose znodes.
 
 use clap::Args;
 use zooscope_protocol::action::{Effect, OperationPlan, Warning};
@@ -16,7 +17,8 @@ pub(crate) struct CompletenessFlag {
 /// The counts of the znodes that are left out of a result, by reason.
 #[derive(Debug, Default)]
 pub(super) struct Omissions {
-    /// The number of znodes that were left out. Only this count and `subtrees` make the result incomplete.
+    /// The number of znodes that were left out. Only this count and `subtrees` make the result
+    /// incomplete.
     pub(super) missing: u64,
     /// The number of left-out subtrees. It is unknown how many znodes they contain.
     pub(super) subtrees: u64,
@@ -57,7 +59,8 @@ impl Omissions {
         self.missing + self.subtrees + self.ephemerals + self.lock_members == 0
     }
 
-    /// Returns a line such as `Done: 5 of 5, 1 ephemeral znode stays behind`. Fails with this line if znodes are missing, unless the flag allows that.
+    /// Returns a line such as `Done: 5 of 5, 1 ephemeral znode stays behind`. Fails with this line
+    /// if znodes are missing, unless the flag allows that.
     pub(super) fn last_line(
         &self,
         result: &str,
@@ -97,7 +100,8 @@ impl Omissions {
     }
 }
 
-/// Appends `reference`, the ID with which the result can be undone, to the last line or to the message of the failure.
+/// Appends `reference`, the ID with which the result can be undone, to the last line or to the
+/// message of the failure.
 pub(super) fn with_reference(
     line: Result<String, Failure>,
     reference: &str,

@@ -163,7 +163,8 @@ fn clients(profile: &ContentionProfile) -> String {
         ]
     };
 
-    // Each handover leaves a few milliseconds of waiting that belong to no client. That alone is not worth a row for the other clients.
+    // Each handover leaves a few milliseconds of waiting that belong to no client. That alone is
+    // not worth a row for the other clients.
     let others = Some(&profile.other_clients).filter(|others| {
         let waiting_ms = others.caused_ms.max(others.waited_ms);
         others.acquisitions + others.gave_up > 0 || Some(200 * waiting_ms) > whole.waiting_ms

@@ -80,7 +80,8 @@ struct ModeFlags {
     /// Let ZooKeeper delete the znode after its last child.
     #[arg(long)]
     container: bool,
-    /// Let ZooKeeper delete the znode if it has no children and is unchanged for this long, such as 30m.
+    /// Let ZooKeeper delete the znode if it has no children and is unchanged for this long, such as
+    /// 30m.
     #[arg(long, value_name = "DURATION")]
     ttl: Option<humantime::Duration>,
 }
@@ -124,7 +125,8 @@ pub(super) async fn remove(flags: &RemoveFlags) -> Result<(), Failure> {
     let client = connect_for_action(&flags.action, None).await?;
     let node = read_live_node(&client, &flags.path).await?;
 
-    // A znode without children always uses `delete`, because only that action accepts a queue item or a znode that the console cannot read.
+    // A znode without children always uses `delete`, because only that action accepts a queue item
+    // or a znode that the console cannot read.
     let action = match flags.recursive && node.stat.num_children > 0 {
         true => Action::DeleteTree(target_of(&node)),
         false => Action::Delete(target_of(&node)),
@@ -172,7 +174,8 @@ impl DataFlags {
     }
 }
 
-/// Reads the input up to one byte beyond the size limit. It stops there because a pipe may never end.
+/// Reads the input up to one byte beyond the size limit. It stops there because a pipe may never
+/// end.
 fn read_limited(source: impl Read) -> std::io::Result<Vec<u8>> {
     let mut data = Vec::new();
     let limit = SetData::MAX_DATA as u64 + 1;

@@ -1,4 +1,5 @@
-//! `zooscope ensemble`. It does not depend on the mirror, so it also works while ZooKeeper has no quorum.
+//! `zooscope ensemble`. It does not depend on the mirror, so it also works while ZooKeeper has no
+//! quorum.
 
 use std::time::{Duration, Instant};
 
@@ -76,7 +77,8 @@ async fn show_clients(client: &Client, flags: &EnsembleFlags) -> Result<(), Fail
     let mut body = client.read_json(&request).await?;
     request.watches = false;
 
-    // Poll until the result is complete. Request rates need two session lists. Counting watches needs no deadline here, because each of its queries has a timeout.
+    // Poll until the result is complete. Request rates need two session lists. Counting watches
+    // needs no deadline here, because each of its queries has a timeout.
     let start = Instant::now();
     let lacks_rate = |host: &ClientHost| host.requests_per_second.is_none();
     let is_pending = |clients: ClientHosts| {

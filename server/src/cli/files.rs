@@ -22,10 +22,12 @@ use crate::open;
 
 #[derive(Debug, Args)]
 pub(super) struct FilesFlags {
-    /// Read ZooKeeper's snapshots and logs in this folder, or in those of this `zoo.cfg`. Repeat it for a `dataLogDir` or other members.
+    /// Read ZooKeeper's snapshots and logs in this folder, or in those of this `zoo.cfg`. Repeat it
+    /// for a `dataLogDir` or other members.
     #[arg(long, value_name = "DIR")]
     pub(super) from: Vec<PathBuf>,
-    /// A moment in the files, such as 5m (before their end), 01:35 (local time), 2026-01-31T03:12:00Z or 0x1a4. Default: their last reliable moment.
+    /// A moment in the files, such as 5m (before their end), 01:35 (local time),
+    /// 2026-01-31T03:12:00Z or 0x1a4. Default: their last reliable moment.
     #[arg(long, value_name = "TIME|ZXID", value_parser = Moment::parse)]
     pub(super) at: Option<Moment>,
 }
@@ -41,7 +43,8 @@ pub(super) enum Lookback {
 }
 
 impl FilesFlags {
-    /// Reads the files that a moment needs. Warns about their damage, and about gaps, in which holds may be missing.
+    /// Reads the files that a moment needs. Warns about their damage, and about gaps, in which
+    /// holds may be missing.
     pub(super) async fn load(
         &self,
         at: Option<&Moment>,
@@ -68,7 +71,8 @@ impl FilesFlags {
         loading.await.context("cannot read the files")?
     }
 
-    /// Loads the tree at a moment, and fails if that moment is in a gap of the logs. Exports and comparisons need this certainty, because they lead to writes.
+    /// Loads the tree at a moment, and fails if that moment is in a gap of the logs. Exports and
+    /// comparisons need this certainty, because they lead to writes.
     pub(super) async fn load_known_tree(&self, at: Option<&Moment>) -> Result<Files, Failure> {
         let files = self.read(at, Lookback::None).await?;
         let requested = at.map_or(files.directory.last(), |_| files.until);
@@ -80,7 +84,8 @@ impl FilesFlags {
         Ok(files)
     }
 
-    /// Checks whether ZooKeeper can start from the files. If a configuration is given, the result has only what its viewers may see.
+    /// Checks whether ZooKeeper can start from the files. If a configuration is given, the result
+    /// has only what its viewers may see.
     pub(super) async fn check_start(
         &self,
         config: Option<&Path>,
@@ -94,7 +99,8 @@ impl FilesFlags {
         Ok(checks)
     }
 
-    /// Fails if `--at` is given without `--from`. This is for commands that can read the past only from files.
+    /// Fails if `--at` is given without `--from`. This is for commands that can read the past only
+    /// from files.
     pub(super) fn check_at_has_files(&self) -> Result<(), Failure> {
         if self.at.is_some() && self.from.is_empty() {
             return Err(Failure::usage(
@@ -105,7 +111,8 @@ impl FilesFlags {
     }
 }
 
-/// Returns what a configuration lets viewers see of the files. Without a configuration, nothing is hidden or masked.
+/// Returns what a configuration lets viewers see of the files. Without a configuration, nothing is
+/// hidden or masked.
 pub(super) fn viewer_visibility(config: Option<&Path>) -> Result<Visibility, Failure> {
     let Some(path) = config else {
         return Ok(Visibility::default());
@@ -203,7 +210,8 @@ fn load(
     })
 }
 
-/// Returns the last moment of the files. A snapshot is loaded for this only if it is newer than all logs.
+/// Returns the last moment of the files. A snapshot is loaded for this only if it is newer than all
+/// logs.
 fn end_of(listing: &DirectoryListing, outline: &Outline<'_>) -> Result<LogMoment, Failure> {
     let snapshot = listing.snapshots().last().map(|file| file.zxid);
     if let Some(end) = outline.end().filter(|end| Some(end.zxid) >= snapshot) {
@@ -219,7 +227,8 @@ fn end_of(listing: &DirectoryListing, outline: &Outline<'_>) -> Result<LogMoment
         .last)
 }
 
-/// Returns the position of a moment in the files. Returns `None` for a moment after their end, because the files do not show whether anything changed in between.
+/// Returns the position of a moment in the files. Returns `None` for a moment after their end,
+/// because the files do not show whether anything changed in between.
 fn locate(directory: &DataDirectory, moment: replay::Moment) -> Option<Position> {
     let last = directory.summary().last;
     let is_covered = match moment {

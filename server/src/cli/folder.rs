@@ -1,4 +1,5 @@
-//! Turns a folder of plain files into an upload. Each file becomes a znode with its content, and each folder a znode without data.
+//! Turns a folder of plain files into an upload. Each file becomes a znode with its content, and
+//! each folder a znode without data.
 
 use std::path::Path;
 
@@ -8,9 +9,11 @@ use zooscope_protocol::{Bytes, ZnodePath};
 
 use crate::tree_file::MAX_FILE_BYTES;
 
-/// Reads a folder as an upload. Its top znode is a child of the root, and has the name of the folder.
+/// Reads a folder as an upload. Its top znode is a child of the root, and has the name of the
+/// folder.
 ///
-/// Symbolic links to files are followed, because a mounted Kubernetes ConfigMap consists of them. The ConfigMap's internal entries start with `..`, and are skipped.
+/// Symbolic links to files are followed, because a mounted Kubernetes ConfigMap consists of them.
+/// The ConfigMap's internal entries start with `..`, and are skipped.
 pub(super) fn read(folder: &Path) -> anyhow::Result<Vec<u8>> {
     let folder = folder
         .canonicalize()

@@ -1,4 +1,5 @@
-//! The help pages: groups of commands, examples and colours. The descriptions are the doc comments of commands and flags.
+//! The help pages: groups of commands, examples and colours. The descriptions are the doc comments
+//! of commands and flags.
 
 mod examples;
 
@@ -89,7 +90,8 @@ const STYLES: Styles = Styles::plain()
     .valid(Tone::Good.style())
     .invalid(Tone::Warning.style());
 
-/// Adds the examples and the headings for groups of flags to a command. The man pages use these too.
+/// Adds the examples and the headings for groups of flags to a command. The man pages use these
+/// too.
 pub(crate) fn with_examples(command: Command) -> Command {
     let examples = examples(command.get_name()).iter().map(|(purpose, line)| {
         let comment = Tone::Muted.paint(format_args!("# {purpose}"));
@@ -113,7 +115,8 @@ pub(crate) fn with_examples(command: Command) -> Command {
         .mut_subcommands(with_examples)
 }
 
-/// Adds the complete help to the program. Clap cannot group commands, so the main page uses a custom template.
+/// Adds the complete help to the program. Clap cannot group commands, so the main page uses a
+/// custom template.
 pub(crate) fn with_pages(program: Command) -> Command {
     let groups: String = GROUPS
         .iter()
@@ -146,7 +149,8 @@ fn group(program: &Command, title: &str, names: &[&str]) -> String {
     )
 }
 
-/// Makes `-h` and `--help` print the same page, with the command's whole doc comment. Otherwise `--help` would use clap's long layout, which gives each flag three lines.
+/// Makes `-h` and `--help` print the same page, with the command's whole doc comment. Otherwise
+/// `--help` would use clap's long layout, which gives each flag three lines.
 fn with_details(command: Command) -> Command {
     let command = command.mut_subcommands(with_details);
     let Some(details) = command.get_long_about() else {
@@ -157,7 +161,8 @@ fn with_details(command: Command) -> Command {
     command.long_about(None).help_template(template)
 }
 
-/// Prints the help, the version or the usage error that clap has returned, and exits. The text is wrapped here, because clap itself does not wrap lines.
+/// Prints the help, the version or the usage error that clap has returned, and exits. The text is
+/// wrapped here, because clap itself does not wrap lines.
 pub(crate) fn exit(stop: &clap::Error) -> ! {
     let text = stop.render().ansi().to_string();
 

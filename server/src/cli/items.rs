@@ -1,4 +1,5 @@
-//! The commands `requeue` and `dead-letter`. If the path is a queue, they act on the one item that the queue's problems name.
+//! The commands `requeue` and `dead-letter`. If the path is a queue, they act on the one item that
+//! the queue's problems name.
 
 use std::collections::BTreeMap;
 
@@ -74,7 +75,8 @@ pub(super) async fn dead_letter(path: &ZnodePath, flags: &ActionFlags) -> Result
     .await
 }
 
-/// Whether a consumer has claimed the item. A poison item never counts as taken, because an action on it waits until it is free.
+/// Whether a consumer has claimed the item. A poison item never counts as taken, because an action
+/// on it waits until it is free.
 fn is_taken(body: &QueueBody, item: &ZnodePath) -> bool {
     body.queue.suspect_items().get(item) != Some(&FindingCode::PoisonLoop)
         && body
@@ -85,7 +87,8 @@ fn is_taken(body: &QueueBody, item: &ZnodePath) -> bool {
 
 /// Finds the item that `path` means, and its queue if it has one.
 ///
-/// `command` formats the command to suggest for a candidate item. It gets the quoted path of the candidate, and whether a connected consumer has it.
+/// `command` formats the command to suggest for a candidate item. It gets the quoted path of the
+/// candidate, and whether a connected consumer has it.
 async fn find_item(
     client: &Client,
     path: &ZnodePath,
@@ -148,7 +151,8 @@ async fn find_item(
     )))
 }
 
-/// Returns the items that the open problems of a queue name. These include the first item of a queue that has stopped, and the item of a problem whose cause has disappeared for a moment.
+/// Returns the items that the open problems of a queue name. These include the first item of a
+/// queue that has stopped, and the item of a problem whose cause has disappeared for a moment.
 async fn items_of_problems(
     client: &Client,
     queue: &ZnodePath,
@@ -177,7 +181,9 @@ async fn items_of_problems(
     Ok(items.into_iter().collect())
 }
 
-/// Returns the target for the poison item of a queue, which may have no znode at the moment. The suggested fix of its problem names the item's last znode, and the plan follows the item from there.
+/// Returns the target for the poison item of a queue, which may have no znode at the moment. The
+/// suggested fix of its problem names the item's last znode, and the plan follows the item from
+/// there.
 async fn poison_target(client: &Client, queue: &ZnodePath) -> Result<Option<Target>, Failure> {
     let request = ProblemsRequest {
         open: Some(true),

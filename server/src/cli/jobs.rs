@@ -37,7 +37,8 @@ impl Interrupt {
     }
 }
 
-/// Shows the progress of a job until it ends, and returns the JSON of the finished operation. The first interrupt stops the job, and the second one only stops waiting for it.
+/// Shows the progress of a job until it ends, and returns the JSON of the finished operation. The
+/// first interrupt stops the job, and the second one only stops waiting for it.
 pub(super) async fn follow(
     client: &Client,
     job: &Operation,
@@ -86,7 +87,9 @@ async fn wait(client: &Client, id: &str, bar: &ProgressBar) -> Result<Value, Fai
     }
 }
 
-/// Lists the failures of a finished job, and returns the last line of the output. Fails unless all changes were made. The flag makes an exception for znodes that were skipped because other clients had changed them.
+/// Lists the failures of a finished job, and returns the last line of the output. Fails unless all
+/// changes were made. The flag makes an exception for znodes that were skipped because other
+/// clients had changed them.
 pub(super) async fn report(
     client: &Client,
     job: &Operation,

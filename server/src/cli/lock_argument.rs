@@ -1,4 +1,5 @@
-//! The argument that names a lock on the command line. If the user gives a name instead of a path, the error suggests the paths that contain that name.
+//! The argument that names a lock on the command line. If the user gives a name instead of a path,
+//! the error suggests the paths that contain that name.
 
 use zooscope_protocol::ZnodePath;
 use zooscope_protocol::api::request::LocksRequest;
@@ -24,7 +25,8 @@ impl LockArgument {
         Ok(Self::Path(path))
     }
 
-    /// Returns the path of the lock. A bare name is an error even if only one lock matches it, so that a script never acts on a guess.
+    /// Returns the path of the lock. A bare name is an error even if only one lock matches it, so
+    /// that a script never acts on a guess.
     pub(super) async fn resolve(&self, client: &Client) -> Result<&ZnodePath, Failure> {
         let name = match self {
             Self::Path(path) => return Ok(path),

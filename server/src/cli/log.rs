@@ -1,6 +1,7 @@
 //! `zooscope log`: lists the transactions of a data directory, sums them up, or finds a deletion.
 //!
-//! The list is read directly from the logs, in constant memory. Sums and deletions need the tree, so they replay the files.
+//! The list is read directly from the logs, in constant memory. Sums and deletions need the tree,
+//! so they replay the files.
 
 mod line;
 mod list;
@@ -22,7 +23,8 @@ pub(crate) struct LogFlags {
     /// Only changes of this znode and below it.
     #[arg(value_parser = ZnodePath::parse_openable)]
     path: Option<ZnodePath>,
-    /// A data directory of ZooKeeper. Repeat it for a separate `dataLogDir`, or for several servers.
+    /// A data directory of ZooKeeper. Repeat it for a separate `dataLogDir`, or for several
+    /// servers.
     #[arg(long, value_name = "DIR", required = true)]
     from: Vec<PathBuf>,
     /// Only transactions of this session.
@@ -52,11 +54,13 @@ pub(crate) struct LogFlags {
     /// The number of path segments by which `--sum path` groups. Default: two more than PATH has.
     #[arg(long, requires = "sum", value_parser = clap::value_parser!(u8).range(1..))]
     depth: Option<u8>,
-    /// Find the last deletion of this znode, and print the command that exports it as it was before.
+    /// Find the last deletion of this znode, and print the command that exports it as it was
+    /// before.
     #[arg(long, value_name = "PATH", value_parser = ZnodePath::parse_openable)]
     #[arg(conflicts_with_all = ["path", "session", "kind", "since", "data", "hashes", "sum"])]
     deletion: Option<ZnodePath>,
-    /// Leave out the znodes and data that this configuration hides from viewers, in any of its clusters.
+    /// Leave out the znodes and data that this configuration hides from viewers, in any of its
+    /// clusters.
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
 }
@@ -94,7 +98,8 @@ impl Rules {
         self.allows(path, Visibility::can_see_data)
     }
 
-    /// Whether `check` allows a path. No pattern can be matched against an invalid path, so such a path is hidden whenever there is any rule.
+    /// Whether `check` allows a path. No pattern can be matched against an invalid path, so such a
+    /// path is hidden whenever there is any rule.
     fn allows(&self, path: &str, check: fn(&Visibility, &ZnodePath) -> bool) -> bool {
         self.0.is_unrestricted() || ZnodePath::parse(path).is_ok_and(|path| check(&self.0, &path))
     }

@@ -11,12 +11,14 @@ pub(crate) enum Moment {
     Time(TypedTime),
 }
 
-/// A time as the user has typed it. It stays text until "now" is known, which for a data directory is the end of its files.
+/// A time as the user has typed it. It stays text until "now" is known, which for a data directory
+/// is the end of its files.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct TypedTime(String);
 
 impl Moment {
-    /// Parses a time or a zxid. A zxid may be hexadecimal with `0x`, as ZooKeeper writes it, or decimal, as in the API.
+    /// Parses a time or a zxid. A zxid may be hexadecimal with `0x`, as ZooKeeper writes it, or
+    /// decimal, as in the API.
     pub(super) fn parse(text: &str) -> Result<Self, String> {
         let zxid = match text.strip_prefix("0x") {
             Some(digits) => i64::from_str_radix(digits, 16),

@@ -55,7 +55,8 @@ pub(super) fn describe(
     text.text
 }
 
-/// Describes what a plan does, for its title. An undo is named by the action or job that it undoes, because the scope of an undone move is only the common ancestor of both sides.
+/// Describes what a plan does, for its title. An undo is named by the action or job that it undoes,
+/// because the scope of an undone move is only the common ancestor of both sides.
 fn purpose(request: &PlanRequest, plan: &OperationPlan) -> String {
     let scope = &plan.scope;
     let source = plan.job().and_then(transfer_source).unwrap_or_default();
@@ -71,7 +72,8 @@ fn purpose(request: &PlanRequest, plan: &OperationPlan) -> String {
         PlanRequest::Job(job) => format!("{} {scope}", job.action.kind()),
         PlanRequest::Action(Action::SetData(_)) => format!("set the data of {scope}"),
         PlanRequest::Action(Action::DeleteTree(_)) => format!("delete the subtree {scope}"),
-        // These actions name their target, because the scope of an action on an item is the whole queue.
+        // These actions name their target, because the scope of an action on an item is the whole
+        // queue.
         PlanRequest::Action(Action::Delete(target)) => format!("delete {}", target.path),
         PlanRequest::Action(Action::GiveBack(action)) => format!("requeue {}", action.target.path),
         PlanRequest::Action(Action::DeadLetter(action)) => {
@@ -144,7 +146,8 @@ impl PlanText {
         self.add_lines("", differences.map(difference_line));
     }
 
-    /// Lists the znodes that the plan leaves out. `count` is their total, including those that are not in `znodes`.
+    /// Lists the znodes that the plan leaves out. `count` is their total, including those that are
+    /// not in `znodes`.
     fn add_skipped(&mut self, znodes: &[ExcludedZnode], count: usize) {
         if count == 0 {
             return;

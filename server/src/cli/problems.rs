@@ -49,7 +49,8 @@ pub(super) fn describe(
     format!("{}{omitted}{hint}", problems.join("\n"))
 }
 
-/// Returns the failure for `--fail-on`, if an open problem reaches the threshold or if the list may be incomplete.
+/// Returns the failure for `--fail-on`, if an open problem reaches the threshold or if the list may
+/// be incomplete.
 pub(super) fn check(
     list: &ProblemList,
     start: &[StartCheck],
@@ -102,7 +103,8 @@ fn describe_problem(problem: &ProblemRow, explain: bool, now: Timestamp) -> Stri
         count => format!("{} ({count} times)", problem.title),
     };
 
-    // For a hold that still lasts, use the summary, because only the summary says how long the hold has lasted.
+    // For a hold that still lasts, use the summary, because only the summary says how long the hold
+    // has lasted.
     let sentence = match (problem.state, problem.finding.profile().role) {
         (ProblemState::Open, FindingRole::Hold) => problem.summary.text(now),
         _ => problem.sentence.clone(),
@@ -146,7 +148,8 @@ pub(super) fn describe_start(checks: &[StartCheck]) -> String {
     checks.iter().map(describe).collect()
 }
 
-/// Formats paragraphs beside a label, with the first paragraph as their title. A long label gets a line of its own.
+/// Formats paragraphs beside a label, with the first paragraph as their title. A long label gets a
+/// line of its own.
 fn labelled(label: &str, paragraphs: impl IntoIterator<Item = String>) -> String {
     let columns = Stream::Output.text_width();
     let lines = |label: &str, text: &str| hang(&pad(label, LABEL_WIDTH), text, columns) + "\n";

@@ -1,4 +1,5 @@
-//! Handles a start in a terminal when another console has locked the data folder. It opens the running console in the browser, or says how that console differs from the requested one.
+//! Handles a start in a terminal when another console has locked the data folder. It opens the
+//! running console in the browser, or says how that console differs from the requested one.
 
 use std::io::IsTerminal as _;
 use std::path::Path;
@@ -16,7 +17,9 @@ use crate::instance::{self, Mismatch};
 const MAX_KEYS_SHOWN: usize = 4;
 const START_ANOTHER: &str = "start this one with another --data-dir and --listen";
 
-/// Opens the running console if `error` says that the data folder is locked, and returns any other error unchanged. Without a terminal it always returns the error, because a service manager must not count this as a successful start.
+/// Opens the running console if `error` says that the data folder is locked, and returns any other
+/// error unchanged. Without a terminal it always returns the error, because a service manager must
+/// not count this as a successful start.
 pub(crate) fn open_running(
     error: crate::Error,
     config: &Config,

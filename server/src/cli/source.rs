@@ -12,7 +12,8 @@ use super::terminal::{Tone, visible_json};
 use super::{Failure, one_line};
 use crate::clock;
 
-/// The error for a tree that is too large. It replaces the mirror's own error, which points to a page that only a running console has.
+/// The error for a tree that is too large. It replaces the mirror's own error, which points to a
+/// page that only a running console has.
 const TOO_LARGE_FOR_COMMAND: &str = "The tree does not fit into the memory of this command. Add a chroot to the address, set \
     `leave_out` in a file for --config, or give the command more memory.";
 
@@ -87,7 +88,8 @@ impl Source {
         Failure::runtime(one_line(&message))
     }
 
-    /// Prints the freshness of the data on the standard error. With `as_json` only warnings are printed, because the JSON already contains the freshness.
+    /// Prints the freshness of the data on the standard error. With `as_json` only warnings are
+    /// printed, because the JSON already contains the freshness.
     pub(super) fn report(&self, as_json: bool) {
         let is_expected = match self.files {
             Some(moment) => moment.certainty == Certainty::Exact,
@@ -111,7 +113,8 @@ impl Source {
         }
     }
 
-    /// Returns notices about the limitations of the mirror. For an answer about the past, only left-out subtrees are mentioned.
+    /// Returns notices about the limitations of the mirror. For an answer about the past, only
+    /// left-out subtrees are mentioned.
     fn notices(&self) -> Vec<String> {
         let Some(info) = &self.info else {
             return Vec::new();

@@ -1,4 +1,5 @@
-//! Formats tables that fit the terminal. Cells are never truncated: a cell that does not fit moves to a line of its own.
+//! Formats tables that fit the terminal. Cells are never truncated: a cell that does not fit moves
+//! to a line of its own.
 
 use std::collections::BTreeMap;
 
@@ -8,10 +9,12 @@ use serde_json::{Value, json};
 use super::terminal::{Stream, Tone, hang, one_line, pad, width, wrap};
 
 const GAP: &str = "  ";
-/// A cell up to this width is usually a number, a time or an ID. Such a cell moves to its own line only as a last resort.
+/// A cell up to this width is usually a number, a time or an ID. Such a cell moves to its own line
+/// only as a last resort.
 const SHORT_CELL_WIDTH: usize = 23;
 
-/// A choice of widths for the columns that were considered so far. A column with the width 0 is left out.
+/// A choice of widths for the columns that were considered so far. A column with the width 0 is
+/// left out.
 #[derive(Clone, Default)]
 struct Layout {
     widths: Vec<usize>,
@@ -19,7 +22,8 @@ struct Layout {
     cost: usize,
 }
 
-/// Formats a table for the standard output. The cells may be coloured, and must not have line breaks.
+/// Formats a table for the standard output. The cells may be coloured, and must not have line
+/// breaks.
 pub(super) fn table<const N: usize>(
     headings: [&str; N],
     rows: impl Iterator<Item = [String; N]>,
@@ -46,7 +50,8 @@ fn fit<const N: usize>(headings: [&str; N], rows: &[[String; N]], columns: usize
     heading + "\n" + &rows.collect::<String>()
 }
 
-/// Formats one row. A first cell that is too long gets a line above the row, as in `df`. Other long cells get lines below the row, together with their headings.
+/// Formats one row. A first cell that is too long gets a line above the row, as in `df`. Other long
+/// cells get lines below the row, together with their headings.
 fn row_lines<const N: usize>(
     headings: [&str; N],
     row: &[String; N],
@@ -81,7 +86,8 @@ fn grid_line<const N: usize>(cells: [&str; N], widths: &[usize]) -> String {
     padded.join(GAP).trim_end().to_owned()
 }
 
-/// Returns the column widths with the lowest cost that fit. This is solved like a knapsack problem: for each total width, only the cheapest layout is extended by the next column.
+/// Returns the column widths with the lowest cost that fit. This is solved like a knapsack problem:
+/// for each total width, only the cheapest layout is extended by the next column.
 fn choose_widths<const N: usize>(
     headings: [&str; N],
     rows: &[[String; N]],
@@ -140,7 +146,8 @@ fn choices(
     let cost = |room: usize| costs.range(room + 1..).map(|(_, cost)| cost).sum::<usize>();
     let mut choices: BTreeMap<_, _> = rooms.into_iter().map(|room| (room, cost(room))).collect();
     if !is_first {
-        // Leaving a column out always costs something, so that even a table without rows keeps its headings.
+        // Leaving a column out always costs something, so that even a table without rows keeps its
+        // headings.
         choices.insert(0, cost(0) + 1);
     }
     choices

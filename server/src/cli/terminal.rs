@@ -1,7 +1,7 @@
 //! Colour and line width of the output.
 //!
-//! Text is always painted. [`Stream::adapt`] removes the colours again if the stream has none. Untrusted text must go through
-//! [`one_line`] before it is painted, measured or wrapped.
+//! Text is always painted. [`Stream::adapt`] removes the colours again if the stream has none.
+//! Untrusted text must go through [`one_line`] before it is painted, measured or wrapped.
 
 use std::fmt::Display;
 use std::io::Write as _;
@@ -37,7 +37,8 @@ pub(crate) enum Tone {
 }
 
 impl Tone {
-    /// Returns the style of this tone. Only colours of the terminal's own palette are used, because they suit its background.
+    /// Returns the style of this tone. Only colours of the terminal's own palette are used, because
+    /// they suit its background.
     pub(crate) const fn style(self) -> Style {
         match self {
             Self::Heading => Style::new().bold(),
@@ -65,7 +66,8 @@ impl From<Severity> for Tone {
     }
 }
 
-/// Turns on escape sequences in the classic Windows console, which otherwise shows them as text. Asking whether colours are supported does that as a side effect.
+/// Turns on escape sequences in the classic Windows console, which otherwise shows them as text.
+/// Asking whether colours are supported does that as a side effect.
 pub(crate) fn enable_colours() {
     for terminal in [Term::stdout(), Term::stderr()] {
         terminal.features().colors_supported();
@@ -162,7 +164,8 @@ pub(crate) fn note_unwrapped(text: &str) {
     let _ = std::io::stderr().write_all(line.as_bytes());
 }
 
-/// Escapes untrusted text, so that text from ZooKeeper cannot control the terminal or imitate another row.
+/// Escapes untrusted text, so that text from ZooKeeper cannot control the terminal or imitate
+/// another row.
 pub(crate) fn one_line(text: &str) -> String {
     escape_invisible(text).replace(['\n', '\r', '\t'], " ")
 }
@@ -172,7 +175,8 @@ pub(crate) fn paragraph(text: &str) -> String {
     Stream::Output.wrap(&one_line(text)) + "\n"
 }
 
-/// Escapes the invisible characters in JSON. JSON allows most of them in strings, but the output may go to a terminal.
+/// Escapes the invisible characters in JSON. JSON allows most of them in strings, but the output
+/// may go to a terminal.
 pub(crate) fn visible_json(json: &str) -> String {
     let mut visible = String::with_capacity(json.len());
     for c in json.chars() {
@@ -196,7 +200,8 @@ pub(crate) fn unpainted(text: &str) -> String {
     std::iter::once(start).chain(rest).collect()
 }
 
-/// Returns the number of terminal columns that a line takes. Colours take none, and a Chinese character takes two.
+/// Returns the number of terminal columns that a line takes. Colours take none, and a Chinese
+/// character takes two.
 pub(crate) fn width(line: &str) -> usize {
     measure_text_width(line)
 }
@@ -206,9 +211,11 @@ pub(crate) fn pad(text: &str, columns: usize) -> String {
     text.to_owned() + &" ".repeat(columns.saturating_sub(width(text)))
 }
 
-/// Breaks long lines at spaces. A continuation has the same indent as its line. If the line begins with a label and two spaces, the continuation is aligned with the text after them.
+/// Breaks long lines at spaces. A continuation has the same indent as its line. If the line begins
+/// with a label and two spaces, the continuation is aligned with the text after them.
 ///
-/// A word is never broken, so that a path can be copied. A word that does not fit after the indent gets a smaller indent.
+/// A word is never broken, so that a path can be copied. A word that does not fit after the indent
+/// gets a smaller indent.
 pub(crate) fn wrap(text: &str, columns: usize) -> String {
     let lines = text.split('\n').map(|line| wrap_line(line, columns));
     lines.collect::<Vec<_>>().join("\n")
@@ -251,7 +258,8 @@ pub(crate) fn hang(label: &str, text: &str, columns: usize) -> String {
     lines.join("\n")
 }
 
-/// Breaks data into pieces that fit the columns. Unlike [`wrap`], it breaks after any character, because spaces in data matter. Returns at least one piece.
+/// Breaks data into pieces that fit the columns. Unlike [`wrap`], it breaks after any character,
+/// because spaces in data matter. Returns at least one piece.
 pub(crate) fn break_data(text: &str, columns: usize) -> Vec<&str> {
     let mut pieces = Vec::new();
     let mut start = 0;
@@ -270,7 +278,8 @@ pub(crate) fn break_data(text: &str, columns: usize) -> Vec<&str> {
     pieces
 }
 
-/// Splits a line after its label and the spaces that follow it. A line without a label is split after its indent.
+/// Splits a line after its label and the spaces that follow it. A line without a label is split
+/// after its indent.
 fn split_label(line: &str, max_width: usize) -> (&str, &str) {
     let content = line.trim_start_matches(' ');
     let after_label = content

@@ -82,7 +82,8 @@ pub(crate) struct DiffFlags {
 pub(crate) struct ImportFlags {
     /// An export of Zooscope, ZooNavigator, zkui or zk-shell, or a folder of plain files.
     file: PathBuf,
-    /// The new path of its top znode. Default: its path in the file, or the name of the folder below the root.
+    /// The new path of its top znode. Default: its path in the file, or the name of the folder
+    /// below the root.
     #[arg(value_parser = ZnodePath::parse_openable)]
     target: Option<ZnodePath>,
     #[command(flatten)]
@@ -213,7 +214,8 @@ async fn read_export(
     with_source(client, file).await
 }
 
-/// Writes an export to a file that only the user can read. If that fails, an earlier export stays intact.
+/// Writes an export to a file that only the user can read. If that fails, an earlier export stays
+/// intact.
 fn save(path: &Path, bytes: &[u8]) -> std::io::Result<()> {
     // In a shared folder, another user's link or pipe would decide where the data goes.
     if private::is_foreign(path) {
@@ -239,7 +241,8 @@ fn save(path: &Path, bytes: &[u8]) -> std::io::Result<()> {
 /// The two sides of a comparison.
 struct Sides {
     target: Client,
-    /// The ID of the uploaded source. It is set if the source is not a subtree in the target's console.
+    /// The ID of the uploaded source. It is set if the source is not a subtree in the target's
+    /// console.
     upload: Option<String>,
     /// The description of the source's files, if the source is read from a data directory.
     source_files: Option<Source>,
@@ -401,7 +404,8 @@ fn explain_changed_lines(comparison: &Comparison) {
     }
 }
 
-/// Reads all pages of a comparison, and merges them into one. The console repeats the comparison for each page.
+/// Reads all pages of a comparison, and merges them into one. The console repeats the comparison
+/// for each page.
 async fn read_comparison(
     client: &Client,
     mut request: CompareRequest,
@@ -424,7 +428,8 @@ async fn read_comparison(
     Ok(comparison)
 }
 
-/// Returns an answer together with its source. If the mirror was not up to date, fails with its status, which explains more than a refusal of the request would.
+/// Returns an answer together with its source. If the mirror was not up to date, fails with its
+/// status, which explains more than a refusal of the request would.
 async fn with_source<T>(
     client: &Client,
     answer: Result<T, Failure>,

@@ -40,7 +40,8 @@ pub(super) struct Output {
     pub(super) content: Content,
     /// A failure with which the command ends after it has printed the output.
     pub(super) failure: Option<Failure>,
-    /// Whether the output lists an open problem of the ensemble. Such a problem is known even without live data.
+    /// Whether the output lists an open problem of the ensemble. Such a problem is known even
+    /// without live data.
     pub(super) has_ensemble_problem: bool,
 }
 
@@ -72,7 +73,8 @@ pub(super) async fn render(
                 locks_and_families(listing, client.now())
             })?
         }
-        // The pages are read in the order of paths, so that no row is skipped or repeated if it changes between two requests.
+        // The pages are read in the order of paths, so that no row is skipped or repeated if it
+        // changes between two requests.
         ViewCommand::Queues(_) => {
             let page_after = |after| QueuesRequest {
                 sort: QueueSort::Path,
@@ -248,12 +250,14 @@ fn consumers(QueueBody { queue, claims, .. }: &QueueBody, now: Timestamp) -> Str
     format!("{}\n{rows}", Stream::Output.wrap(&title))
 }
 
-/// Reads all locks that have a row of their own as one page, and adds the families of locks in the field `families`.
+/// Reads all locks that have a row of their own as one page, and adds the families of locks in the
+/// field `families`.
 async fn read_locks(
     client: &Client,
     family: Option<&ZnodePath>,
 ) -> Result<Json<LockListing>, Failure> {
-    // The pages are read in the order of paths, so that no row is skipped or repeated if it changes between two requests.
+    // The pages are read in the order of paths, so that no row is skipped or repeated if it changes
+    // between two requests.
     let page_after = |after| LocksRequest {
         without_groups: true,
         fold_families: true,
@@ -272,7 +276,8 @@ async fn read_locks(
     Ok(Json::new(value))
 }
 
-/// Returns the time to ask the console for, or `None` for its present. With `--from` this is always `None`, because the console was started at the moment of `--at`.
+/// Returns the time to ask the console for, or `None` for its present. With `--from` this is always
+/// `None`, because the console was started at the moment of `--at`.
 fn recorded_time(client: &Client, flags: &FilesFlags) -> Result<Option<Timestamp>, Failure> {
     if !flags.from.is_empty() {
         return Ok(None);
@@ -299,7 +304,8 @@ fn history_start(client: &Client, since: Option<humantime::Duration>) -> Timesta
     Timestamp(now.0.saturating_sub(millis).max(0))
 }
 
-/// Prepares the data of a znode for the standard output. A pipe gets it unchanged, and a terminal gets it without control characters.
+/// Prepares the data of a znode for the standard output. A pipe gets it unchanged, and a terminal
+/// gets it without control characters.
 fn for_output(data: &[u8]) -> Vec<u8> {
     if !std::io::stdout().is_terminal() {
         return data.to_vec();
@@ -408,7 +414,8 @@ fn locks(mut items: Vec<LockBody>) -> String {
             false => cell(lock.kind),
         };
 
-        // A lock without a problem gets an empty cell. A narrow table can then leave the column out, and name each problem below its row.
+        // A lock without a problem gets an empty cell. A narrow table can then leave the column
+        // out, and name each problem below its row.
         let problem = lock.problem_label().map(|label| {
             let severities = lock.findings.iter().map(|finding| finding.severity);
             Tone::from(severities.fold(Severity::Warn, Severity::max)).paint(label)
@@ -472,7 +479,8 @@ pub(super) fn holder(lock: &Lock) -> String {
 }
 
 fn queues(mut page: Page<QueueBody>) -> String {
-    // The queues are sorted by state only here. Their pages were read in the order of paths, because states may change between two requests.
+    // The queues are sorted by state only here. Their pages were read in the order of paths,
+    // because states may change between two requests.
     page.items
         .sort_by_key(|body| body.queue.sort_key(QueueSort::Worst));
 
@@ -638,7 +646,8 @@ fn who(LockBody { lock, .. }: &LockBody, now: Timestamp) -> String {
     )
 }
 
-/// Returns advice on the server setting that would reveal the address of a holder, or an empty text if no setting would help.
+/// Returns advice on the server setting that would reveal the address of a holder, or an empty text
+/// if no setting would help.
 fn address_note(body: &LockBody) -> String {
     let holders = body.remedies.iter().flatten();
     let mut remedies = holders.flat_map(|holder| &holder.remedies);
@@ -659,7 +668,8 @@ fn describe_empty(kind: LockKind) -> &'static str {
     }
 }
 
-/// Formats how long a member has held or waited. For a holder this may be only an upper bound, because its znode shows only when the client started to wait.
+/// Formats how long a member has held or waited. For a holder this may be only an upper bound,
+/// because its znode shows only when the client started to wait.
 fn time_in_state(lock: &Lock, member: &Member, now: Timestamp) -> String {
     let since = |start: Timestamp| format_duration(start.millis_until(now));
     let is_first_holder = lock.holders.first() == Some(member);
@@ -709,7 +719,8 @@ fn history(mut timeline: LockTimeline) -> String {
         .contenders
         .sort_by_key(|row| (row.acquired.is_none(), row.acquired, row.joined));
 
-    // If all times are on the same day, the date is left out of the rows, because two full dates would leave no room for the client.
+    // If all times are on the same day, the date is left out of the rows, because two full dates
+    // would leave no room for the client.
     let times = timeline.contenders.iter();
     let day = common_day(times.flat_map(|row| [row.acquired, row.ended]).flatten());
     let exact_time = |at: Timestamp| {
@@ -813,7 +824,8 @@ fn common_day(times: impl Iterator<Item = Timestamp>) -> Option<String> {
     days.all(|day| day == first).then_some(first).flatten()
 }
 
-/// Describes how a contender's hold or wait has ended. `is_cut_off` means that a gap in the recording began while the contender existed, and that it was not seen again.
+/// Describes how a contender's hold or wait has ended. `is_cut_off` means that a gap in the
+/// recording began while the contender existed, and that it was not seen again.
 fn result(contender: &RecordedContender, is_cut_off: bool) -> String {
     let has_held = contender.acquired.is_some();
 

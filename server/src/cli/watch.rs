@@ -1,4 +1,5 @@
-//! `zooscope watch`: prints events as they happen. It polls the journal of a console, or of a mirror inside this process.
+//! `zooscope watch`: prints events as they happen. It polls the journal of a console, or of a
+//! mirror inside this process.
 
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
@@ -128,7 +129,8 @@ async fn start(client: &Client, path: &ZnodePath) -> Result<(Cursor, ClusterInfo
     Ok((cursor, source.info.unwrap_or(info)))
 }
 
-/// Prints the line that says that watching has begun. Scripts wait for this line, so every change after it must appear in the output.
+/// Prints the line that says that watching has begun. Scripts wait for this line, so every change
+/// after it must appear in the output.
 async fn announce(client: &Client, path: &ZnodePath, info: &ClusterInfo) {
     let probe = ChildrenRequest {
         path: path.clone(),
@@ -153,7 +155,8 @@ async fn announce(client: &Client, path: &ZnodePath, info: &ClusterInfo) {
     note!("Watching {subject}.{remark} Ctrl-C stops.");
 }
 
-/// Reads the next page of the journal, and retries through a restart of the console. Fails only if waiting cannot help, as with an expired token.
+/// Reads the next page of the journal, and retries through a restart of the console. Fails only if
+/// waiting cannot help, as with an expired token.
 async fn read_with_retries(
     client: &Client,
     request: &EventsRequest,
@@ -182,7 +185,8 @@ async fn print_rows(rows: &[Row], as_json: bool) -> Result<bool, Failure> {
     let line = if as_json { Row::json } else { Row::text };
     let lines: String = rows.iter().map(|row| line(row) + "\n").collect();
 
-    // Print on another thread, because a full pipe blocks the write and Ctrl-C must still work then.
+    // Print on another thread, because a full pipe blocks the write and Ctrl-C must still work
+    // then.
     let printing = tokio::task::spawn_blocking(move || print(lines));
     printing.await.context("cannot write the output")?
 }
@@ -208,10 +212,12 @@ impl Cursor {
         }
     }
 
-    /// Moves the cursor past a page that was read with [`Self::request`], and returns the page's rows. `bodies` has the JSON of its events as the console sent it.
+    /// Moves the cursor past a page that was read with [`Self::request`], and returns the page's
+    /// rows. `bodies` has the JSON of its events as the console sent it.
     fn advance(&mut self, page: &JournalPage, bodies: &Value) -> Vec<Row> {
         if page.started_at != self.started_at {
-            // The journal has restarted, so this page was requested with an event number of the old journal. Discard it, and continue with the first event of the new journal.
+            // The journal has restarted, so this page was requested with an event number of the old
+            // journal. Discard it, and continue with the first event of the new journal.
             self.started_at = page.started_at;
             self.after = 0;
 
@@ -244,7 +250,8 @@ impl Cursor {
 #[derive(Debug)]
 struct Row {
     event: Event,
-    /// The JSON of the event as the console sent it, which keeps any fields that a newer console adds.
+    /// The JSON of the event as the console sent it, which keeps any fields that a newer console
+    /// adds.
     body: Value,
     /// The description of the event. It is not escaped yet.
     sentence: String,
@@ -306,7 +313,8 @@ fn local_time(at: Timestamp) -> String {
 /// The reasons why events may be missing, as far as they have been reported on the standard error.
 #[derive(Debug, Default)]
 struct BlindSpots {
-    /// Whether this process mirrors only the watched subtree. Left-out subtrees then lie outside it, and are not reported.
+    /// Whether this process mirrors only the watched subtree. Left-out subtrees then lie outside
+    /// it, and are not reported.
     is_focused: bool,
     has_fallback: bool,
     has_left_out_subtrees: bool,

@@ -76,7 +76,8 @@ pub(super) async fn tree(client: &Client, root: &ZnodePath, depth: u8) -> Result
 
         if is_expanded && branch.child.num_children > 0 {
             match read_branches(client, &branch.path, branch.level + 1, &indent).await {
-                // Either the znode was deleted after its parent was listed, or it is unreadable, which its line already says.
+                // Either the znode was deleted after its parent was listed, or it is unreadable,
+                // which its line already says.
                 Err(Failure {
                     refusal: Some(RefusalCode::NoNode | RefusalCode::NoAuth),
                     ..
@@ -111,7 +112,8 @@ async fn read_branches(
     children.into_iter().rev().enumerate().map(branch).collect()
 }
 
-/// Formats the line of one znode. Details that do not fit beside the name go on the lines below it, each prefixed with `indent`.
+/// Formats the line of one znode. Details that do not fit beside the name go on the lines below it,
+/// each prefixed with `indent`.
 fn tree_lines(head: &str, details: Option<&str>, indent: &str, columns: usize) -> String {
     let Some(details) = details else {
         return format!("{head}\n");
@@ -225,7 +227,8 @@ pub(super) fn stat(node: &Node) -> String {
     text
 }
 
-/// Formats the number of children. It is unknown for a left-out znode whose children may be hidden from the reader.
+/// Formats the number of children. It is unknown for a left-out znode whose children may be hidden
+/// from the reader.
 pub(super) fn child_count(in_stat: i32, left_out: Option<&LeftOut>) -> String {
     match left_out {
         Some(LeftOut { children: None, .. }) => UNKNOWN.to_owned(),

@@ -1,4 +1,6 @@
-//! The `leave_out` patterns that the console has suggested for trees that did not fit into memory, and that administrators have accepted. They are saved separately from the clusters, because the console cannot change a cluster that comes from the configuration.
+//! The `leave_out` patterns that the console has suggested for trees that did not fit into memory,
+//! and that administrators have accepted. They are saved separately from the clusters, because the
+//! console cannot change a cluster that comes from the configuration.
 
 use std::path::Path;
 
@@ -18,7 +20,8 @@ pub(crate) const SCHEMA: DocumentSchema = DocumentSchema {
     steps: &[list_entries],
 };
 
-/// The accepted patterns for `leave_out`, by the name and address of their cluster. The name alone does not identify a tree, because every unnamed `--zookeeper` is called `default`.
+/// The accepted patterns for `leave_out`, by the name and address of their cluster. The name alone
+/// does not identify a tree, because every unnamed `--zookeeper` is called `default`.
 #[derive(Debug, Clone, Default)]
 pub(super) struct AcceptedPatterns {
     entries: Vec<Entry>,
@@ -27,7 +30,8 @@ pub(super) struct AcceptedPatterns {
 #[derive(Debug, Clone, Serialize, Deserialize)]
 struct Entry {
     cluster: String,
-    /// The cluster's connect string. Version 1 of the file lacks it: see [`AcceptedPatterns::bind`].
+    /// The cluster's connect string. Version 1 of the file lacks it: see
+    /// [`AcceptedPatterns::bind`].
     address: Option<String>,
     patterns: Vec<String>,
 }
@@ -43,7 +47,8 @@ impl Entry {
 }
 
 impl AcceptedPatterns {
-    /// Loads the accepted patterns. A damaged file counts as empty, so the console suggests patterns again.
+    /// Loads the accepted patterns. A damaged file counts as empty, so the console suggests
+    /// patterns again.
     pub(super) fn load(data_dir: &Path) -> Self {
         Self {
             entries: SCHEMA.read_or_default(&data_dir.join(FILE)),
@@ -54,7 +59,8 @@ impl AcceptedPatterns {
         write_atomic(&data_dir.join(FILE), &SCHEMA.encode(&self.entries))
     }
 
-    /// Assigns each entry that has no address to the running cluster of the same name. Returns whether any entry changed.
+    /// Assigns each entry that has no address to the running cluster of the same name. Returns
+    /// whether any entry changed.
     pub(super) fn bind(&mut self, running: &[config::Cluster]) -> bool {
         let mut has_changed = false;
         for entry in self
@@ -76,7 +82,8 @@ impl AcceptedPatterns {
         entries.flat_map(|entry| entry.patterns.clone()).collect()
     }
 
-    /// Adds accepted patterns for a running cluster. Fails if the cluster would then have too many patterns.
+    /// Adds accepted patterns for a running cluster. Fails if the cluster would then have too many
+    /// patterns.
     pub(super) fn add(
         &mut self,
         cluster: &config::Cluster,
@@ -111,7 +118,8 @@ impl AcceptedPatterns {
             > 0
     }
 
-    /// Adds the accepted patterns to a cluster's `leave_out`, unless there would be too many patterns in total.
+    /// Adds the accepted patterns to a cluster's `leave_out`, unless there would be too many
+    /// patterns in total.
     pub(super) fn apply(&self, cluster: &mut config::Cluster) {
         let patterns = self.of(cluster);
         if !patterns.is_empty()
@@ -136,7 +144,8 @@ fn list_entries(content: Value) -> Value {
     by_name.into_iter().map(entry).collect()
 }
 
-/// Returns `leave_out` with the patterns added. Patterns that it already has are skipped, so that a cluster is not restarted when an operator copies them into its settings.
+/// Returns `leave_out` with the patterns added. Patterns that it already has are skipped, so that a
+/// cluster is not restarted when an operator copies them into its settings.
 fn extended(leave_out: &LeaveOut, patterns: &[String]) -> Result<LeaveOut, LeaveOutError> {
     let known = leave_out.patterns();
     let new = patterns.iter().filter(|pattern| !known.contains(pattern));

@@ -1,4 +1,5 @@
-//! Combines the configured and the saved clusters, and decides which of them run. This needs no connection to ZooKeeper.
+//! Combines the configured and the saved clusters, and decides which of them run. This needs no
+//! connection to ZooKeeper.
 
 use std::collections::BTreeSet;
 
@@ -26,7 +27,8 @@ impl KnownClusters {
     /// Reads the saved clusters.
     ///
     /// # Errors
-    /// If their file is unreadable, or if the configuration would silently stop a saved cluster from running.
+    /// If their file is unreadable, or if the configuration would silently stop a saved cluster
+    /// from running.
     pub fn load(config: &Config) -> Result<Self, LoadError> {
         let mut saved = match config.flags.demo {
             true => Vec::new(),
@@ -63,7 +65,8 @@ impl KnownClusters {
             watched.try_for_each(|saved| known.check_kept(saved))?;
         }
 
-        // The rules are checked here, because a rule may name a saved cluster, which the configuration alone does not know.
+        // The rules are checked here, because a rule may name a saved cluster, which the
+        // configuration alone does not know.
         let names = known.names();
         let is_known = |pattern: &str| names.iter().any(|name| glob_matches(pattern, name));
         match config
@@ -77,7 +80,8 @@ impl KnownClusters {
         }
     }
 
-    /// Fails if the configuration would stop a saved cluster from being watched. A `[[cluster]]` with the same name and address is fine, because it continues to watch that cluster.
+    /// Fails if the configuration would stop a saved cluster from being watched. A `[[cluster]]`
+    /// with the same name and address is fine, because it continues to watch that cluster.
     fn check_kept(&self, saved: &SavedCluster) -> Result<(), LoadError> {
         let own = &saved.config;
         let configured = || {
@@ -165,7 +169,8 @@ impl KnownClusters {
         }
     }
 
-    /// Checks a cluster against the saved clusters that `--zookeeper` hides. The console does not connect to those, so it can detect an overlap only by their addresses.
+    /// Checks a cluster against the saved clusters that `--zookeeper` hides. The console does not
+    /// connect to those, so it can detect an overlap only by their addresses.
     pub(super) fn check_against_hidden(
         &self,
         cluster: &config::Cluster,

@@ -1,4 +1,6 @@
-//! Finds saved clusters that show the znodes of another cluster. Rules, masks and `production` are tied to a cluster's name, and an application is recognised by its root znode. A second name or a chroot for the same znodes would therefore bypass these protections.
+//! Finds saved clusters that show the znodes of another cluster. Rules, masks and `production` are
+//! tied to a cluster's name, and an application is recognised by its root znode. A second name or a
+//! chroot for the same znodes would therefore bypass these protections.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -14,7 +16,8 @@ use super::known::overlaps_by_address;
 use crate::config;
 
 const COMPARISON_TIMEOUT: Duration = Duration::from_secs(3);
-/// The pause before a comparison is retried. It is long, because each comparison may open two sessions.
+/// The pause before a comparison is retried. It is long, because each comparison may open two
+/// sessions.
 const RETRY_INTERVAL: Duration = Duration::from_secs(30);
 
 /// A running cluster that is checked for overlaps.
@@ -24,15 +27,19 @@ pub(super) struct Candidate {
     pub(super) mirror: Mirror,
 }
 
-/// Compares the running clusters with each other, once for each pair of sessions. The check at the time of saving is not enough, because one of the clusters may have been unreachable then.
+/// Compares the running clusters with each other, once for each pair of sessions. The check at the
+/// time of saving is not enough, because one of the clusters may have been unreachable then.
 #[derive(Debug, Default)]
 pub(super) struct OverlapWatch {
-    /// The pairs of sessions that were compared. If a comparison got no answer, the value is the time of the next attempt.
+    /// The pairs of sessions that were compared. If a comparison got no answer, the value is the
+    /// time of the next attempt.
     compared: HashMap<[(String, SessionId); 2], Option<Instant>>,
 }
 
 impl Candidate {
-    /// Returns whether a saved cluster may replace this one. Only the default cluster can be replaced, because its address is just a guess. The saved cluster must not have its chroot inside a known application.
+    /// Returns whether a saved cluster may replace this one. Only the default cluster can be
+    /// replaced, because its address is just a guess. The saved cluster must not have its chroot
+    /// inside a known application.
     pub(super) fn gives_way_to(&self, saved: &config::Cluster) -> bool {
         let chroot = saved.mirror_access.connect.chroot();
         let is_inside_application =
@@ -50,7 +57,8 @@ impl Candidate {
     }
 }
 
-/// Returns the running cluster whose znodes `cluster` would also show, if there is evidence for such an overlap. This may take seconds.
+/// Returns the running cluster whose znodes `cluster` would also show, if there is evidence for
+/// such an overlap. This may take seconds.
 pub(super) async fn find_overlap(
     cluster: &config::Cluster,
     mut running: Vec<Candidate>,
@@ -71,7 +79,8 @@ pub(super) async fn find_overlap(
 }
 
 impl OverlapWatch {
-    /// Finds a saved cluster that overlaps a cluster earlier in the list, and returns both in that order.
+    /// Finds a saved cluster that overlaps a cluster earlier in the list, and returns both in that
+    /// order.
     pub(super) async fn find<'a>(
         &mut self,
         running: &'a [Candidate],

@@ -1,4 +1,5 @@
-//! Schedules the restart of a cluster after one of its tasks has failed. Each start reads the whole tree, so the pauses between restarts grow.
+//! Schedules the restart of a cluster after one of its tasks has failed. Each start reads the whole
+//! tree, so the pauses between restarts grow.
 
 use std::time::{Duration, Instant};
 
@@ -25,7 +26,8 @@ impl Restart {
         }
     }
 
-    /// Schedules a restart, and returns the pause until then. Returns `None` if a restart is already scheduled.
+    /// Schedules a restart, and returns the pause until then. Returns `None` if a restart is
+    /// already scheduled.
     pub(super) fn schedule(&mut self, now: Instant) -> Option<Duration> {
         if self.due.is_some() {
             return None;

@@ -35,7 +35,8 @@ pub enum Source {
     Servers,
     /// A data directory. Starting the cluster waits until its files are replayed.
     Files(Files),
-    /// A data directory that is read later. The cluster is empty until one with the files replaces it.
+    /// A data directory that is read later. The cluster is empty until one with the files replaces
+    /// it.
     FilesLater,
 }
 
@@ -92,7 +93,8 @@ impl RunningClusters {
         }
     }
 
-    /// The first step of a change: disables actions in the clusters that will stop, and calls `commit`. After an error, all clusters continue as before.
+    /// The first step of a change: disables actions in the clusters that will stop, and calls
+    /// `commit`. After an error, all clusters continue as before.
     pub(super) fn prepare<T, E: From<Refusal>>(
         &self,
         wanted: &[config::Cluster],
@@ -109,7 +111,8 @@ impl RunningClusters {
         commit().inspect_err(|_| self.allow_actions())
     }
 
-    /// The second step of a change: stops and starts clusters, so that the wanted ones run. Unchanged clusters keep their sessions. `policy` is the new policy, if there is one.
+    /// The second step of a change: stops and starts clusters, so that the wanted ones run.
+    /// Unchanged clusters keep their sessions. `policy` is the new policy, if there is one.
     pub(super) async fn switch_to(
         &mut self,
         wanted: &[config::Cluster],
@@ -127,7 +130,8 @@ impl RunningClusters {
             .collect();
         let mut gap_causes = HashMap::new();
         for running in outdated {
-            // If a new cluster has the same name and tree, it continues the incidents of the old one, as after a restart.
+            // If a new cluster has the same name and tree, it continues the incidents of the old
+            // one, as after a restart.
             let old = running.config().clone();
             let is_continued = wanted.iter().any(|new| {
                 new.name == old.name
@@ -163,7 +167,8 @@ impl RunningClusters {
     }
 
     fn publish(&self, policy: Option<Policy>) {
-        // Rules refer to clusters by name, so no request may see an old cluster together with the new rules, or a new cluster with the old rules.
+        // Rules refer to clusters by name, so no request may see an old cluster together with the
+        // new rules, or a new cluster with the old rules.
         let new: Arc<[_]> = self
             .all
             .iter()
@@ -182,7 +187,8 @@ impl RunningClusters {
         });
     }
 
-    /// Restarts the clusters that have failed, or that have found a different ensemble than the one in their recording. A running action delays the restart.
+    /// Restarts the clusters that have failed, or that have found a different ensemble than the one
+    /// in their recording. A running action delays the restart.
     pub(super) async fn restart_due(&mut self) -> Result<(), StartError> {
         let wanted: Vec<_> = self
             .all
@@ -235,9 +241,11 @@ impl RunningClusters {
         Ok(())
     }
 
-    /// Ends the alerts of clusters that the console watched in its last run, but no longer watches. Call this before the first cluster starts.
+    /// Ends the alerts of clusters that the console watched in its last run, but no longer watches.
+    /// Call this before the first cluster starts.
     pub(super) fn end_earlier_alerts(&self, wanted: &[config::Cluster]) -> Result<(), StartError> {
-        // Without receivers, the end of an alert cannot be sent, so the alerts stay open until a later run.
+        // Without receivers, the end of an alert cannot be sent, so the alerts stay open until a
+        // later run.
         let (Some(any), Some(_)) = (wanted.first(), &self.services.alert_listener) else {
             return Ok(());
         };
@@ -267,7 +275,8 @@ impl RunningClusters {
         tokio::task::spawn_blocking(expire).await.ok();
     }
 
-    /// Keeps the recordings of the named clusters from being given to other clusters. Call it before [`Self::switch_to`], with the names of all known clusters.
+    /// Keeps the recordings of the named clusters from being given to other clusters. Call it
+    /// before [`Self::switch_to`], with the names of all known clusters.
     pub(super) fn reserve_recordings(&self, names: BTreeSet<String>) {
         self.services.recordings.reserve(names);
     }
@@ -313,7 +322,8 @@ impl RunningClusters {
             ..self.services.clone()
         };
 
-        // This guard stops the cluster's tasks if the start fails. It also stops a replay if the caller stops waiting for it.
+        // This guard stops the cluster's tasks if the start fails. It also stops a replay if the
+        // caller stops waiting for it.
         let stop_on_drop = services.stop.clone().drop_guard();
         let declarations = app.recipes.declarations(&config.name);
         let mut options = app.config.cluster_options(config, declarations);
@@ -327,7 +337,8 @@ impl RunningClusters {
         stop_on_drop.disarm();
 
         let tasks = services.tasks.clone();
-        // Clients are located only for running servers, because the addresses in a data directory may belong to other machines by now.
+        // Clients are located only for running servers, because the addresses in a data directory
+        // may belong to other machines by now.
         if matches!(self.source, Source::Servers) {
             let locating = locations::follow(config.directories.clone(), cluster.clone());
             tasks.spawn_until_stop("locations", locating);
@@ -351,7 +362,8 @@ impl RunningClusters {
             .map(|running| (running.cluster.clone(), running.services.clone()))
     }
 
-    /// Replaces the console's only cluster. That cluster must have no tasks, because they are not stopped.
+    /// Replaces the console's only cluster. That cluster must have no tasks, because they are not
+    /// stopped.
     pub(super) fn replace(&mut self, cluster: Cluster) {
         if let Some(old) = self.all.pop() {
             self.add(&old.mirrored.config, cluster, old.services);

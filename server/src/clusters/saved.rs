@@ -1,4 +1,5 @@
-//! The clusters that were added in the browser. They are saved with their secrets in `clusters.json`, which only the console's user can read.
+//! The clusters that were added in the browser. They are saved with their secrets in
+//! `clusters.json`, which only the console's user can read.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -25,15 +26,18 @@ pub(crate) const SCHEMA: DocumentSchema = DocumentSchema {
 pub(super) struct SavedCluster {
     pub(super) settings: ClusterSettings,
     pub(super) config: config::Cluster,
-    /// The name of another cluster, if it turned out after saving that this cluster shows the same znodes.
+    /// The name of another cluster, if it turned out after saving that this cluster shows the same
+    /// znodes.
     pub(super) overlaps: Option<String>,
-    /// Whether `--zookeeper` hides this cluster, because it was saved before the console started with that flag.
+    /// Whether `--zookeeper` hides this cluster, because it was saved before the console started
+    /// with that flag.
     pub(super) is_hidden: bool,
     password: Option<Secret>,
     key: Option<Secret>,
 }
 
-/// A cluster as it is stored in the file. For writing, `T` is a borrowed string, so that no copies of the secrets remain in memory.
+/// A cluster as it is stored in the file. For writing, `T` is a borrowed string, so that no copies
+/// of the secrets remain in memory.
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Entry<T> {
@@ -71,7 +75,8 @@ pub enum LoadError {
 }
 
 impl SavedCluster {
-    /// Builds a saved cluster from a form. Secrets that the form leaves empty are taken from `earlier`, unless they would be sent to a different destination.
+    /// Builds a saved cluster from a form. Secrets that the form leaves empty are taken from
+    /// `earlier`, unless they would be sent to a different destination.
     pub(super) fn new(form: ClusterForm, earlier: Option<&Self>) -> Result<Self, Refusal> {
         let settings = form.settings;
         let earlier = earlier.filter(|earlier| settings.may_reuse_secrets_of(&earlier.settings));
@@ -164,7 +169,8 @@ pub(super) fn store(data_dir: &Path, clusters: &[SavedCluster]) -> Result<(), Fi
     write(&data_dir.join(FILE), &entries)
 }
 
-/// Removes a cluster from the file, even if this cluster or another one is invalid. Returns `None` if there is no such cluster.
+/// Removes a cluster from the file, even if this cluster or another one is invalid. Returns `None`
+/// if there is no such cluster.
 pub(super) fn remove(data_dir: &Path, name: &str) -> anyhow::Result<Option<AuditedCluster>> {
     let path = data_dir.join(FILE);
     let mut entries: Vec<Entry<String>> = SCHEMA.read(&path)?.unwrap_or_default();
@@ -177,7 +183,8 @@ pub(super) fn remove(data_dir: &Path, name: &str) -> anyhow::Result<Option<Audit
     Ok(Some(audited(&settings)))
 }
 
-/// Writes the file. If there are no entries it deletes the file instead, which works even on a full disk.
+/// Writes the file. If there are no entries it deletes the file instead, which works even on a full
+/// disk.
 fn write<T: Serialize>(path: &Path, entries: &[Entry<T>]) -> Result<(), FileError> {
     if entries.is_empty() {
         let removed =

@@ -12,7 +12,8 @@ use zooscope_protocol::{FindingCode, PathPattern, Role, Severity, ZnodePath};
 use super::{Error, invalid, parse_pattern, read_secret};
 use crate::alerts::{ALERTS_PATH, Format, GroupSettings, HeartbeatAddress, Receiver};
 
-/// The secret must be long, because any client of ZooKeeper can read a signature and try secrets until one fits.
+/// The secret must be long, because any client of ZooKeeper can read a signature and try secrets
+/// until one fits.
 const MIN_GROUP_SECRET_CHARS: usize = 16;
 
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
@@ -106,7 +107,8 @@ pub(super) fn parse_group(table: GroupTable, has_receivers: bool) -> Result<Grou
 pub(super) fn parse_alert(table: AlertTable) -> Result<Receiver, Error> {
     let (url, host, path) = parse_secret_url("alert", table.url, table.url_file)?;
 
-    // The path is checked here, because Alertmanager answers a wrong path with a status that does not explain the mistake.
+    // The path is checked here, because Alertmanager answers a wrong path with a status that does
+    // not explain the mistake.
     if table.format == Format::Alertmanager && !path.ends_with(ALERTS_PATH) {
         let problem = format!("for Alertmanager, the address must end in {ALERTS_PATH}");
         return Err(Error::value("alert.url", problem));

@@ -360,7 +360,8 @@ fn parse_proxy(table: ProxyTable) -> Result<Proxy, Error> {
     })
 }
 
-/// Parses a list of networks. Each needs a mask, so that nobody mistakes a single address for a network.
+/// Parses a list of networks. Each needs a mask, so that nobody mistakes a single address for a
+/// network.
 pub(super) fn parse_networks(key: &str, texts: &[String]) -> Result<Vec<IpNet>, Error> {
     let network = |text: &String| {
         text.parse::<IpNet>().map(|network| network.trunc()).map_err(|_| {

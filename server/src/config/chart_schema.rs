@@ -1,4 +1,5 @@
-//! Tests that the keys in the Helm chart's schema are those that serde accepts. The example file cannot serve as the reference, because it does not repeat keys that several tables share.
+//! Tests that the keys in the Helm chart's schema are those that serde accepts. The example file
+//! cannot serve as the reference, because it does not repeat keys that several tables share.
 
 use std::collections::BTreeSet;
 
@@ -10,7 +11,8 @@ const SCHEMA: &str = include_str!("../../packaging/chart/values.schema.json");
 /// The path segment that stands for an item of a list.
 const ITEM: &str = "[]";
 
-/// Returns the keys that the table at a path accepts, or nothing if the path does not lead to a struct. They are taken from the error with which serde refuses an unknown key.
+/// Returns the keys that the table at a path accepts, or nothing if the path does not lead to a
+/// struct. They are taken from the error with which serde refuses an unknown key.
 fn accepted_keys(path: &[&str]) -> BTreeSet<String> {
     let wrap = |inner, step: &&str| match *step {
         ITEM => json!([inner]),

@@ -37,7 +37,8 @@ pub struct Cluster {
     pub read_only: bool,
     /// The address and the credentials of the mirror.
     pub mirror_access: ConnectOptions,
-    /// The address and the credentials for actions. These credentials can have more permissions than those of the mirror.
+    /// The address and the credentials for actions. These credentials can have more permissions
+    /// than those of the mirror.
     pub action_access: ConnectOptions,
     pub session_timeout: Duration,
     pub read_rate: ReadRate,
@@ -51,7 +52,8 @@ pub struct Cluster {
     pub jute_maxbuffer: Option<u32>,
 }
 
-/// The credentials for the ensemble of `--zookeeper`. No flag takes a password, because other users can read the arguments of a process.
+/// The credentials for the ensemble of `--zookeeper`. No flag takes a password, because other users
+/// can read the arguments of a process.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Args)]
 pub struct LoginFlags {
     /// Authenticate to the ensemble of --zookeeper as this user.
@@ -71,7 +73,8 @@ pub struct LoginFlags {
 const MIB: usize = 1024 * 1024;
 
 impl LoginFlags {
-    /// Checks that the login flags apply to exactly one ensemble. `ensembles` is the number of `--zookeeper` flags.
+    /// Checks that the login flags apply to exactly one ensemble. `ensembles` is the number of
+    /// `--zookeeper` flags.
     ///
     /// # Errors
     /// If it is not clear which ensemble the password is for.
@@ -85,7 +88,8 @@ impl LoginFlags {
         Ok(())
     }
 
-    /// Returns a tuple for each flag that is set: its key within `[[cluster]]`, its value, and the name of the flag.
+    /// Returns a tuple for each flag that is set: its key within `[[cluster]]`, its value, and the
+    /// name of the flag.
     pub(super) fn settings(&self) -> Vec<(&'static str, toml::Value, &'static str)> {
         let mut settings = Vec::new();
 
@@ -108,7 +112,8 @@ impl LoginFlags {
 }
 
 impl Cluster {
-    /// Returns a server on another machine to which a password would be sent without TLS. Behind a proxy, `localhost` is another machine too.
+    /// Returns a server on another machine to which a password would be sent without TLS. Behind a
+    /// proxy, `localhost` is another machine too.
     pub fn unencrypted_server(&self) -> Option<&Server> {
         let has_password = |access: &&ConnectOptions| {
             matches!(
@@ -128,7 +133,8 @@ impl Cluster {
 }
 
 impl Config {
-    /// Builds the options with which a cluster is started. `declarations` are the configured recipes and the saved ones.
+    /// Builds the options with which a cluster is started. `declarations` are the configured
+    /// recipes and the saved ones.
     pub fn cluster_options(&self, cluster: &Cluster, declarations: Arc<Declarations>) -> Options {
         Options {
             name: cluster.name.clone(),
@@ -220,7 +226,8 @@ struct IdentityTable {
     keystore_alias: Option<String>,
 }
 
-/// The keys for a client certificate, which two tables share. The tables don't embed this struct with `#[serde(flatten)]`, because they would then accept unknown keys.
+/// The keys for a client certificate, which two tables share. The tables don't embed this struct
+/// with `#[serde(flatten)]`, because they would then accept unknown keys.
 #[derive(Debug, PartialEq, Eq, Default)]
 struct CertificateKeys {
     certificate: Option<PathBuf>,
@@ -286,7 +293,8 @@ impl Default for ClusterTable {
 impl ClusterTable {
     /// Parses the flag `[NAME=]CONNECT`.
     pub(super) fn from_flag(text: &str) -> Self {
-        // An `=` does not always follow a name: it can also be part of a chroot, or of Dubbo's `?backup=`.
+        // An `=` does not always follow a name: it can also be part of a chroot, or of Dubbo's
+        // `?backup=`.
         let named = text
             .split_once('=')
             .filter(|(name, _)| !name.contains([':', '?']));
@@ -321,7 +329,8 @@ impl ClusterTable {
     }
 }
 
-/// Parses the `[[cluster]]` tables. If there are none, the result is one cluster at ZooKeeper's default address.
+/// Parses the `[[cluster]]` tables. If there are none, the result is one cluster at ZooKeeper's
+/// default address.
 pub(super) fn parse_clusters(
     key: &str,
     tables: Vec<ClusterTable>,

@@ -12,7 +12,8 @@ pub(super) struct DeadLetterTable {
     to: String,
 }
 
-/// The templates for dead letter directories, each with the pattern of its queues. A queue without a template uses a directory next to the queue.
+/// The templates for dead letter directories, each with the pattern of its queues. A queue without
+/// a template uses a directory next to the queue.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct DeadLetters(Vec<(PathPattern, String)>);
 

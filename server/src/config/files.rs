@@ -17,7 +17,8 @@ use crate::open::CLUSTER;
 type Chroot = (String, String);
 
 impl Config {
-    /// Like [`Self::load`], but with a single read-only cluster that shows a data directory. The credentials of the configured clusters are not read. The caller must replace `data_dir`.
+    /// Like [`Self::load`], but with a single read-only cluster that shows a data directory. The
+    /// credentials of the configured clusters are not read. The caller must replace `data_dir`.
     ///
     /// # Errors
     /// If a setting is wrong.
@@ -25,7 +26,8 @@ impl Config {
         Self::load_with(flags, Self::merge_for_files)
     }
 
-    /// Loads only the rules and masks for the cluster that shows a data directory. It reads no file besides the configuration, so it needs no access to certificates or passwords.
+    /// Loads only the rules and masks for the cluster that shows a data directory. It reads no file
+    /// besides the configuration, so it needs no access to certificates or passwords.
     ///
     /// # Errors
     /// If the configuration is unreadable, or a rule is wrong.
@@ -33,7 +35,8 @@ impl Config {
         take_policy(flags, &mut Sources::read(flags)?.parse()?)
     }
 
-    /// Replaces the clusters with a single one that shows a data directory, and turns off actions, alerts and the second listener.
+    /// Replaces the clusters with a single one that shows a data directory, and turns off actions,
+    /// alerts and the second listener.
     ///
     /// # Errors
     /// If the default settings of a cluster are refused.
@@ -63,7 +66,8 @@ impl Config {
     }
 }
 
-/// Takes the clusters, the rules and the masks out of the configuration file, and returns the policy for a data directory.
+/// Takes the clusters, the rules and the masks out of the configuration file, and returns the
+/// policy for a data directory.
 fn take_policy(flags: &Flags, file: &mut File) -> Result<Policy, Error> {
     let mut clusters = take(&mut file.cluster);
     clusters.extend(
@@ -74,7 +78,8 @@ fn take_policy(flags: &Flags, file: &mut File) -> Result<Policy, Error> {
     );
     let chroots: Vec<Chroot> = clusters.iter().filter_map(ClusterTable::chroot).collect();
 
-    // A data directory allows no actions, so it does not matter whether the real authentication mode could meet the requirements of a rule.
+    // A data directory allows no actions, so it does not matter whether the real authentication
+    // mode could meet the requirements of a rule.
     let policy = Policy {
         shows_application_secrets: file.show_application_secrets,
         ..parse_policy(
@@ -86,7 +91,8 @@ fn take_policy(flags: &Flags, file: &mut File) -> Result<Policy, Error> {
     policy_for_files(policy, &chroots)
 }
 
-/// Adapts a policy to a data directory. Its files don't say which cluster wrote them, so the rules of all clusters apply.
+/// Adapts a policy to a data directory. Its files don't say which cluster wrote them, so the rules
+/// of all clusters apply.
 fn policy_for_files(mut policy: Policy, chroots: &[Chroot]) -> Result<Policy, Error> {
     for rule in take(&mut policy.rules) {
         for path in paths_in_files(&rule.cluster, &rule.path, chroots)? {
@@ -111,7 +117,8 @@ fn policy_for_files(mut policy: Policy, chroots: &[Chroot]) -> Result<Policy, Er
     Ok(policy)
 }
 
-/// Translates the path of a rule into paths in a data directory. A rule's path is relative to the chroot of its cluster, but the files contain the whole tree.
+/// Translates the path of a rule into paths in a data directory. A rule's path is relative to the
+/// chroot of its cluster, but the files contain the whole tree.
 fn paths_in_files(
     clusters: &str,
     path: &PathPattern,

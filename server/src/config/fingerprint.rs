@@ -1,4 +1,5 @@
-//! A summary by which another process compares its configuration with that of a running console. It contains no secret.
+//! A summary by which another process compares its configuration with that of a running console. It
+//! contains no secret.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -19,7 +20,8 @@ const RELOADED_KEYS: [&str; 6] = [
     "show_application_secrets",
 ];
 
-/// A hash of each setting, by its key. It does not depend on whether a flag, a variable or the file has set the value.
+/// A hash of each setting, by its key. It does not depend on whether a flag, a variable or the file
+/// has set the value.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Fingerprint(BTreeMap<String, String>);
 
@@ -31,10 +33,12 @@ impl Fingerprint {
             values.insert(setting.key, value);
         }
 
-        // `data_dir` is left out: only consoles on the same folder are compared, and they may spell its path differently.
+        // `data_dir` is left out: only consoles on the same folder are compared, and they may spell
+        // its path differently.
         values.remove("data_dir");
 
-        // The flag `--zookeeper` and the origin of the clusters are included, because they decide which saved clusters are served.
+        // The flag `--zookeeper` and the origin of the clusters are included, because they decide
+        // which saved clusters are served.
         let origin = config.clusters.first().map(|cluster| cluster.origin);
         let selection = (config.hides_saved_clusters(), origin);
         values.insert("cluster".to_owned(), format!("{selection:?}"));
@@ -55,7 +59,8 @@ impl Fingerprint {
             .collect()
     }
 
-    /// Copies the settings that a reload can apply from `reloaded`. The other settings keep their old values until a restart.
+    /// Copies the settings that a reload can apply from `reloaded`. The other settings keep their
+    /// old values until a restart.
     pub fn apply_reload(&mut self, reloaded: &Self) {
         self.0.retain(|key, _| !is_reloaded(key));
 
@@ -70,7 +75,8 @@ fn is_reloaded(key: &str) -> bool {
     RELOADED_KEYS.contains(&top_level)
 }
 
-/// Describes the file that a setting names by its real path, its size and its modification time. The content is not hashed, because the hash could be used to guess a password.
+/// Describes the file that a setting names by its real path, its size and its modification time.
+/// The content is not hashed, because the hash could be used to guess a password.
 fn describe_file(setting: &Setting) -> Option<String> {
     if !names_file(setting.name()) {
         return None;

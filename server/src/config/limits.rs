@@ -88,7 +88,8 @@ impl Limits {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct History {
-    /// The number of days for which the recording is kept. With 0, nothing is recorded and earlier records are deleted.
+    /// The number of days for which the recording is kept. With 0, nothing is recorded and earlier
+    /// records are deleted.
     pub keep_days: u32,
     /// The maximum size of each cluster's recording, in MiB.
     pub max_mib: u32,

@@ -39,7 +39,8 @@ fn parse_link(LinkTable { name, url, cluster }: &LinkTable) -> Result<LinkTempla
     let template = LinkTemplate::new(name, cluster.as_deref().unwrap_or("*"), url);
     let template = template.map_err(|error| Error::value(&key, error.to_string()))?;
 
-    // The URL is parsed again here, because the protocol crate has no URL parser and would accept a port such as 99999.
+    // The URL is parsed again here, because the protocol crate has no URL parser and would accept a
+    // port such as 99999.
     match reqwest::Url::parse(url) {
         Ok(_) => Ok(template),
         Err(error) => invalid(key, format!("{}: {error}", TemplateError::Host)),
@@ -196,7 +197,8 @@ mod tests {
         assert_eq!(labels("test", &[worker(r#"a"} or {b=""#)]), ["Team"]);
     }
 
-    /// Generates a scheme followed by pieces of URLs in any order. Many of these templates are invalid.
+    /// Generates a scheme followed by pieces of URLs in any order. Many of these templates are
+    /// invalid.
     fn template() -> impl Strategy<Value = String> {
         let origin = r"https?://(logs\.example|logs\.example:3000|\[::1\]|)[/?#]?";
         let piece = r"[/?#&=:@.%\\{} ü]|[a-z]{1,3}|\{(host|ip|pod|namespace)\}";

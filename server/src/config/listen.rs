@@ -1,4 +1,5 @@
-//! Reads where the console listens: `listen`, `ops_listen`, `base_path`, `drain_s`, `allowed_hosts`, `trusted_proxies` and `[tls]`.
+//! Reads where the console listens: `listen`, `ops_listen`, `base_path`, `drain_s`,
+//! `allowed_hosts`, `trusted_proxies` and `[tls]`.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -18,7 +19,8 @@ use crate::access::settings::Auth;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Listen {
-    /// The address on which the console listens. If its port is 0, the operating system chooses a port.
+    /// The address on which the console listens. If its port is 0, the operating system chooses a
+    /// port.
     pub address: SocketAddr,
     /// The address of a second listener, which serves only health checks and metrics.
     pub ops_address: Option<SocketAddr>,

@@ -80,7 +80,9 @@ pub(super) fn parse_policy(
     })
 }
 
-/// Refuses a rule or mask that applies to none of these clusters, because it would protect nothing. If `keeps_saved` is set, rules that have only `allow` are exempt, because they may be meant for a cluster that was saved in the browser.
+/// Refuses a rule or mask that applies to none of these clusters, because it would protect nothing.
+/// If `keeps_saved` is set, rules that have only `allow` are exempt, because they may be meant for
+/// a cluster that was saved in the browser.
 pub(super) fn check_clusters(
     policy: &Policy,
     clusters: &[Cluster],

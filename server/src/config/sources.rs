@@ -1,4 +1,5 @@
-//! Merges the configuration file with the `ZOOSCOPE__…` variables, and lists the source of each value.
+//! Merges the configuration file with the `ZOOSCOPE__…` variables, and lists the source of each
+//! value.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -9,7 +10,8 @@ use zooscope_protocol::AuthMode;
 
 use super::{Config, Error, Flags, invalid};
 
-/// The prefix of the variables that set keys. It has two underscores, because Kubernetes sets `ZOOSCOPE_PORT` and other variables for a service called `zooscope`.
+/// The prefix of the variables that set keys. It has two underscores, because Kubernetes sets
+/// `ZOOSCOPE_PORT` and other variables for a service called `zooscope`.
 const PREFIX: &str = "ZOOSCOPE__";
 /// The example configuration. A test checks that its values are the defaults.
 const EXAMPLE: &str = include_str!("../../console.example.toml");
@@ -276,7 +278,8 @@ pub(super) fn names_file(name: &str) -> bool {
     name.ends_with("_file") || FILE_KEYS.contains(&name)
 }
 
-/// Resolves relative paths against the folder of the configuration file, because the current folder may belong to another user.
+/// Resolves relative paths against the folder of the configuration file, because the current folder
+/// may belong to another user.
 fn resolve_paths(name: &str, value: &mut Value, folder: &Path) {
     match value {
         Value::String(path) if name == "data_dir" || names_file(name) => {
@@ -296,7 +299,8 @@ fn resolve_paths(name: &str, value: &mut Value, folder: &Path) {
     }
 }
 
-/// Removes the quoted value from an error message of serde, because the value may be a secret that was entered in the wrong place.
+/// Removes the quoted value from an error message of serde, because the value may be a secret that
+/// was entered in the wrong place.
 pub(super) fn without_value(message: &str) -> String {
     let kinds = ["invalid type", "invalid value", "unknown variant"];
     if !kinds.iter().any(|kind| message.starts_with(kind)) {
@@ -308,7 +312,8 @@ pub(super) fn without_value(message: &str) -> String {
     }
 }
 
-/// Names the source of a flag's value: the flag itself if it is on the command line, and otherwise its environment variable.
+/// Names the source of a flag's value: the flag itself if it is on the command line, and otherwise
+/// its environment variable.
 fn flag_source(name: &str) -> String {
     let flag = format!("--{name}");
     let is_argument =
@@ -329,7 +334,8 @@ fn is_within(key: &str, parent: &str) -> bool {
         .is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
 }
 
-/// Refuses an unknown `ZOOSCOPE_…` variable. Otherwise a misspelling such as `ZOOSCOPE_AUTH_MODE` would start a console without sign-in.
+/// Refuses an unknown `ZOOSCOPE_…` variable. Otherwise a misspelling such as `ZOOSCOPE_AUTH_MODE`
+/// would start a console without sign-in.
 fn refuse_unknown(name: &str, value: &str) -> Result<(), Error> {
     const KNOWN: [&str; 13] = [
         "CLIENT_LOG",
@@ -351,7 +357,8 @@ fn refuse_unknown(name: &str, value: &str) -> Result<(), Error> {
         return Ok(());
     };
 
-    // Kubernetes sets `<service>_PORT` to a URL. A plain number is a user's attempt to set the port.
+    // Kubernetes sets `<service>_PORT` to a URL. A plain number is a user's attempt to set the
+    // port.
     let is_service_url = name.ends_with("_PORT") && value.contains("://");
     let is_from_kubernetes =
         is_service_url || name.contains("_SERVICE_") || name.contains("_PORT_");
@@ -372,7 +379,8 @@ fn refuse_unknown(name: &str, value: &str) -> Result<(), Error> {
     )
 }
 
-/// Parses the value of a variable as TOML, except that text needs no quotes. No key takes a date or a fraction, so such values are treated as text too.
+/// Parses the value of a variable as TOML, except that text needs no quotes. No key takes a date or
+/// a fraction, so such values are treated as text too.
 fn parse_value(text: &str) -> Value {
     match text.parse() {
         Ok(Value::Datetime(_) | Value::Float(_)) | Err(_) => text.into(),
@@ -380,7 +388,8 @@ fn parse_value(text: &str) -> Value {
     }
 }
 
-/// Returns the value at a key such as `cluster.0.name`, and creates the tables and lists on the way if they are missing.
+/// Returns the value at a key such as `cluster.0.name`, and creates the tables and lists on the way
+/// if they are missing.
 fn entry<'a>(table: &'a mut Table, key: &str) -> Result<&'a mut Value, String> {
     let empty = || Value::Table(Table::new());
     let mut parts = key.split('.');

@@ -1,5 +1,6 @@
-//! The files of the frontend, which are embedded in the binary. Browsers cache them forever, because their names contain a hash of their
-//! content. Only the page itself is requested each time.
+//! The files of the frontend, which are embedded in the binary. Browsers cache them forever,
+//! because their names contain a hash of their content. Only the page itself is requested each
+//! time.
 
 use std::borrow::Cow;
 use std::io::{self, Cursor, Read};
@@ -33,7 +34,8 @@ pub(super) async fn asset(State(app): State<App>, uri: Uri, headers: HeaderMap) 
         .unwrap_or_else(|| (StatusCode::NOT_FOUND, "Page not found.").into_response())
 }
 
-/// Returns `index.html` with the base path filled in. No other file needs the base path, because they refer to each other by relative URLs.
+/// Returns `index.html` with the base path filled in. No other file needs the base path, because
+/// they refer to each other by relative URLs.
 fn page(base_path: &str) -> String {
     let Some(page) = frontend_file(PAGE) else {
         return NO_FRONTEND.to_owned();
@@ -85,7 +87,8 @@ fn file(path: &str, headers: &HeaderMap) -> Option<Response> {
     Some((cache_headers, content_type, encoding, body).into_response())
 }
 
-/// Decompresses a gzipped file chunk by chunk while it is sent, so that a slow client ties up little memory.
+/// Decompresses a gzipped file chunk by chunk while it is sent, so that a slow client ties up
+/// little memory.
 fn unpack(gzip: Cow<'static, [u8]>) -> Body {
     const CHUNK_BYTES: usize = 64 * 1024;
 
@@ -98,7 +101,8 @@ fn unpack(gzip: Cow<'static, [u8]>) -> Body {
     }))
 }
 
-/// Returns a precompressed copy of a file and the name of its encoding, if the browser accepts one. Brotli is preferred to gzip.
+/// Returns a precompressed copy of a file and the name of its encoding, if the browser accepts one.
+/// Brotli is preferred to gzip.
 fn compressed(path: &str, accepted: &str) -> Option<(&'static str, Cow<'static, [u8]>)> {
     let accepts = |name: &str| {
         accepted

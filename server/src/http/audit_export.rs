@@ -89,7 +89,8 @@ fn format_entries(format: AuditFormat, entries: &[AuditEntry], first: bool) -> V
     bytes
 }
 
-/// Exports all matching audit entries. If reading the log fails midway, the response is aborted, so a download that completes has every entry.
+/// Exports all matching audit entries. If reading the log fails midway, the response is aborted, so
+/// a download that completes has every entry.
 pub(super) async fn export(
     State(app): State<App>,
     principal: Principal,
@@ -124,7 +125,8 @@ pub(super) async fn export(
     Ok((headers, body).into_response())
 }
 
-/// Streams the export in chunks. Each chunk is read from the audit log only after the previous one was sent.
+/// Streams the export in chunks. Each chunk is read from the audit log only after the previous one
+/// was sent.
 fn chunks(
     app: App,
     principal: Principal,
@@ -210,8 +212,8 @@ fn csv<const N: usize>(records: impl Iterator<Item = [String; N]>) -> Vec<u8> {
     records.map(line).collect::<String>().into_bytes()
 }
 
-/// Marks a cell as text with an apostrophe if a spreadsheet could take it for a formula. Existing apostrophes are doubled, so that cells
-/// can be read back.
+/// Marks a cell as text with an apostrophe if a spreadsheet could take it for a formula. Existing
+/// apostrophes are doubled, so that cells can be read back.
 fn escape_formula(mut cell: String) -> String {
     const PREFIXES: [char; 12] = [
         '=', '+', '-', '@', '\t', '\r', '\n', '\'', '＝', '＋', '－', '＠',

@@ -6,7 +6,8 @@ use axum::http::{HeaderName, header};
 const SANDBOX_POLICY: &str = "default-src 'none'; frame-ancestors 'none'; sandbox";
 const MAX_NAME_LENGTH: usize = 100;
 
-/// Returns the headers that make a browser save the response as a file. Unusual characters in `name` are replaced.
+/// Returns the headers that make a browser save the response as a file. Unusual characters in
+/// `name` are replaced.
 pub(super) fn file_headers(media_type: &str, name: &str) -> [(HeaderName, String); 3] {
     let name = safe_file_name(name);
     [
@@ -19,7 +20,9 @@ pub(super) fn file_headers(media_type: &str, name: &str) -> [(HeaderName, String
     ]
 }
 
-/// Turns `name` into a safe file name, which is never empty and cannot be taken for a hidden file, a path or a command-line option. A long name is cut at the start, so that it keeps its extension.
+/// Turns `name` into a safe file name, which is never empty and cannot be taken for a hidden file,
+/// a path or a command-line option. A long name is cut at the start, so that it keeps its
+/// extension.
 fn safe_file_name(name: &str) -> String {
     let name = name.replace(
         |c: char| !c.is_ascii_alphanumeric() && !"-_.".contains(c),

@@ -26,7 +26,8 @@ impl HttpError {
         Self::internal()
     }
 
-    /// Returns the error for a plan that has changed since it was reviewed. The response contains the new plan.
+    /// Returns the error for a plan that has changed since it was reviewed. The response contains
+    /// the new plan.
     pub fn plan_changed(plan: Plan) -> Self {
         Self {
             refusal: RequestRefusal::PlanOutdated.into(),

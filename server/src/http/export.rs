@@ -1,6 +1,8 @@
 //! Exports subtrees as [files](crate::tree_file).
 //!
-//! The mirror first checks the subtrees against ZooKeeper, and all znodes then come from one revision. ACLs, and data that is too long for the mirror, are read from ZooKeeper while the file is sent.
+//! The mirror first checks the subtrees against ZooKeeper, and all znodes then come from one
+//! revision. ACLs, and data that is too long for the mirror, are read from ZooKeeper while the file
+//! is sent.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -35,7 +37,8 @@ const CHUNK_BYTES: usize = 64 * 1024;
 struct Export {
     cluster: VisibleCluster,
     revision: Arc<VisibleRevision>,
-    /// The ancestors of the selected subtrees that still have to be written. They appear in the file as placeholders without data.
+    /// The ancestors of the selected subtrees that still have to be written. They appear in the
+    /// file as placeholders without data.
     parents: BTreeSet<ZnodePath>,
     /// The tops of the subtrees that are not started yet.
     pending: VecDeque<StoredZnode>,
@@ -47,7 +50,8 @@ struct Export {
     _permit: SharedPermit,
 }
 
-/// Exports one subtree. If ZooKeeper stops answering, the response is aborted before the file's closing line, so a file that has this line is complete.
+/// Exports one subtree. If ZooKeeper stops answering, the response is aborted before the file's
+/// closing line, so a file that has this line is complete.
 pub(super) async fn export(
     context: ClusterContext,
     Query(query): Query<ExportRequest>,
@@ -118,7 +122,8 @@ async fn export_trees(
     Ok(download(&header, is_incomplete, body))
 }
 
-/// Returns the paths that connect `ancestor` to the selected subtrees, including `ancestor` itself. The set sorts each parent before its children.
+/// Returns the paths that connect `ancestor` to the selected subtrees, including `ancestor` itself.
+/// The set sorts each parent before its children.
 fn parents_within(ancestor: &ZnodePath, tops: &[ZnodePath]) -> BTreeSet<ZnodePath> {
     let parents = tops
         .iter()
@@ -134,7 +139,8 @@ fn lacks_data(top: &Znode) -> bool {
     is_persistent && !top.readable() || top.children().any(|(_, child)| lacks_data(child))
 }
 
-/// Admits an export, unless there are too many. Exports are limited because each keeps an old revision in memory and adds an entry to the audit log.
+/// Admits an export, unless there are too many. Exports are limited because each keeps an old
+/// revision in memory and adds an entry to the audit log.
 pub(super) fn acquire_permit(context: &ClusterContext) -> Result<SharedPermit, Refusal> {
     let ClusterContext { app, principal, .. } = context;
     let permit = app.exports.acquire(principal);
@@ -163,7 +169,8 @@ pub(super) async fn start_file(
     FileWriter::new(header).map_err(|error| HttpError::log("cannot start an export", &error))
 }
 
-/// Builds the response for an export. If the export is incomplete, the file name says so, because a browser shows nothing else about a download.
+/// Builds the response for an export. If the export is incomplete, the file name says so, because a
+/// browser shows nothing else about a download.
 pub(super) fn download(header: &Header, is_incomplete: bool, body: Body) -> Response {
     let path = header.path.as_str().replace('/', "-");
     let mut time = header.at.to_string();
@@ -188,9 +195,11 @@ fn chunks(export: Export) -> impl Stream<Item = Result<Vec<u8>, BoxError>> {
 }
 
 impl Export {
-    /// Returns the next chunk of the file, together with the state for the chunk after it. That state is `None` after the last chunk.
+    /// Returns the next chunk of the file, together with the state for the chunk after it. That
+    /// state is `None` after the last chunk.
     async fn next_chunk(mut self) -> Result<(Vec<u8>, Option<Self>), BoxError> {
-        // Most chunks are built without waiting for ZooKeeper. Yield here, or a long export would starve other tasks.
+        // Most chunks are built without waiting for ZooKeeper. Yield here, or a long export would
+        // starve other tasks.
         tokio::task::yield_now().await;
         let mut size = 0;
         while size < CHUNK_BYTES {

@@ -28,10 +28,12 @@ pub(super) const MAX_LONG_BODY_BYTES: usize = 24 * 1024 * 1024;
 /// How many bytes beyond its size limit are read and discarded from an oversized body.
 const MAX_DRAINED_BYTES: usize = 8 * 1024 * 1024;
 
-/// The query parameters that hold the path of a znode. An invalid path is reported with a different error code than other invalid parameters.
+/// The query parameters that hold the path of a znode. An invalid path is reported with a different
+/// error code than other invalid parameters.
 const PATH_PARAMETERS: [&str; 3] = ["path", "source", "znode"];
 
-/// Extracts the parameters of the query string together with those in the route's path, except `cluster`.
+/// Extracts the parameters of the query string together with those in the route's path, except
+/// `cluster`.
 #[derive(Debug)]
 pub(super) struct Query<T>(pub(super) T);
 
@@ -97,7 +99,8 @@ impl FromRequestParts<App> for Runner {
     }
 }
 
-/// Extracts a [`Reviews`] or a [`Runner`], by calling `get` with the cluster and the caller of the request.
+/// Extracts a [`Reviews`] or a [`Runner`], by calling `get` with the cluster and the caller of the
+/// request.
 async fn from_actions<T>(
     parts: &mut Parts,
     app: &App,
@@ -157,7 +160,8 @@ impl Parameters {
     }
 }
 
-/// Refuses a query with an invalid znode path. If the query was parsed successfully (`is_parsed`), its paths are known to be well-formed, and only their length is left to check.
+/// Refuses a query with an invalid znode path. If the query was parsed successfully (`is_parsed`),
+/// its paths are known to be well-formed, and only their length is left to check.
 fn check_paths(query: &str, is_parsed: bool) -> Result<(), HttpError> {
     for (name, value) in form_urlencoded::parse(query.as_bytes()) {
         let is_suspect = !is_parsed || value.len() > ZnodePath::MAX_OPEN_BYTES;
@@ -187,8 +191,8 @@ fn invalid_query(error: &dyn std::error::Error) -> HttpError {
     RequestRefusal::InvalidQuery { error }.into()
 }
 
-/// Reads a body, or returns `None` if it is too long. The rest of such a body is drained: a client that is still sending when the
-/// connection closes would not see the response.
+/// Reads a body, or returns `None` if it is too long. The rest of such a body is drained: a client
+/// that is still sending when the connection closes would not see the response.
 async fn read_limited(body: axum::body::Body, max_bytes: usize) -> Option<Vec<u8>> {
     let mut read = Vec::new();
     let mut length = 0_usize;
@@ -215,7 +219,8 @@ impl<T: DeserializeOwned, const MAX_BYTES: usize> FromRequest<App> for Body<T, M
     }
 }
 
-/// Reads the bytes of a request body. Fails if the body is too long, or if its media type is not JSON.
+/// Reads the bytes of a request body. Fails if the body is too long, or if its media type is not
+/// JSON.
 async fn read_json(request: Request, max_bytes: usize) -> Result<Vec<u8>, HttpError> {
     let (head, body) = request.into_parts();
     let Some(bytes) = read_limited(body, max_bytes).await else {
@@ -223,7 +228,8 @@ async fn read_json(request: Request, max_bytes: usize) -> Result<Vec<u8>, HttpEr
         return Err(RequestRefusal::BodyTooLarge { max_bytes }.into());
     };
 
-    // axum checks the media type only inside its `Json` extractor, so run that extractor on an empty body.
+    // axum checks the media type only inside its `Json` extractor, so run that extractor on an
+    // empty body.
     let without_body = Request::from_parts(head, axum::body::Body::empty());
     match Json::<()>::from_request(without_body, &()).await {
         Err(JsonRejection::MissingJsonContentType(_)) => Err(RequestRefusal::BodyNotJson.into()),

@@ -41,7 +41,8 @@ pub(super) async fn set(
         .record_event_intent(&principal, AuditKind::Freeze, detail)
         .await;
 
-    // Freezing must work even on a full disk, so it ignores a failure to write the audit log. Unfreezing is refused in that case.
+    // Freezing must work even on a full disk, so it ignores a failure to write the audit log.
+    // Unfreezing is refused in that case.
     let event = if on { event.ok() } else { Some(event?) };
     let shared = app.clone();
     let by = on.then(|| principal.name.clone());

@@ -29,7 +29,8 @@ struct Observation {
     status: ClusterStatus,
     since: Timestamp,
     stale_ms: Option<u64>,
-    /// The time of the last scan of the tree. It is set only if the mirror works without recursive watches.
+    /// The time of the last scan of the tree. It is set only if the mirror works without recursive
+    /// watches.
     scanned_at: Option<Timestamp>,
 }
 
@@ -115,7 +116,8 @@ impl Observation {
     }
 }
 
-/// Returns the freshness of a response about the present. The handler may have read any revision between the two observations, so the result assumes the worst case.
+/// Returns the freshness of a response about the present. The handler may have read any revision
+/// between the two observations, so the result assumes the worst case.
 fn present(before: Observation, after: Observation, elapsed: Duration) -> Freshness {
     let status = match (before.status, after.status) {
         (ClusterStatus::Live, ClusterStatus::Live) if before.since != after.since => {
@@ -135,7 +137,8 @@ fn present(before: Observation, after: Observation, elapsed: Duration) -> Freshn
     }
 }
 
-/// Returns the freshness of a response about the past. If `at` falls into a gap of the recording, the age counts from the start of the gap.
+/// Returns the freshness of a response about the past. If `at` falls into a gap of the recording,
+/// the age counts from the start of the gap.
 fn past(cluster: &VisibleCluster, at: Timestamp) -> Freshness {
     let recorded = cluster.gap_at(at).map_or(at, |gap| gap.since);
     Freshness {
@@ -147,7 +150,8 @@ fn past(cluster: &VisibleCluster, at: Timestamp) -> Freshness {
     }
 }
 
-/// Returns the freshness of a response from a data directory. Also adds headers with the zxid of the shown moment, and with how certain its tree is.
+/// Returns the freshness of a response from a data directory. Also adds headers with the zxid of
+/// the shown moment, and with how certain its tree is.
 fn files(cluster: &VisibleCluster, moment: &Moment, headers: &mut HeaderMap) -> Freshness {
     let shown = cluster.log_moment(moment.at, moment.zxid);
     if let Some((last, certainty)) = shown {

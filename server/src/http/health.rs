@@ -11,7 +11,8 @@ use crate::access::Principal;
 use crate::app::App;
 use crate::build_info::VERSION;
 
-/// How long the detection of problems may stall before `/healthz` fails. Detection normally runs every second, even while ZooKeeper is down, a scan is running or the disk hangs.
+/// How long the detection of problems may stall before `/healthz` fails. Detection normally runs
+/// every second, even while ZooKeeper is down, a scan is running or the disk hangs.
 const MAX_STALL: Duration = Duration::from_secs(120);
 
 /// The liveness probe. It fails only if the console needs a restart.

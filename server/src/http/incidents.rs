@@ -1,4 +1,5 @@
-//! The handlers that return an incident as JSON or as a report, mute its alerts, or mark it as a fault.
+//! The handlers that return an incident as JSON or as a report, mute its alerts, or mark it as a
+//! fault.
 
 use axum::Json;
 use axum::http::HeaderMap;
@@ -87,7 +88,9 @@ pub(super) async fn mute(
     Ok(Json(context.read(request).await?))
 }
 
-/// Marks an incident as a real fault, so that the console does not learn its durations as normal and raise a limit. This needs the same permission as changing a limit, and is audited in the same way.
+/// Marks an incident as a real fault, so that the console does not learn its durations as normal
+/// and raise a limit. This needs the same permission as changing a limit, and is audited in the
+/// same way.
 pub(super) async fn mark_as_fault(
     context: ClusterContext,
     Query(request): Query<IncidentRequest>,
@@ -96,7 +99,8 @@ pub(super) async fn mark_as_fault(
     let cluster = context.name();
     let record = find(&context, &request.id);
 
-    // An incident such as a deadlock involves several locks, and the caller needs the permission for each.
+    // An incident such as a deadlock involves several locks, and the caller needs the permission
+    // for each.
     let subjects: Vec<_> = record.iter().flat_map(|record| record.subjects()).collect();
     let path = subjects.first().copied();
     let others = subjects.iter().skip(1).copied().map(Some);

@@ -17,7 +17,8 @@ pub(super) async fn create(
     headers: HeaderMap,
     Body(request): Body<NewInvitation>,
 ) -> Result<Json<InvitationLink>, HttpError> {
-    // Without `public_url`, build the link from the `Origin` header, because a console in a container does not know its published port. The middleware has already checked that header.
+    // Without `public_url`, build the link from the `Origin` header, because a console in a
+    // container does not know its published port. The middleware has already checked that header.
     let url = match (
         &app.config.public_url,
         single_header(&headers, header::ORIGIN),

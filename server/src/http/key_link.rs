@@ -1,4 +1,5 @@
-//! Signs in browsers that open a link with `?key=…`, in the authentication modes `none` and `key`. In the mode `key`, every request except the health checks needs the key or a session cookie.
+//! Signs in browsers that open a link with `?key=…`, in the authentication modes `none` and `key`.
+//! In the mode `key`, every request except the health checks needs the key or a session cookie.
 
 use axum::Extension;
 use axum::extract::{Request, State};
@@ -37,7 +38,8 @@ pub(super) async fn check_key(
         (Ok(_), None) => return next.run(request).await,
         (Ok(_), Some(_)) => Some(to_start()),
         (Err(_), Some(key)) => login::sign_in_with_key(&app, headers, key, identity.address).await,
-        // The request may pass: the API still refuses this caller, and the frontend must load to explain how to get a link.
+        // The request may pass: the API still refuses this caller, and the frontend must load to
+        // explain how to get a link.
         (Err(_), None) if mode == AuthMode::None => return next.run(request).await,
         (Err(_), None) => None,
     };

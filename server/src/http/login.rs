@@ -28,7 +28,8 @@ use crate::audit::Author;
 
 const OIDC_START: &str = "/oidc/start";
 
-/// Returns the sign-in method of this console. The answer is public, so it names no versions or accounts.
+/// Returns the sign-in method of this console. The answer is public, so it names no versions or
+/// accounts.
 pub(super) async fn method(State(app): State<App>) -> Json<LoginMethod> {
     let mode = app.authenticator.mode;
     Json(LoginMethod {
@@ -86,7 +87,8 @@ async fn finish_sign_in(
     }
 }
 
-/// Records a sign-in in the audit log. If that fails, the sign-in still succeeds, and the failure goes to the server's log.
+/// Records a sign-in in the audit log. If that fails, the sign-in still succeeds, and the failure
+/// goes to the server's log.
 async fn record_login(app: &App, principal: &Principal) {
     tracing::info!(subject = principal.subject, address = %principal.address, "user signed in");
     app.audit
@@ -111,8 +113,8 @@ async fn start_session(
     Ok(([(header::SET_COOKIE, cookie)], body).into_response())
 }
 
-/// Replaces the browser's session with a new one. Returns its cookie and its principal, or `None` if the configuration was reloaded in the
-/// meantime.
+/// Replaces the browser's session with a new one. Returns its cookie and its principal, or `None`
+/// if the configuration was reloaded in the meantime.
 fn create_session(
     app: &App,
     headers: &HeaderMap,
@@ -133,7 +135,8 @@ fn create_session(
         sessions.end(&key);
     }
 
-    // A link with a key may be opened from another site, such as a log viewer, and the cookie must work then too.
+    // A link with a key may be opened from another site, such as a log viewer, and the cookie must
+    // work then too.
     let same_site = if matches!(principal.mode, AuthMode::None | AuthMode::Key) {
         "Lax"
     } else {
@@ -244,7 +247,8 @@ pub(super) struct StartQuery {
     again: bool,
 }
 
-/// Sends the browser to the OpenID provider. With `again`, a signed-in user must authenticate again.
+/// Sends the browser to the OpenID provider. With `again`, a signed-in user must authenticate
+/// again.
 pub(super) async fn oidc_start(
     State(app): State<App>,
     Extension(RequestIdentity { address, principal }): Extension<RequestIdentity>,
@@ -303,7 +307,8 @@ pub(super) struct LogoutForm {
     logout_token: String,
 }
 
-/// Signs a user out at the request of the OpenID provider (back-channel logout). Only the signature of the logout token authenticates the request. The user's streams end within a second.
+/// Signs a user out at the request of the OpenID provider (back-channel logout). Only the signature
+/// of the logout token authenticates the request. The user's streams end within a second.
 pub(super) async fn oidc_backchannel(
     State(app): State<App>,
     Extension(RequestIdentity { address, .. }): Extension<RequestIdentity>,
@@ -355,7 +360,8 @@ fn is_local_path(back: &str) -> bool {
             .all(|byte| byte.is_ascii_graphic() && byte != b'\\')
 }
 
-/// Logs why an OpenID sign-in failed, and redirects to the sign-in page. That page omits the details, and only says what the user can do.
+/// Logs why an OpenID sign-in failed, and redirects to the sign-in page. That page omits the
+/// details, and only says what the user can do.
 async fn reject_login(app: &App, address: IpAddr, error: &Error) -> Response {
     tracing::warn!(%address, error = %error_chain(error), "login failed");
     let author = Author::unauthenticated("unknown", address);
@@ -386,7 +392,8 @@ fn redirect_to_login(app: &App, error: SignInError) -> Response {
     Redirect::to(&with_base_path(app, &format!("/login?why={error}"))).into_response()
 }
 
-/// Lists the caller's sign-in sessions, the most recently used first. The list is empty in modes that authenticate each request without a session.
+/// Lists the caller's sign-in sessions, the most recently used first. The list is empty in modes
+/// that authenticate each request without a session.
 pub(super) async fn sessions(
     State(app): State<App>,
     principal: Principal,
@@ -412,7 +419,8 @@ pub(super) async fn end_other_sessions(State(app): State<App>, principal: Princi
     StatusCode::NO_CONTENT
 }
 
-/// Ends sessions of the caller. This works even if the audit log cannot be written, because a stolen session must end when the disk is full, too.
+/// Ends sessions of the caller. This works even if the audit log cannot be written, because a
+/// stolen session must end when the disk is full, too.
 async fn end_own_sessions(
     app: &App,
     principal: &Principal,

@@ -1,4 +1,5 @@
-//! Renders the Prometheus metrics that the caller may see. Only some locks and queues get their own series, because there may be millions.
+//! Renders the Prometheus metrics that the caller may see. Only some locks and queues get their own
+//! series, because there may be millions.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -37,12 +38,14 @@ use crate::app::{App, VisibleCluster};
 use crate::build_info::{self, VERSION};
 use crate::metrics::Labels;
 
-/// The maximum number of locks that get their own series in each cluster. The same limit applies to queues. Paths that match a `[[metric]]` pattern can double both numbers.
+/// The maximum number of locks that get their own series in each cluster. The same limit applies to
+/// queues. Paths that match a `[[metric]]` pattern can double both numbers.
 const MAX_PATHS: usize = 50;
 /// The maximum number of alerts that get their own series in each cluster.
 const MAX_ALERTS: usize = 100;
 
-/// Serves the metrics on the `ops_listen` address. Nobody signs in there, so they contain what a viewer may see.
+/// Serves the metrics on the `ops_listen` address. Nobody signs in there, so they contain what a
+/// viewer may see.
 pub(super) async fn viewer_metrics(
     app: State<App>,
     ConnectInfo(peer): ConnectInfo<Peer>,
@@ -173,7 +176,8 @@ fn register_process(registry: &mut Registry) {
     }
 }
 
-/// Converts the text to the older format of Prometheus, in which the name of a counter ends in `_total` everywhere.
+/// Converts the text to the older format of Prometheus, in which the name of a counter ends in
+/// `_total` everywhere.
 fn to_prometheus_format(text: &str) -> String {
     let counter = |line: &str| {
         Some(
@@ -234,7 +238,8 @@ fn add_cluster(samples: &mut Samples, cluster: &VisibleCluster, paths: &[PathPat
 
     let mut incidents = cluster.incidents();
     incidents.retain(|incident| incident.until.is_none());
-    // Within each severity the oldest incident comes first, so that a new one cannot take away the series of an incident that has already paged.
+    // Within each severity the oldest incident comes first, so that a new one cannot take away the
+    // series of an incident that has already paged.
     incidents.sort_by_key(|incident| (Reverse(incident.finding.severity), incident.id));
 
     let mut samples = ClusterSamples {
@@ -259,7 +264,9 @@ fn add_cluster(samples: &mut Samples, cluster: &VisibleCluster, paths: &[PathPat
     );
 }
 
-/// Chooses the locks that get their own series: the worst locks that match `paths`, and the locks involved in `incidents`, up to [`MAX_PATHS`] of each kind. Also returns how many locks did not fit.
+/// Chooses the locks that get their own series: the worst locks that match `paths`, and the locks
+/// involved in `incidents`, up to [`MAX_PATHS`] of each kind. Also returns how many locks did not
+/// fit.
 fn select_locks(
     revision: &VisibleRevision,
     incidents: &[Arc<IncidentRecord>],
@@ -299,7 +306,8 @@ fn select_locks(
     (locks, left_out)
 }
 
-/// Chooses the queues that get their own series: the worst queues overall, and the worst that match `paths`. Also returns how many queues are left out.
+/// Chooses the queues that get their own series: the worst queues overall, and the worst that match
+/// `paths`. Also returns how many queues are left out.
 fn select_queues(revision: &VisibleRevision, paths: &[PathPattern]) -> (Vec<Queue>, usize) {
     let worst = revision.get(&ListQuery::first("", QueueSort::Worst, MAX_PATHS));
     let mut queues = worst.rows;

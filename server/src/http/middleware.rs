@@ -1,4 +1,5 @@
-//! The middleware that runs around every handler. It checks the origin of the request, identifies the caller, and adds security headers to the response.
+//! The middleware that runs around every handler. It checks the origin of the request, identifies
+//! the caller, and adds security headers to the response.
 
 use std::net::IpAddr;
 
@@ -18,11 +19,12 @@ use crate::app::App;
 
 const LOOPBACK_NAMES: [&str; 3] = ["localhost", "127.0.0.1", "[::1]"];
 
-/// The path that the OpenID provider calls directly, without a browser. See [`super::login::oidc_backchannel`].
+/// The path that the OpenID provider calls directly, without a browser. See
+/// [`super::login::oidc_backchannel`].
 const BACK_CHANNEL_PATH: &str = "/oidc/backchannel";
 
-/// Pages load only the console's own files, and no other site can embed them. HTML that scripts create must pass the
-/// Trusted Types policy in `assets/js/sinks.js`.
+/// Pages load only the console's own files, and no other site can embed them. HTML that scripts
+/// create must pass the Trusted Types policy in `assets/js/sinks.js`.
 const CONTENT_SECURITY_POLICY: &str = "default-src 'none'; script-src 'self' 'wasm-unsafe-eval'; style-src 'self'; img-src 'self'; \
      font-src 'self'; connect-src 'self'; base-uri 'none'; form-action 'self'; frame-ancestors 'none'; \
      require-trusted-types-for 'script'; trusted-types default";
@@ -35,7 +37,8 @@ pub(super) struct RequestIdentity {
     pub(super) principal: Result<Principal, Refusal>,
 }
 
-/// Identifies the caller. Requests without a valid identity pass; the extractor of [`Principal`] refuses them.
+/// Identifies the caller. Requests without a valid identity pass; the extractor of [`Principal`]
+/// refuses them.
 pub(super) async fn identify(State(app): State<App>, mut request: Request, next: Next) -> Response {
     let Some(ConnectInfo(client)) = request.extensions().get::<ConnectInfo<Peer>>().cloned() else {
         tracing::error!("a request has no client address");
@@ -87,7 +90,8 @@ pub(super) async fn add_headers(State(app): State<App>, request: Request, next: 
         headers.insert(name, HeaderValue::from_static(value));
     }
 
-    // Keep the headers that the handler has set: downloads have a stricter content security policy, and static files may be cached.
+    // Keep the headers that the handler has set: downloads have a stricter content security policy,
+    // and static files may be cached.
     let policy = HeaderValue::from_static(CONTENT_SECURITY_POLICY);
     headers
         .entry(header::CONTENT_SECURITY_POLICY)
@@ -105,10 +109,12 @@ pub(super) async fn add_headers(State(app): State<App>, request: Request, next: 
     response
 }
 
-/// Protects against other sites. The check of `Host` stops pages whose own name resolves to 127.0.0.1 (DNS rebinding). `Origin`,
-/// `Sec-Fetch-Site` and a header that other sites cannot set stop forged requests (CSRF).
+/// Protects against other sites. The check of `Host` stops pages whose own name resolves to
+/// 127.0.0.1 (DNS rebinding). `Origin`, `Sec-Fetch-Site` and a header that other sites cannot set
+/// stop forged requests (CSRF).
 pub(super) async fn check_origin(State(app): State<App>, request: Request, next: Next) -> Response {
-    // In the mode `key`, `Host` need not be checked: a page with another host name does not get the session cookie.
+    // In the mode `key`, `Host` need not be checked: a page with another host name does not get the
+    // session cookie.
     let allowed_hosts =
         (app.authenticator.mode != AuthMode::Key).then_some(&*app.config.listen.allowed_hosts);
     match check_request(allowed_hosts, app.config.listen.uses_https(), &request) {
@@ -126,7 +132,8 @@ fn check_request(
     let Some(host) = single_header(headers, header::HOST) else {
         return Err(OriginRefusal::HostMissing.into());
     };
-    // The request line may name a host, too. It must match `Host`, or a proxy might check one name while this console uses the other.
+    // The request line may name a host, too. It must match `Host`, or a proxy might check one name
+    // while this console uses the other.
     if request
         .uri()
         .authority()
@@ -144,7 +151,8 @@ fn check_request(
             .is_some_and(|origin| is_same_origin(origin, host, uses_tls))
     });
 
-    // A request that has a token and no cookie is not forged, because no other site can make a browser send a token.
+    // A request that has a token and no cookie is not forged, because no other site can make a
+    // browser send a token.
     let has_token =
         headers.contains_key(header::AUTHORIZATION) && !headers.contains_key(header::COOKIE);
     if headers.contains_key(header::UPGRADE) {
@@ -178,7 +186,9 @@ fn check_request(
     Ok(())
 }
 
-/// Refuses reads of the API and the metrics that come from another site. That site could not see the answer, but it could start work, such as an export. Any site may link to the console's pages.
+/// Refuses reads of the API and the metrics that come from another site. That site could not see
+/// the answer, but it could start work, such as an export. Any site may link to the console's
+/// pages.
 fn check_read(request: &Request) -> Result<(), HttpError> {
     let path = request.uri().path();
     let is_page = !path.starts_with(API) && path != "/metrics";
@@ -191,7 +201,8 @@ fn check_read(request: &Request) -> Result<(), HttpError> {
     Err(OriginRefusal::ForeignRead.into())
 }
 
-/// Whether `host` is a loopback name or one of the allowed hosts. The port is ignored, because an SSH tunnel can use a different local port.
+/// Whether `host` is a loopback name or one of the allowed hosts. The port is ignored, because an
+/// SSH tunnel can use a different local port.
 fn is_own_host(allowed_hosts: &[String], host: &str) -> bool {
     let name = host_of(host);
     let mut allowed = LOOPBACK_NAMES

@@ -28,7 +28,8 @@ pub(super) async fn download(
     }
 
     if node.truncated {
-        // Reading the full data from ZooKeeper has failed, and the mirror has only its beginning. Read again, to get either the data or the error.
+        // Reading the full data from ZooKeeper has failed, and the mirror has only its beginning.
+        // Read again, to get either the data or the error.
         let read = cluster.read_data(&path).await;
         let (data, stat) = read.map_err(|error| read_refusal(&error))?;
         node.data = Bytes(data.unwrap_or_default());

@@ -1,5 +1,6 @@
-//! Builds the routes of the API together with their OpenAPI document. Parameters and bodies come from the types of the handlers,
-//! and their schemas from a [generated file](zooscope_protocol::api::schema).
+//! Builds the routes of the API together with their OpenAPI document. Parameters and bodies come
+//! from the types of the handlers, and their schemas from a [generated
+//! file](zooscope_protocol::api::schema).
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -82,7 +83,8 @@ impl Operation<'_> {
             .into_iter()
             .flatten();
         for (status, response) in responses {
-            // Errors may lack the status header, because callers who are not signed in must learn nothing about a cluster.
+            // Errors may lack the status header, because callers who are not signed in must learn
+            // nothing about a cluster.
             let is_required = status.starts_with(['2', '3']);
             response["headers"] = json!({
                 api::STATUS_HEADER: {
@@ -139,14 +141,16 @@ impl Operation<'_> {
     }
 }
 
-/// A handler whose type is erased. All routes use this one type, because axum's generic code would otherwise be compiled again for each handler.
+/// A handler whose type is erased. All routes use this one type, because axum's generic code would
+/// otherwise be compiled again for each handler.
 type ErasedHandler = Arc<dyn Fn(Request, App) -> BoxFuture<'static, Response> + Send + Sync>;
 
 fn erase<T>(handler: impl Handler<T, App>) -> ErasedHandler {
     Arc::new(move |request, app| Box::pin(handler.clone().call(request, app)))
 }
 
-/// Wraps the handler of a read request about a cluster. It takes a function pointer, so that the code that extracts the arguments is compiled only once for all such reads.
+/// Wraps the handler of a read request about a cluster. It takes a function pointer, so that the
+/// code that extracts the arguments is compiled only once for all such reads.
 fn cluster_handler(
     read: fn(ClusterContext, Parameters) -> BoxFuture<'static, Result<Response, HttpError>>,
 ) -> ErasedHandler {
@@ -378,7 +382,8 @@ pub(super) fn document(
     })
 }
 
-/// An argument or a result of a handler, which can add its description to the route's OpenAPI operation.
+/// An argument or a result of a handler, which can add its description to the route's OpenAPI
+/// operation.
 pub(super) trait Describe {
     fn describe(_: &mut Operation<'_>) {}
 }
@@ -401,7 +406,8 @@ impl<T: QuerySchema> Describe for Query<T> {
     }
 }
 
-/// Removes `null` from the schema of a query parameter. A query string cannot express null: an optional parameter is left out instead.
+/// Removes `null` from the schema of a query parameter. A query string cannot express null: an
+/// optional parameter is left out instead.
 fn without_null(mut schema: Value) -> Value {
     if let Some(plain) = schema["type"].get(0).cloned() {
         schema["type"] = plain;
@@ -436,7 +442,8 @@ impl<T: Describe> Describe for Result<T, HttpError> {
     }
 }
 
-/// Marks the types that a handler may have as its last argument if its command has the body `T`. axum passes the body only to the last argument.
+/// Marks the types that a handler may have as its last argument if its command has the body `T`.
+/// axum passes the body only to the last argument.
 pub(super) trait Takes<T> {}
 
 impl<T, const MAX_BYTES: usize> Takes<T> for Body<T, MAX_BYTES> {}
@@ -446,7 +453,8 @@ impl<T> Takes<()> for Extension<T> {}
 impl<T> Takes<()> for Path<T> {}
 impl<T> Takes<()> for Query<T> {}
 
-/// Marks the types that a handler may return if its command has the answer `T`. A plain `Response` is always accepted, because its content cannot be checked at compile time.
+/// Marks the types that a handler may return if its command has the answer `T`. A plain `Response`
+/// is always accepted, because its content cannot be checked at compile time.
 pub(super) trait Answers<T> {}
 
 impl<T> Answers<T> for Json<T> {}

@@ -1,4 +1,6 @@
-//! The handlers that plan an action or a job, approve it, execute it, report its progress and stop it. They only translate between HTTP and [`crate::actions`], which checks the permissions and does the work.
+//! The handlers that plan an action or a job, approve it, execute it, report its progress and stop
+//! it. They only translate between HTTP and [`crate::actions`], which checks the permissions and
+//! does the work.
 
 use axum::Json;
 use axum::extract::{Path, State};
@@ -24,7 +26,8 @@ const DEFAULT_PAGE_SIZE: u32 = 100;
 
 /// The response to the read request `R`.
 ///
-/// Unlike other reads, these answers are redacted by [`Reviews`], because a job can involve two clusters, each with its own rules.
+/// Unlike other reads, these answers are redacted by [`Reviews`], because a job can involve two
+/// clusters, each with its own rules.
 type Answer<R> = Result<Json<<R as Request>::Answer>, HttpError>;
 
 /// The `{id}` in the path of a route: the ID of an operation, or the digest of its plan.
@@ -79,7 +82,9 @@ pub(super) async fn change(
 
 /// Executes a reviewed action, or starts a reviewed job.
 ///
-/// If the plan still needs an approval, nothing is executed, and the response has the status 202. If the plan has changed since the review, the error contains the new plan, so that the caller can review it.
+/// If the plan still needs an approval, nothing is executed, and the response has the status 202.
+/// If the plan has changed since the review, the error contains the new plan, so that the caller
+/// can review it.
 pub(super) async fn execute(
     State(app): State<App>,
     runner: Runner,

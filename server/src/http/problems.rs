@@ -26,7 +26,8 @@ pub(super) async fn get(
     report::respond(&context, request).await
 }
 
-/// Dismisses the problem which says that the previous holder of a released lock may still be running. Like muting, this needs an operator and is audited.
+/// Dismisses the problem which says that the previous holder of a released lock may still be
+/// running. Like muting, this needs an operator and is audited.
 pub(super) async fn dismiss(
     context: ClusterContext,
     Body(DismissRequest { path }): Body<DismissRequest>,

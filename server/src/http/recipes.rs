@@ -24,7 +24,8 @@ use crate::clock;
 use crate::config::recipe::to_toml;
 use crate::recipes::ChangeError;
 
-/// Returns the locks and queues that a declaration would recognise in the current tree. Nothing is saved.
+/// Returns the locks and queues that a declaration would recognise in the current tree. Nothing is
+/// saved.
 pub(super) async fn try_out(
     context: ClusterContext,
     Body(declaration): Body<Declaration>,
@@ -56,7 +57,8 @@ fn validate(declaration: &Declaration) -> Result<String, HttpError> {
     Ok(toml)
 }
 
-/// Saves a setting. It replaces the setting that is already saved for the same path, unless the body has a name and the caller may declare recipes.
+/// Saves a setting. It replaces the setting that is already saved for the same path, unless the
+/// body has a name and the caller may declare recipes.
 pub(super) async fn create(
     State(app): State<App>,
     principal: Principal,
@@ -78,7 +80,8 @@ pub(super) async fn create(
     change(&app, &principal, earlier, wanted).await
 }
 
-/// Replaces the saved setting called `name`. The setting keeps its name and its cluster unless the body gives new ones.
+/// Replaces the saved setting called `name`. The setting keeps its name and its cluster unless the
+/// body gives new ones.
 pub(super) async fn replace(
     State(app): State<App>,
     principal: Principal,
@@ -96,7 +99,8 @@ pub(super) async fn replace(
     change(&app, &principal, earlier, wanted).await
 }
 
-/// Deletes a saved setting. If the caller is only an operator, just its limits and its note are removed.
+/// Deletes a saved setting. If the caller is only an operator, just its limits and its note are
+/// removed.
 pub(super) async fn delete(
     State(app): State<App>,
     principal: Principal,
@@ -109,7 +113,8 @@ pub(super) async fn delete(
     change(&app, &principal, earlier, nothing).await
 }
 
-/// Takes the lock that allows one change of settings at a time. Fails if the caller is a viewer, or if the console is read-only or frozen.
+/// Takes the lock that allows one change of settings at a time. Fails if the caller is a viewer, or
+/// if the console is read-only or frozen.
 async fn begin_change<'a>(
     app: &'a App,
     principal: &Principal,
@@ -159,7 +164,9 @@ fn find_saved(app: &App, principal: &Principal, name: &str) -> Result<Declaratio
     }
 }
 
-/// Replaces the setting `earlier` with `wanted`, and writes an audit entry before and after the change. An empty `earlier` means that a setting is added, and an empty `wanted` means that one is removed.
+/// Replaces the setting `earlier` with `wanted`, and writes an audit entry before and after the
+/// change. An empty `earlier` means that a setting is added, and an empty `wanted` means that one
+/// is removed.
 async fn change(
     app: &App,
     principal: &Principal,
@@ -252,7 +259,8 @@ fn audit_detail(
     })
 }
 
-/// Sends a test alert to a receiver. The answer has only a status and no error text, because that text may quote the receiver's URL.
+/// Sends a test alert to a receiver. The answer has only a status and no error text, because that
+/// text may quote the receiver's URL.
 pub(super) async fn test_receiver(
     context: ClusterContext,
     Path((_, number)): Path<(String, String)>,

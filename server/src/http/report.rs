@@ -1,4 +1,5 @@
-//! The report of an incident, in Markdown. It has the facts of the incident's page, and is short enough for a ticket.
+//! The report of an incident, in Markdown. It has the facts of the incident's page, and is short
+//! enough for a ticket.
 
 use axum::http::header;
 use axum::response::{IntoResponse, Response};
@@ -47,7 +48,8 @@ pub(super) async fn respond(
     Ok((content_type, paragraphs.join("\n\n")).into_response())
 }
 
-/// Returns the report's section on why clients have waited for the problem's lock, starting an hour before the problem. Returns `None` if there is no explanation.
+/// Returns the report's section on why clients have waited for the problem's lock, starting an hour
+/// before the problem. Returns `None` if there is no explanation.
 async fn contention(
     context: &ClusterContext,
     problem: &ProblemRow,
@@ -83,7 +85,8 @@ fn list(lines: &[String]) -> Option<String> {
     (!lines.is_empty()).then(|| format!("- {}", lines.join("\n- ")))
 }
 
-/// Describes what the problem is. The duration and the action are left out, because the report has separate lines for them.
+/// Describes what the problem is. The duration and the action are left out, because the report has
+/// separate lines for them.
 fn describe_problem(problem: &ProblemRow, now: Timestamp) -> String {
     if !problem.recap.is_empty() {
         return Phrase::join(&problem.summary.headline, now) + ".";
@@ -107,7 +110,9 @@ fn facts(problem: &ProblemRow, cluster: &str, now: Timestamp) -> Vec<String> {
         ProblemState::Resolved => "resolved",
     };
 
-    // Many reports are copied in the first seconds after a fix, before the end of the problem is confirmed. The problem has no duration yet, so use the time for which its blocker held the lock.
+    // Many reports are copied in the first seconds after a fix, before the end of the problem is
+    // confirmed. The problem has no duration yet, so use the time for which its blocker held the
+    // lock.
     let duration = problem
         .duration()
         .or_else(|| Some(problem.blockers.first()?.time_held()));
@@ -160,7 +165,8 @@ fn waiters(problem: &ProblemRow) -> Option<String> {
     join_first(&names, MAX_WAITERS, ", ")
 }
 
-/// Joins the first `limit` texts, and appends "and others" if there are more. It gives no count, because a problem stores only some of its clients.
+/// Joins the first `limit` texts, and appends "and others" if there are more. It gives no count,
+/// because a problem stores only some of its clients.
 fn join_first(texts: &[String], limit: usize, separator: &str) -> Option<String> {
     let others = if texts.len() > limit {
         " and others"
@@ -242,7 +248,8 @@ fn describe_client(client: &ProblemClient) -> String {
     parts.into_iter().flatten().collect()
 }
 
-/// Describes the pod or host of a client, as text to append to the client's address. The names are inside backticks, so they need no escaping.
+/// Describes the pod or host of a client, as text to append to the client's address. The names are
+/// inside backticks, so they need no escaping.
 fn describe_location(client: &ProblemClient) -> Option<String> {
     let location = client.location.as_deref()?;
     let Some(pod) = &location.pod else {
@@ -265,7 +272,8 @@ fn describe_location(client: &ProblemClient) -> Option<String> {
     Some(format!(", pod `{pod}`{}", node.unwrap_or_default()))
 }
 
-/// Returns the data as text, or `None` if it is binary. Truncated data may end in the middle of a character.
+/// Returns the data as text, or `None` if it is binary. Truncated data may end in the middle of a
+/// character.
 fn as_text(data: &[u8], is_truncated: bool) -> Option<&str> {
     let text = match str::from_utf8(data) {
         Ok(text) => text,
@@ -277,7 +285,8 @@ fn as_text(data: &[u8], is_truncated: bool) -> Option<&str> {
     (!text.contains('\0')).then_some(text)
 }
 
-/// Wraps text in a Markdown code block. The fence is longer than any run of backticks in the text, so the text cannot end the block.
+/// Wraps text in a Markdown code block. The fence is longer than any run of backticks in the text,
+/// so the text cannot end the block.
 fn code_block(text: &str) -> String {
     let longest = text.split(|c| c != '`').map(str::len).max().unwrap_or(0);
     let fence = "`".repeat(longest.max(2) + 1);

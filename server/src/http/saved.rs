@@ -53,7 +53,8 @@ pub(super) async fn saved(
         revision: None,
         at: first.at,
         acl: true,
-        // The export is partial, because the siblings and children of a saved znode may not have been saved.
+        // The export is partial, because the siblings and children of a saved znode may not have
+        // been saved.
         partial: true,
         zxid: None,
         certainty: None,
@@ -69,7 +70,8 @@ pub(super) async fn saved(
     Ok(download(&header, is_incomplete, file.into()))
 }
 
-/// Returns one audit entry for each transaction that the action or job made in this cluster, the oldest first.
+/// Returns one audit entry for each transaction that the action or job made in this cluster, the
+/// oldest first.
 async fn transactions(
     context: &ClusterContext,
     query: SavedZnodesRequest,
@@ -117,7 +119,8 @@ impl SavedTree {
         }
     }
 
-    /// Adds the missing ancestors that connect the saved znodes into one tree. Returns the top of that tree, or `None` if there are no znodes.
+    /// Adds the missing ancestors that connect the saved znodes into one tree. Returns the top of
+    /// that tree, or `None` if there are no znodes.
     fn add_ancestors(&mut self) -> Option<ZnodePath> {
         let paths: Vec<_> = self.lines.keys().cloned().collect();
 

@@ -31,7 +31,8 @@ use crate::quota::{Permit, Quota};
 
 /// The timeout for the TLS handshake, and for receiving the headers of each request.
 const HEADER_TIMEOUT: Duration = Duration::from_secs(10);
-/// The size limit for the head of a request. It leaves room for a URL with three percent-encoded paths of 4 KiB, a referrer with one such path, and cookies.
+/// The size limit for the head of a request. It leaves room for a URL with three percent-encoded
+/// paths of 4 KiB, a referrer with one such path, and cookies.
 const MAX_HEADER_BYTES: usize = 64 * 1024;
 const MAX_HEADERS: usize = 100;
 /// The kernel closes a connection whose client receives nothing for this long.
@@ -40,7 +41,8 @@ const STALL_TIMEOUT: Duration = Duration::from_secs(15);
 const MAX_UNSENT_BYTES: u32 = 128 * 1024;
 const TOO_MANY_CONNECTIONS: &[u8] =
     b"HTTP/1.1 503 Service Unavailable\r\nRetry-After: 5\r\nContent-Length: 0\r\nConnection: close\r\n\r\n";
-/// The pause after a failed `accept`, which keeps failing while the process has no free file descriptors.
+/// The pause after a failed `accept`, which keeps failing while the process has no free file
+/// descriptors.
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(200);
 
 /// The client of a connection. Handlers can extract it from each request as `ConnectInfo`.
@@ -48,12 +50,14 @@ const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(200);
 pub struct Peer {
     pub(super) address: SocketAddr,
     local: Option<SocketAddr>,
-    /// Whether the client runs as the console's own user. This is looked up at most once for each connection.
+    /// Whether the client runs as the console's own user. This is looked up at most once for each
+    /// connection.
     is_own_user: Arc<OnceCell<bool>>,
 }
 
 impl Peer {
-    /// Returns the peer for requests that this process passes directly to the router, without a connection.
+    /// Returns the peer for requests that this process passes directly to the router, without a
+    /// connection.
     pub fn in_process() -> Self {
         Self {
             address: SocketAddr::from(([127, 0, 0, 1], 0)),
@@ -62,7 +66,8 @@ impl Peer {
         }
     }
 
-    /// Whether the client runs as the same operating system user as the console. Returns false if that cannot be determined.
+    /// Whether the client runs as the same operating system user as the console. Returns false if
+    /// that cannot be determined.
     pub(super) async fn is_own_user(&self) -> bool {
         let (address, local) = (self.address, self.local);
         let look_up =
@@ -96,7 +101,8 @@ pub async fn serve(
             continue;
         };
         let Some(permit) = limits.admit(peer.ip()) else {
-            // Refuse the connection without waiting for the client. This uses the standard library's socket, because Tokio would not write until it has polled the new socket.
+            // Refuse the connection without waiting for the client. This uses the standard
+            // library's socket, because Tokio would not write until it has polled the new socket.
             if tls.is_none()
                 && let Ok(mut socket) = stream.into_std()
             {

@@ -12,7 +12,8 @@ use super::HttpError;
 use crate::app::ClusterContext;
 use crate::stream::{self, Streams};
 
-/// Opens the WebSocket. One stream serves all clusters, because each subscription names its cluster.
+/// Opens the WebSocket. One stream serves all clusters, because each subscription names its
+/// cluster.
 pub(super) async fn open(
     ClusterContext { app, principal, .. }: ClusterContext,
     Extension(streams): Extension<Arc<Streams>>,

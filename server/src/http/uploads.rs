@@ -1,4 +1,5 @@
-//! Receives uploaded export files. A file is checked while it arrives, and is never written to disk.
+//! Receives uploaded export files. A file is checked while it arrives, and is never written to
+//! disk.
 
 use std::io::{self, Read};
 use std::time::Duration;
@@ -70,7 +71,9 @@ async fn store(context: ClusterContext, reader: ChunkReader) -> Result<Upload, H
     Ok(upload?)
 }
 
-/// Passes the chunks of a body to `sender`, and returns whether the body is within the size limit. It keeps reading after the parser has refused the file, because a client that is still sending would not see the response.
+/// Passes the chunks of a body to `sender`, and returns whether the body is within the size limit.
+/// It keeps reading after the parser has refused the file, because a client that is still sending
+/// would not see the response.
 async fn forward(body: Body, sender: mpsc::Sender<Bytes>) -> bool {
     let mut chunks = body.into_data_stream();
     let mut length = 0;

@@ -1,4 +1,6 @@
-//! The local socket in the data folder through which `zooscope invite` reaches a console. It is needed in the mode `key`, which has no administrators. Only the console's own user and root get an answer. Each side sends one line of JSON.
+//! The local socket in the data folder through which `zooscope invite` reaches a console. It is
+//! needed in the mode `key`, which has no administrators. Only the console's own user and root get
+//! an answer. Each side sends one line of JSON.
 
 use std::io;
 use std::net::Ipv4Addr;
@@ -45,7 +47,8 @@ pub async fn ask(data_dir: &Path, request: &Request) -> io::Result<Answer> {
     receive(&mut stream).await
 }
 
-/// Answers requests until the console stops. The caller must have locked the data folder. `url` is the console's address as it appears in links.
+/// Answers requests until the console stops. The caller must have locked the data folder. `url` is
+/// the console's address as it appears in links.
 pub fn listen(app: App, url: String) -> io::Result<()> {
     let mut listener = Listener::bind(&app.config.data_dir.join(FILE))?;
 

@@ -1,4 +1,5 @@
-//! Asks the API server of Kubernetes for the pods with an IP address, and decides which of them had that address at a given time.
+//! Asks the API server of Kubernetes for the pods with an IP address, and decides which of them had
+//! that address at a given time.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -19,7 +20,8 @@ use crate::http_client;
 
 /// Kubernetes and the HTTP header `Date` round their times down to whole seconds.
 pub(super) const ROUNDING_MS: i64 = 1_000;
-/// The size limit for an answer. It is large, because a query for a node's address returns all pods on that node that use `hostNetwork`.
+/// The size limit for an answer. It is large, because a query for a node's address returns all pods
+/// on that node that use `hostNetwork`.
 const MAX_ANSWER_BYTES: usize = 8 * 1024 * 1024;
 
 /// How to reach the API server.
@@ -27,7 +29,8 @@ const MAX_ANSWER_BYTES: usize = 8 * 1024 * 1024;
 pub struct Kubernetes {
     /// The URL of the API server. Its scheme is `https`.
     pub api_server: Url,
-    /// The file with the token. It is read again for each request, because the kubelet replaces the token.
+    /// The file with the token. It is read again for each request, because the kubelet replaces the
+    /// token.
     pub token_file: PathBuf,
     /// The only certificates that are trusted.
     pub ca: Vec<CertificateDer<'static>>,
@@ -57,7 +60,8 @@ pub(super) enum Failure {
 /// The pods whose status lists a given address. A finished pod still lists the address that it had.
 #[derive(Debug)]
 pub(super) struct PodList {
-    /// The time on the API server's clock, read at some moment between the start of the look-up and `received`.
+    /// The time on the API server's clock, read at some moment between the start of the look-up and
+    /// `received`.
     pub(super) date: Timestamp,
     pub(super) received: Instant,
     pub(super) items: Vec<PodObject>,
@@ -66,11 +70,13 @@ pub(super) struct PodList {
 /// The owner of an IP address at some moment.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Owner {
-    /// One pod had the address. Its creation time is included, because a StatefulSet gives the same name to a pod's successor.
+    /// One pod had the address. Its creation time is included, because a StatefulSet gives the same
+    /// name to a pod's successor.
     Pod(Pod, Timestamp),
     /// The address belongs to no pod, or belongs to a node.
     NoPod,
-    /// A pod has the address now, but may have got it after the moment in question. DNS would not help, because it would name the same pod.
+    /// A pod has the address now, but may have got it after the moment in question. DNS would not
+    /// help, because it would name the same pod.
     Unknown,
     Several,
 }
@@ -161,11 +167,13 @@ impl ApiServer {
         })
     }
 
-    /// Lists the pods that have an address. For a dual-stack pod, the field selector matches only its first address.
+    /// Lists the pods that have an address. For a dual-stack pod, the field selector matches only
+    /// its first address.
     pub(super) async fn pods_at(&self, address: IpAddr) -> Result<PodList, Failure> {
         let failed = |error: reqwest::Error| Failure::Request(error_chain(&error.without_url()));
 
-        // With `resourceVersion=0`, the API server answers from its cache, and does not read all pods from etcd.
+        // With `resourceVersion=0`, the API server answers from its cache, and does not read all
+        // pods from etcd.
         let url = format!(
             "{}?resourceVersion=0&fieldSelector=status.podIP%3D{address}",
             self.pods_url
@@ -213,7 +221,8 @@ impl ApiServer {
 }
 
 impl PodList {
-    /// Returns the owner of the address at a moment. The moment is known only as a range of milliseconds on the API server's clock.
+    /// Returns the owner of the address at a moment. The moment is known only as a range of
+    /// milliseconds on the API server's clock.
     pub(super) fn owner_at(&self, moment: Option<RangeInclusive<i64>>) -> Owner {
         let (on_node, own): (Vec<&PodObject>, Vec<_>) =
             self.items.iter().partition(|pod| pod.spec.host_network);
@@ -248,7 +257,8 @@ impl PodList {
 }
 
 impl Owner {
-    /// Combines two answers about the same moment. If the first answer named a pod that has ended since, that pod remains the owner.
+    /// Combines two answers about the same moment. If the first answer named a pod that has ended
+    /// since, that pod remains the owner.
     pub(super) fn and(self, later: Self) -> Self {
         match (self, later) {
             (Self::Pod(first, _), Self::Pod(second, _))
@@ -311,7 +321,8 @@ impl PodObject {
         self.start() + ROUNDING_MS <= *moment.start() && has_container && has_lasted
     }
 
-    /// Returns the start of the pod, but no time before its creation. The start time in the status comes from the node's clock, which may be behind.
+    /// Returns the start of the pod, but no time before its creation. The start time in the status
+    /// comes from the node's clock, which may be behind.
     fn start(&self) -> i64 {
         let created = self.metadata.creation_timestamp.0;
         let accepted = self.status.start_time.map(|time| time.0);

@@ -1,4 +1,5 @@
-//! Decides in which order addresses are looked up. Sessions with the same address share one look-up, and there is a pause between two look-ups of the same address.
+//! Decides in which order addresses are looked up. Sessions with the same address share one
+//! look-up, and there is a pause between two look-ups of the same address.
 
 use std::collections::hash_map::Entry;
 use std::collections::{BTreeSet, HashMap, VecDeque};
@@ -14,14 +15,16 @@ const MAX_ADDRESSES: usize = 20_000;
 #[derive(Debug)]
 pub(super) struct Lookup {
     pub(super) address: IpAddr,
-    /// The sessions that wait for this look-up. They were all seen before it started, so its answer is not older than their znodes.
+    /// The sessions that wait for this look-up. They were all seen before it started, so its answer
+    /// is not older than their znodes.
     pub(super) sessions: BTreeSet<SessionId>,
     pub(super) started: Instant,
 }
 
 #[derive(Debug, Default)]
 pub(super) struct Schedule {
-    /// The sessions that wait for each address. An address has an entry while it is queued, being looked up, or pausing after a look-up.
+    /// The sessions that wait for each address. An address has an entry while it is queued, being
+    /// looked up, or pausing after a look-up.
     waiting: HashMap<IpAddr, BTreeSet<SessionId>>,
     queue: VecDeque<IpAddr>,
     /// The addresses that pause after a look-up, each with the end of its pause.
@@ -80,7 +83,8 @@ impl Schedule {
         None
     }
 
-    /// Finishes a look-up. The sessions that are still in `lookup` get another look-up after the pause.
+    /// Finishes a look-up. The sessions that are still in `lookup` get another look-up after the
+    /// pause.
     pub(super) fn finish(&mut self, lookup: Lookup) {
         if let Some(waiting) = self.waiting.get_mut(&lookup.address) {
             waiting.extend(lookup.sessions);

@@ -1,4 +1,5 @@
-//! The results of the look-ups for each session. A session always belongs to the same process, so its location is kept until long after its last znode is gone.
+//! The results of the look-ups for each session. A session always belongs to the same process, so
+//! its location is kept until long after its last znode is gone.
 
 use std::collections::{BTreeSet, HashMap};
 use std::net::IpAddr;
@@ -16,14 +17,17 @@ use super::schedule::{Lookup, Schedule};
 const MAX_SESSIONS: usize = 50_000;
 /// How long a session that has no znode is remembered, in case it takes another lock.
 const MAX_IDLE: Duration = Duration::from_secs(60 * 60);
-/// How long the address of a new znode is looked up repeatedly. A pod's status and its DNS name can appear later than its first znode.
+/// How long the address of a new znode is looked up repeatedly. A pod's status and its DNS name can
+/// appear later than its first znode.
 const SETTLING_TIME: Duration = Duration::from_secs(30);
 /// How far a live mirror can be behind ZooKeeper.
 const MAX_MIRROR_LAG: Duration = Duration::from_secs(4);
-/// How often the holders that block others are moved to the front of the look-up queues. `MAX_PREFERRED` limits how many are moved.
+/// How often the holders that block others are moved to the front of the look-up queues.
+/// `MAX_PREFERRED` limits how many are moved.
 const REORDER_INTERVAL: Duration = Duration::from_secs(2);
 const MAX_PREFERRED: usize = 100;
-/// How often known pods are looked up again. Each round takes up to `MAX_RECHECKS` holders that block others, and as many other sessions.
+/// How often known pods are looked up again. Each round takes up to `MAX_RECHECKS` holders that
+/// block others, and as many other sessions.
 const RECHECK_INTERVAL: Duration = Duration::from_secs(10);
 const MAX_RECHECKS: usize = 10;
 
@@ -40,7 +44,8 @@ pub(super) struct Sessions {
     hosts: Option<Schedule>,
     next_reorder: Option<Instant>,
     next_recheck: Option<Instant>,
-    /// Whether a host name is withheld until the API server has answered. The API server knows whether an address has passed to another pod.
+    /// Whether a host name is withheld until the API server has answered. The API server knows
+    /// whether an address has passed to another pod.
     expects_pods: bool,
 }
 
@@ -57,9 +62,11 @@ struct TrackedSession {
 struct Sighting {
     client: ClientAddress,
     seen: Instant,
-    /// The last time at which the mirror did not have the znode yet. It is known only if the console saw the znode appear.
+    /// The last time at which the mirror did not have the znode yet. It is known only if the
+    /// console saw the znode appear.
     absent: Option<Instant>,
-    /// The time at which the answer counts as settled. The first look-up that starts after this time is the last that can change the owner.
+    /// The time at which the answer counts as settled. The first look-up that starts after this
+    /// time is the last that can change the owner.
     settles: Instant,
     /// The start of the last look-up that the API server has answered.
     checked: Option<Instant>,
@@ -82,7 +89,8 @@ impl Sessions {
         }
     }
 
-    /// Schedules look-ups for the new addresses in the newest revision. `time` and `now` are the same moment, on the wall clock and on the monotonic clock.
+    /// Schedules look-ups for the new addresses in the newest revision. `time` and `now` are the
+    /// same moment, on the wall clock and on the monotonic clock.
     pub(super) fn observe(&mut self, revision: Arc<Revision>, time: Timestamp, now: Instant) {
         let (previous, previous_at) = self
             .previous
@@ -130,7 +138,8 @@ impl Sessions {
         self.previous = Some((revision, now));
     }
 
-    /// Schedules new look-ups for sessions whose pod is already known. A session outlives its killed pod until it times out, and by then another pod may have the same name.
+    /// Schedules new look-ups for sessions whose pod is already known. A session outlives its
+    /// killed pod until it times out, and by then another pod may have the same name.
     fn recheck_pods(&mut self, revision: &Revision, now: Instant) {
         let Some(schedule) = &mut self.pods else {
             return;
@@ -156,7 +165,9 @@ impl Sessions {
         }
     }
 
-    /// Moves the addresses of holders that block others to the front of the look-up queues. This is repeated, because thousands of addresses wait for the API server after the start, and a holder may begin to block at any time.
+    /// Moves the addresses of holders that block others to the front of the look-up queues. This is
+    /// repeated, because thousands of addresses wait for the API server after the start, and a
+    /// holder may begin to block at any time.
     fn prefer_blockers(&mut self, revision: &Revision, now: Instant) {
         let has_backlog = self
             .pods
@@ -210,7 +221,8 @@ impl Sessions {
         let session = self.all.entry(id).or_default();
         let is_known = session.at(address).is_some();
 
-        // Answers go only to the first sighting of an address, and `at` tries `written` first. So if a znode names the known address, the sighting that has the answers moves to `written`.
+        // Answers go only to the first sighting of an address, and `at` tries `written` first. So
+        // if a znode names the known address, the sighting that has the answers moves to `written`.
         if is_known {
             if source == AddressSource::Znode
                 && let Some(mut first) = session.connection.take()
@@ -250,7 +262,8 @@ impl Sessions {
         self.hosts.as_mut()?.start(now)
     }
 
-    /// Applies the API server's answer to a look-up. If the request has failed, `list` is `None` and the look-up is repeated.
+    /// Applies the API server's answer to a look-up. If the request has failed, `list` is `None`
+    /// and the look-up is repeated.
     pub(super) fn receive_pods(&mut self, mut lookup: Lookup, list: Option<&PodList>) {
         if self.expects_pods && list.is_none() {
             self.changed.extend(self.all.keys());
@@ -283,7 +296,8 @@ impl Sessions {
         }
     }
 
-    /// Calls `receive` for each session of a look-up. A session stays in the look-up if `receive` returns true, which asks for another look-up.
+    /// Calls `receive` for each session of a look-up. A session stays in the look-up if `receive`
+    /// returns true, which asks for another look-up.
     fn update(&mut self, lookup: &mut Lookup, receive: impl Fn(&mut Sighting) -> bool) {
         let address = lookup.address;
 
@@ -298,7 +312,8 @@ impl Sessions {
         });
     }
 
-    /// Returns the locations that are new or have changed since the last call. The location is `None` for a session that was forgotten.
+    /// Returns the locations that are new or have changed since the last call. The location is
+    /// `None` for a session that was forgotten.
     pub(super) fn take_changes(&mut self) -> Vec<(SessionId, Option<Location>)> {
         let changed = std::mem::take(&mut self.changed);
 
@@ -335,16 +350,19 @@ impl TrackedSession {
             .find(|sighting| sighting.client.address == address)
     }
 
-    /// Returns the sighting that locates the session. An address in a znode is preferred, because a connection may pass through a proxy.
+    /// Returns the sighting that locates the session. An address in a znode is preferred, because a
+    /// connection may pass through a proxy.
     fn main(&self) -> Option<&Sighting> {
         self.written.as_ref().or(self.connection.as_ref())
     }
 
-    /// Returns the location of the session, or `None` while the API server's answer is still pending.
+    /// Returns the location of the session, or `None` while the API server's answer is still
+    /// pending.
     fn location(&self, expects_pods: bool) -> Option<Location> {
         let main = self.main()?;
 
-        // Any client can write another pod's address into its znode, so the pod is not named if the connection comes from a different pod.
+        // Any client can write another pod's address into its znode, so the pod is not named if the
+        // connection comes from a different pod.
         let is_contradicted = self.connection.as_ref().is_some_and(|connection| {
             let is_of_pod = !matches!(connection.owner, None | Some(Owner::NoPod));
             is_of_pod && connection.client.address != main.client.address
@@ -400,7 +418,8 @@ impl Sighting {
         }
     }
 
-    /// Returns the range of time in which the znode was created, on the API server's clock. ZooKeeper's creation time is used, unless it contradicts what the console has observed.
+    /// Returns the range of time in which the znode was created, on the API server's clock.
+    /// ZooKeeper's creation time is used, unless it contradicts what the console has observed.
     fn creation(&self, list: &PodList, asked: Instant) -> Option<RangeInclusive<i64>> {
         let millis = |duration: Duration| i64::try_from(duration.as_millis()).ok();
 
@@ -451,7 +470,8 @@ mod tests {
         tree.put_with_ancestors(&ZnodePath::parse(&path).unwrap(), record);
     }
 
-    /// A test setup in which the API server and the console have the same clock. Times are in seconds.
+    /// A test setup in which the API server and the console have the same clock. Times are in
+    /// seconds.
     struct Scene {
         sessions: Sessions,
         revision: Arc<Revision>,
@@ -518,7 +538,8 @@ mod tests {
             self.observe(self.revision.apply(Input::Sessions(report), self.time()));
         }
 
-        /// Answers the next look-ups, and returns the published name. Without `pods` the request fails.
+        /// Answers the next look-ups, and returns the published name. Without `pods` the request
+        /// fails.
         fn answer(&mut self, pods: Option<&[Value]>) -> Option<String> {
             let now = self.now();
             if let Some(lookup) = self.sessions.next_host_lookup(now) {

@@ -1,4 +1,5 @@
-//! Estimates the memory and the disk space that opening a data directory needs. The factors were measured on the directory of `make bench`.
+//! Estimates the memory and the disk space that opening a data directory needs. The factors were
+//! measured on the directory of `make bench`.
 
 use std::fmt;
 use std::path::PathBuf;
@@ -28,7 +29,8 @@ pub enum Shortage {
     },
 }
 
-/// Returns the resources that will probably run out. A snapshot is read only if its size alone cannot show that there is enough memory.
+/// Returns the resources that will probably run out. A snapshot is read only if its size alone
+/// cannot show that there is enough memory.
 pub fn shortages(listing: &DirectoryListing, options: &LoadOptions) -> Vec<Shortage> {
     let snapshots = listing
         .snapshots()
@@ -37,7 +39,8 @@ pub fn shortages(listing: &DirectoryListing, options: &LoadOptions) -> Vec<Short
     let largest = snapshots.max_by_key(|file| unpacked_bytes(file));
     let snapshot_bytes = largest.map_or(0, unpacked_bytes);
 
-    // All members of an ensemble log the same transactions, so only the member with the largest logs counts.
+    // All members of an ensemble log the same transactions, so only the member with the largest
+    // logs counts.
     let logs: Vec<_> = listing.logs_between(options.since, options.until).collect();
     let by_member = logs
         .chunk_by(|a, b| a.member == b.member)

@@ -1,4 +1,5 @@
-//! Simulated client threads that take turns at locks and queues. They write the same znodes as kazoo 2.11, Curator 5.7 and aiozk 0.32.
+//! Simulated client threads that take turns at locks and queues. They write the same znodes as
+//! kazoo 2.11, Curator 5.7 and aiozk 0.32.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -107,7 +108,8 @@ impl Clients {
             .all(|thread| thread.state == State::Idle)
     }
 
-    /// Runs all client steps that are due, and the steps that these trigger. Returns the czxids of the znodes whose expiry the servers report.
+    /// Runs all client steps that are due, and the steps that these trigger. Returns the czxids of
+    /// the znodes whose expiry the servers report.
     pub(super) fn advance(&mut self, now: i64) -> Vec<Zxid> {
         let server = &mut self.shared.server;
         server.now = now;
@@ -130,7 +132,8 @@ impl Clients {
         reported
     }
 
-    /// Applies a command of the script to the named clients. Returns the znodes that an operator has deleted.
+    /// Applies a command of the script to the named clients. Returns the znodes that an operator
+    /// has deleted.
     pub(super) fn obey(
         &mut self,
         verb: Verb,

@@ -1,4 +1,5 @@
-//! Simulated receivers of alerts, without real HTTP. Each receiver knows only the request bodies that it has received.
+//! Simulated receivers of alerts, without real HTTP. Each receiver knows only the request bodies
+//! that it has received.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -84,7 +85,8 @@ impl Receivers {
         Self(all.map(Endpoint::new))
     }
 
-    /// Creates the console's `Alerts`, which send to these receivers. Its policy masks all data for viewers.
+    /// Creates the console's `Alerts`, which send to these receivers. Its policy masks all data for
+    /// viewers.
     pub(super) fn connect(&self, data_dir: &Path) -> Alerts {
         let mask = Mask {
             cluster: "*".to_owned(),
@@ -147,7 +149,8 @@ impl Receivers {
         }
     }
 
-    /// Checks that the metric and all working receivers agree. Returns the notifications that the webhook has received since the last call.
+    /// Checks that the metric and all working receivers agree. Returns the notifications that the
+    /// webhook has received since the last call.
     pub(super) fn check(&mut self, metric: &[Series], names: &[&str], now: i64) -> Vec<Delivery> {
         let [webhook, slack, alertmanager, pager, other_team] = &self.0;
         let open = metric.iter().map(|series| {
@@ -238,7 +241,8 @@ impl Endpoint {
         Ok(())
     }
 
-    /// Applies a notification to the open alerts. An alert may be opened, escalated and ended at most once each, in this order.
+    /// Applies a notification to the open alerts. An alert may be opened, escalated and ended at
+    /// most once each, in this order.
     fn follow_event(&mut self, body: &Value) {
         let id = body["incident"].as_u64().unwrap();
         let Delivery {
@@ -254,7 +258,8 @@ impl Endpoint {
             ("escalated", Some((problem, earlier))) if severity > earlier => {
                 self.open.extend([(id, (problem, severity))]);
             }
-            // After a failed delivery, an alert can end without having been opened, because its opening is dropped once the problem is resolved.
+            // After a failed delivery, an alert can end without having been opened, because its
+            // opening is dropped once the problem is resolved.
             ("resolved" | "unwatched" | "ended_by_setting", open)
                 if open.is_some() || self.has_failed =>
             {
@@ -278,7 +283,8 @@ impl Endpoint {
             expected.remove(&format!("receiver_failing:{}", self.config.host));
         }
 
-        // Only the counts are compared for a receiver of critical alerts. It first hears of a problem at the escalation, when the problem may have another cause.
+        // Only the counts are compared for a receiver of critical alerts. It first hears of a
+        // problem at the escalation, when the problem may have another cause.
         let is_equal = match self.config.min_severity {
             Severity::Critical => open.len() == expected.len(),
             _ => open == expected,

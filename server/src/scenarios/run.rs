@@ -1,4 +1,5 @@
-//! Runs a scenario on a simulated clock. It jumps from one event to the next, and records what the problems and the webhook report.
+//! Runs a scenario on a simulated clock. It jumps from one event to the next, and records what the
+//! problems and the webhook report.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -23,7 +24,8 @@ use super::script::{Command, Form, MINUTE, SECOND, Script, format_time};
 use super::server::timestamp;
 use crate::alerts::{Alerts, Series, series};
 
-/// The delay with which the mirror reads a change. If a hold is shorter than this, the mirror sees only that the directory's counters have changed.
+/// The delay with which the mirror reads a change. If a hold is shorter than this, the mirror sees
+/// only that the directory's counters have changed.
 const MIRROR_DELAY: i64 = 20;
 /// The longest time between two samples that the monitor does not treat as a gap.
 const SLOW_TICK: i64 = 5 * SECOND;
@@ -62,7 +64,8 @@ struct Verdict {
 }
 
 impl Run {
-    /// Runs a whole script. At its end, all clients and znodes are removed, and the run continues until the last alert has ended.
+    /// Runs a whole script. At its end, all clients and znodes are removed, and the run continues
+    /// until the last alert has ended.
     pub(super) fn through(script: &Script) -> Self {
         let mut run = Self {
             script: script.clone(),
@@ -147,7 +150,8 @@ impl Run {
             self.publish();
         }
         if self.next_tick == self.now {
-            // Samples are frequent near a gap, because slow samples would miss a short period between two gaps.
+            // Samples are frequent near a gap, because slow samples would miss a short period
+            // between two gaps.
             let is_near_gap = self.gap_at.is_some_and(|at| self.now - at < SLOW_TICK);
             self.next_tick = self
                 .tick()
@@ -191,7 +195,8 @@ impl Run {
         groups.any(|group| matches!(group.form, Form::Producer | Form::LockingProducer))
     }
 
-    /// Runs one tick. Returns the time until the next tick, or `None` if nothing can happen until a client acts.
+    /// Runs one tick. Returns the time until the next tick, or `None` if nothing can happen until a
+    /// client acts.
     fn tick(&mut self) -> Option<i64> {
         let Console { cluster, alerts } = self.console.as_mut()?;
         cluster.tick();
@@ -270,7 +275,8 @@ impl Run {
                                 is_recent(until, Timestamp(incident.since.0 - limit))
                             })
                         });
-                    // A recurring problem must first reach its limit again, and then needs ten more seconds to become an incident.
+                    // A recurring problem must first reach its limit again, and then needs ten more
+                    // seconds to become an incident.
                     let is_cooling =
                         has_returned && is_recent(until, timestamp(self.now - limit - 15 * SECOND));
                     assert!(is_cooling, "its alert has not ended: {incident:?}");
@@ -332,7 +338,8 @@ impl Run {
         rows
     }
 
-    /// The limits that the pages of the script's locks and queues show, each with its path and what it measures.
+    /// The limits that the pages of the script's locks and queues show, each with its path and what
+    /// it measures.
     fn limits(&self) -> Vec<(String, TimeLimit)> {
         let revision = self.cluster().mirror.current();
         let paths = self.script.groups.iter().flat_map(|group| &group.paths);

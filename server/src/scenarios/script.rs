@@ -22,7 +22,8 @@ pub(super) struct Script {
 pub(super) struct Group {
     pub(super) name: String,
     pub(super) form: Form,
-    /// The locks that a client takes, each while it holds the previous ones. `{}` stands for a number that is new in each turn.
+    /// The locks that a client takes, each while it holds the previous ones. `{}` stands for a
+    /// number that is new in each turn.
     pub(super) paths: Vec<String>,
     pub(super) count: i64,
     pub(super) threads: i64,
@@ -87,7 +88,8 @@ pub(super) enum Command {
         status: u16,
     },
     Look,
-    /// Records the sums of a lock or family for the period `length` before this step, and the console's explanation of them.
+    /// Records the sums of a lock or family for the period `length` before this step, and the
+    /// console's explanation of them.
     Explain {
         path: String,
         length: i64,

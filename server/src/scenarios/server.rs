@@ -24,7 +24,8 @@ impl Server {
         self.zxid
     }
 
-    /// Creates a znode and its missing parents. An existing znode is left unchanged. If `owner` is 0, the znode is persistent.
+    /// Creates a znode and its missing parents. An existing znode is left unchanged. If `owner` is
+    /// 0, the znode is persistent.
     pub(super) fn create(&mut self, path: &ZnodePath, owner: i64, data: &str) {
         let Some(parent) = path.parent().filter(|_| self.tree.get(path).is_none()) else {
             return;

@@ -41,12 +41,14 @@ use crate::clock;
 
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(1);
 const SEND_TIMEOUT: Duration = Duration::from_secs(30);
-/// How long a browser may be silent before it is disconnected. A working browser answers every heartbeat.
+/// How long a browser may be silent before it is disconnected. A working browser answers every
+/// heartbeat.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 /// The read buffer is small, because browsers send only short messages.
 const READ_BUFFER_BYTES: usize = 4 * 1024;
 const MAX_FRAME_BYTES: usize = 8 * 1024;
-/// The limit on messages that are handled in a row, so that a browser that never stops sending cannot delay the heartbeats.
+/// The limit on messages that are handled in a row, so that a browser that never stops sending
+/// cannot delay the heartbeats.
 const MAX_BATCHED_MESSAGES: usize = 256;
 
 type Socket = WebSocketStream<TokioIo<Upgraded>>;
@@ -110,7 +112,8 @@ struct Connection<'a> {
 
 /// Serves one browser until it disconnects.
 ///
-/// The socket is opened before the limits per user and per console are checked, so that a refused browser can be told the reason.
+/// The socket is opened before the limits per user and per console are checked, so that a refused
+/// browser can be told the reason.
 pub(super) async fn serve(
     app: App,
     streams: Arc<Streams>,
@@ -195,7 +198,8 @@ impl<'a> Connection<'a> {
         }
     }
 
-    /// Drops the subscriptions and keeps only the socket, because saying goodbye to a slow browser can take long.
+    /// Drops the subscriptions and keeps only the socket, because saying goodbye to a slow browser
+    /// can take long.
     fn into_browser(self) -> Browser<'a> {
         self.browser
     }
@@ -221,7 +225,9 @@ impl<'a> Connection<'a> {
 
     /// Waits for the next event.
     ///
-    /// While a change is waiting to be sent, further changes are ignored, because the same update will include them. That update is due when its interval has passed and the browser has drawn the previous one.
+    /// While a change is waiting to be sent, further changes are ignored, because the same update
+    /// will include them. That update is due when its interval has passed and the browser has drawn
+    /// the previous one.
     async fn next_event(&mut self) -> Event {
         let has_unsent_change = self.changed_at.is_some();
         let update_due = self.flow.delay(self.update_interval.due());
@@ -239,7 +245,9 @@ impl<'a> Connection<'a> {
         }
     }
 
-    /// Applies the messages that have already arrived, and then sends the first content of new subscriptions. No view is computed earlier, because a later message may cancel its subscription.
+    /// Applies the messages that have already arrived, and then sends the first content of new
+    /// subscriptions. No view is computed earlier, because a later message may cancel its
+    /// subscription.
     async fn on_messages(&mut self, first: tungstenite::Message) -> Result<(), Disconnect> {
         self.apply(first).await?;
 
@@ -304,7 +312,9 @@ impl<'a> Connection<'a> {
         Ok(())
     }
 
-    /// Computes the updates of all subscriptions, schedules the next update, and sends them. The schedule depends on the time that the computation took, which must not include the time for sending.
+    /// Computes the updates of all subscriptions, schedules the next update, and sends them. The
+    /// schedule depends on the time that the computation took, which must not include the time for
+    /// sending.
     async fn on_update_due(&mut self) -> Result<(), Disconnect> {
         let started = Instant::now();
         let newest = revision_sum(self.app);
@@ -328,7 +338,8 @@ impl<'a> Connection<'a> {
         }
 
         if time_since(self.changed_at) > HEARTBEAT_INTERVAL {
-            // The last heartbeat has told the browser that its data is behind. Send the next one right after this update to correct that.
+            // The last heartbeat has told the browser that its data is behind. Send the next one
+            // right after this update to correct that.
             self.heartbeats.reset_immediately();
         }
 
@@ -337,7 +348,8 @@ impl<'a> Connection<'a> {
         self.send_updates(&updates).await
     }
 
-    /// Ends the connection if the user is signed out or the browser is silent. Otherwise sends a heartbeat, followed by fresh views if the policy has changed.
+    /// Ends the connection if the user is signed out or the browser is silent. Otherwise sends a
+    /// heartbeat, followed by fresh views if the policy has changed.
     async fn on_heartbeat_due(&mut self) -> Result<(), Disconnect> {
         if !self.app.authenticator.is_valid(self.principal) {
             return Err(Disconnect::Bye(CloseReason::SignedOut));
@@ -350,7 +362,8 @@ impl<'a> Connection<'a> {
         let heartbeat = heartbeat(self.app, &self.clusters, time_since(self.changed_at));
         self.browser.send(&heartbeat).await?;
 
-        // A new policy may hide what the browser shows, so this update bypasses the update interval and flow control.
+        // A new policy may hide what the browser shows, so this update bypasses the update interval
+        // and flow control.
         let policy_version = self.app.authorizer.change_count();
         if policy_version != self.policy_version {
             self.policy_version = policy_version;
@@ -398,7 +411,8 @@ impl<'a> Connection<'a> {
 
             let visible = self.app.visible(&cluster, self.principal);
 
-            // This future is boxed because it is large, and would otherwise take memory in every connection.
+            // This future is boxed because it is large, and would otherwise take memory in every
+            // connection.
             match Box::pin(past_content(visible, &view, at)).await {
                 Ok((revision, content)) => {
                     let view = SharedView::new(content, None);
@@ -474,7 +488,8 @@ impl Browser<'_> {
     }
 }
 
-/// Accepts a handshake. The codec is the first of [`Codec::ALL`] that the client offers as a subprotocol, or JSON.
+/// Accepts a handshake. The codec is the first of [`Codec::ALL`] that the client offers as a
+/// subprotocol, or JSON.
 pub(super) fn handshake(request: &Request) -> Result<(Codec, Response), tungstenite::Error> {
     let mut response = create_response_with_body(request, Body::empty)?;
     let offered = request.headers().get_all(SEC_WEBSOCKET_PROTOCOL).iter();
@@ -507,7 +522,8 @@ async fn open_socket(upgrade: OnUpgrade) -> Result<Socket, hyper::Error> {
     Ok(WebSocketStream::from_raw_socket(upgraded, Role::Server, Some(config)).await)
 }
 
-/// Sends a message in frames of at most [`MAX_FRAME_BYTES`], because a socket keeps a buffer as large as its longest frame. The socket is unusable if this future is cancelled.
+/// Sends a message in frames of at most [`MAX_FRAME_BYTES`], because a socket keeps a buffer as
+/// large as its longest frame. The socket is unusable if this future is cancelled.
 async fn send_in_frames(
     socket: &mut Socket,
     codec: Codec,
@@ -534,7 +550,8 @@ async fn send_in_frames(
     }
 }
 
-/// Returns the sum of the revision numbers of all clusters. The difference between two sums is the number of revisions in between.
+/// Returns the sum of the revision numbers of all clusters. The difference between two sums is the
+/// number of revisions in between.
 fn revision_sum(app: &App) -> u64 {
     app.clusters()
         .iter()
@@ -593,7 +610,8 @@ fn time_since(start: Option<Instant>) -> Duration {
     start.map(|start| start.elapsed()).unwrap_or_default()
 }
 
-/// Builds a heartbeat frame. `held_back` is the age of the oldest change that was not yet sent to the browser. No cluster is reported as fresher than that.
+/// Builds a heartbeat frame. `held_back` is the age of the oldest change that was not yet sent to
+/// the browser. No cluster is reported as fresher than that.
 fn heartbeat(app: &App, clusters: &[MirroredCluster], held_back: Duration) -> ServerFrame {
     let held_back_ms = u64::try_from(held_back.as_millis()).unwrap_or(u64::MAX);
     let heartbeats = clusters.iter().map(|cluster| {

@@ -1,21 +1,25 @@
-//! Holds back updates until the browser has drawn the previous ones, and limits their rate on a busy page. A browser
-//! therefore gets fewer and newer states, never a backlog.
+//! Holds back updates until the browser has drawn the previous ones, and limits their rate on a
+//! busy page. A browser therefore gets fewer and newer states, never a backlog.
 
 use tokio::time::{Duration, Instant};
 
-/// The flow control of one connection. It has no effect until the client first acknowledges that it has drawn frames.
+/// The flow control of one connection. It has no effect until the client first acknowledges that it
+/// has drawn frames.
 #[derive(Debug)]
 pub(super) struct FlowControl {
-    /// The start of the ticks, which all connections share. Busy pages are therefore updated at the same moments, and can share their deltas.
+    /// The start of the ticks, which all connections share. Busy pages are therefore updated at the
+    /// same moments, and can share their deltas.
     epoch: Instant,
     sent_frames: u64,
     drawn_frames: Option<u64>,
-    /// The time at which the page may again get [`Self::BURST_UPDATES`] updates without delay. Each update moves it one interval further.
+    /// The time at which the page may again get [`Self::BURST_UPDATES`] updates without delay. Each
+    /// update moves it one interval further.
     recovered_at: Instant,
 }
 
 impl FlowControl {
-    /// The time between updates of a page that changes constantly. It is long enough for a slow computer to draw each update.
+    /// The time between updates of a page that changes constantly. It is long enough for a slow
+    /// computer to draw each update.
     const SUSTAINED_INTERVAL: Duration = Duration::from_millis(400);
     /// A page that was quiet gets this many updates without delay.
     const BURST_UPDATES: u32 = 40;
@@ -39,12 +43,14 @@ impl FlowControl {
             return;
         }
 
-        // Round the time down to a shared tick, so that all busy pages become due at the same moments.
+        // Round the time down to a shared tick, so that all busy pages become due at the same
+        // moments.
         let past_tick =
             now.duration_since(self.epoch).as_nanos() % Self::SUSTAINED_INTERVAL.as_nanos();
         let tick = now - Duration::from_nanos(u64::try_from(past_tick).unwrap_or_default());
 
-        // New subscriptions are answered even if the burst is used up. The cap keeps those answers from delaying later updates further.
+        // New subscriptions are answered even if the burst is used up. The cap keeps those answers
+        // from delaying later updates further.
         let latest = tick + Self::SUSTAINED_INTERVAL * Self::BURST_UPDATES;
         self.recovered_at = latest.min(self.recovered_at.max(tick) + Self::SUSTAINED_INTERVAL);
         self.sent_frames += frames as u64;

@@ -1,4 +1,5 @@
-//! Finds the updates for the subscriptions of a browser. Each view is computed, compared and encoded once for all browsers.
+//! Finds the updates for the subscriptions of a browser. Each view is computed, compared and
+//! encoded once for all browsers.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, OnceLock, Weak};
@@ -21,7 +22,8 @@ use crate::access::Visibility;
 use crate::app::EventCursor;
 
 pub(super) trait ViewSource {
-    /// Returns the newest content of a view. Returns `None` if there is no such cluster, or if the view is the journal and is unchanged since the last call with this `cursor`.
+    /// Returns the newest content of a view. Returns `None` if there is no such cluster, or if the
+    /// view is the journal and is unchanged since the last call with this `cursor`.
     fn view(
         &self,
         cluster: &str,
@@ -34,7 +36,8 @@ pub(super) trait ViewSource {
         status.is_some()
     }
 
-    /// Returns a number that changes whenever the content of an uncached view may have changed, or `None` if the view has no such number.
+    /// Returns a number that changes whenever the content of an uncached view may have changed, or
+    /// `None` if the view has no such number.
     fn version(&self, _: &View) -> Option<u64> {
         None
     }
@@ -107,7 +110,8 @@ impl Subscriptions {
         }
     }
 
-    /// Decodes and applies a message of the browser. An error contains the ID of the refused subscription, unless the message could not be decoded.
+    /// Decodes and applies a message of the browser. An error contains the ID of the refused
+    /// subscription, unless the message could not be decoded.
     pub(super) fn receive(
         &mut self,
         message: &Message,
@@ -193,16 +197,19 @@ impl Subscriptions {
         past.collect()
     }
 
-    /// Marks all views of the past to be sent again, which is needed when the user's visibility has changed.
+    /// Marks all views of the past to be sent again, which is needed when the user's visibility has
+    /// changed.
     pub(super) fn repeat_past_views(&mut self) {
         self.subscriptions
             .values_mut()
             .for_each(|subscription| subscription.is_due = true);
     }
 
-    /// Resets all subscriptions, so that each gets a new snapshot. This is needed when the clusters have changed, because their revision numbers may have started again.
+    /// Resets all subscriptions, so that each gets a new snapshot. This is needed when the clusters
+    /// have changed, because their revision numbers may have started again.
     ///
-    /// Returns a refusal for each subscription whose cluster is gone. Such a subscription is kept, and continues if the cluster comes back.
+    /// Returns a refusal for each subscription whose cluster is gone. Such a subscription is kept,
+    /// and continues if the cluster comes back.
     pub(super) fn restart(&mut self, source: &impl ViewSource) -> Vec<(SubscriptionId, Refusal)> {
         let mut refusals = Vec::new();
         for (id, subscription) in &mut self.subscriptions {
@@ -240,7 +247,8 @@ impl Subscriptions {
 }
 
 impl Subscription {
-    /// Returns a snapshot the first time, and afterwards the delta to the content that was last sent. Returns `None` if nothing has changed, and for a view of the past.
+    /// Returns a snapshot the first time, and afterwards the delta to the content that was last
+    /// sent. Returns `None` if nothing has changed, and for a view of the past.
     fn update(&mut self, id: SubscriptionId, source: &impl ViewSource) -> Option<Update> {
         if self.at.is_some() {
             return None;
@@ -273,7 +281,8 @@ impl Subscription {
 }
 
 impl Update {
-    /// Encodes the update as a message. The message refers to the shared encoding of the content, so that this is not copied for each browser.
+    /// Encodes the update as a message. The message refers to the shared encoding of the content,
+    /// so that this is not copied for each browser.
     pub(super) fn encode(&self, codec: Codec) -> Result<impl Buf + use<>, EncodeError> {
         let (envelope, field) = match self {
             Self::Snapshot { id, revision, view } => (
@@ -299,7 +308,8 @@ pub(super) struct ViewCache {
     views: Mutex<HashMap<ViewKey, CachedView>>,
 }
 
-/// The key of a cached view: the instance number of its cluster, the visibility of its users, and the view.
+/// The key of a cached view: the instance number of its cluster, the visibility of its users, and
+/// the view.
 pub(super) type ViewKey = (u64, Arc<Visibility>, View);
 
 #[derive(Debug)]
@@ -310,10 +320,12 @@ struct CachedView {
 }
 
 impl ViewCache {
-    /// The capacity of the cache. A full cache is cleared, and its views are computed again on demand.
+    /// The capacity of the cache. A full cache is cleared, and its views are computed again on
+    /// demand.
     const MAX_VIEWS: usize = 1_024;
 
-    /// Returns the cached view if it is at the revision `id`, or was computed within `max_age`. Otherwise computes it with `content`, and caches it.
+    /// Returns the cached view if it is at the revision `id`, or was computed within `max_age`.
+    /// Otherwise computes it with `content`, and caches it.
     pub(super) fn get(
         &self,
         key: ViewKey,
@@ -328,7 +340,8 @@ impl ViewCache {
             return (cached.revision, cached.view.clone());
         }
 
-        // The content is computed without holding the lock, so that other connections do not have to wait.
+        // The content is computed without holding the lock, so that other connections do not have
+        // to wait.
         let content = content();
         let mut views = self.views.lock();
         if views.len() >= Self::MAX_VIEWS {
@@ -340,7 +353,8 @@ impl ViewCache {
             Some(cached) if cached.revision > id => {
                 return (id, SharedView::new(content, None));
             }
-            // The content is unchanged. Keep the same allocation, because `delta_since` compares pointers first.
+            // The content is unchanged. Keep the same allocation, because `delta_since` compares
+            // pointers first.
             Some(cached) if cached.view.content.value == content => {
                 cached.revision = id;
                 cached.created_at = now;
@@ -362,7 +376,8 @@ impl ViewCache {
     }
 }
 
-/// The content of a view. Its delta and its encodings are computed when the first browser needs them.
+/// The content of a view. Its delta and its encodings are computed when the first browser needs
+/// them.
 #[derive(Debug)]
 pub(super) struct SharedView {
     content: EncodedValue<Content>,
@@ -382,7 +397,8 @@ impl SharedView {
         })
     }
 
-    /// Returns the delta from the content that a browser has to this content, or `None` if nothing has changed.
+    /// Returns the delta from the content that a browser has to this content, or `None` if nothing
+    /// has changed.
     fn delta_since(self: &Arc<Self>, sent: &Arc<Self>) -> Option<Arc<EncodedValue<Delta>>> {
         if Arc::ptr_eq(self, sent) {
             return None;
@@ -394,7 +410,8 @@ impl SharedView {
                 .map(Arc::new)
         };
 
-        // Most browsers have the previous content, and share one delta. A browser that is further behind gets its own.
+        // Most browsers have the previous content, and share one delta. A browser that is further
+        // behind gets its own.
         let is_previous = std::ptr::eq(self.previous.as_ptr(), Arc::as_ptr(sent));
         if is_previous {
             self.delta.get_or_init(delta).clone()

@@ -1,11 +1,12 @@
-//! Decides how often a browser gets updates: immediately if little changes, less often with many changes, expensive updates or many
-//! browsers.
+//! Decides how often a browser gets updates: immediately if little changes, less often with many
+//! changes, expensive updates or many browsers.
 
 use tokio::time::{Duration, Instant};
 
 #[derive(Debug)]
 pub(super) struct UpdateInterval {
-    /// The start of the shared ticks. All connections have the same epoch, so that they update at the same moments.
+    /// The start of the shared ticks. All connections have the same epoch, so that they update at
+    /// the same moments.
     epoch: Instant,
     interval: Duration,
     due: Instant,
@@ -17,7 +18,8 @@ impl UpdateInterval {
     const MIN: Duration = Duration::from_millis(5);
     const MAX: Duration = Duration::from_millis(50);
     const PER_BROWSER: Duration = Duration::from_micros(100);
-    /// The longest interval, however many browsers there are. Ten updates a second still look smooth.
+    /// The longest interval, however many browsers there are. Ten updates a second still look
+    /// smooth.
     const MAX_WITH_MANY_BROWSERS: Duration = Duration::from_millis(100);
     /// The minimum interval, as a multiple of the time that the last update took.
     const COST_FACTOR: u32 = 10;
@@ -48,9 +50,11 @@ impl UpdateInterval {
         };
     }
 
-    /// Schedules the next update after one that took `cost` to compute and covered this many revisions.
+    /// Schedules the next update after one that took `cost` to compute and covered this many
+    /// revisions.
     ///
-    /// The interval doubles after a burst of revisions, and halves otherwise. It is then raised for an expensive update, and kept within the bounds for the number of browsers.
+    /// The interval doubles after a burst of revisions, and halves otherwise. It is then raised for
+    /// an expensive update, and kept within the bounds for the number of browsers.
     pub(super) fn record_update(
         &mut self,
         now: Instant,

@@ -44,7 +44,8 @@ impl ViewSource for UserViews<'_> {
         let mirrored = self.app.cluster(cluster)?;
         let visible = self.app.visible(&mirrored, self.principal);
 
-        // The revision is redacted lazily, because that takes time and the journal and the operations do not need it.
+        // The revision is redacted lazily, because that takes time and the journal and the
+        // operations do not need it.
         let revision = LazyCell::new(|| visible.revision());
 
         let cached = |newest: RevisionId, content: &dyn Fn() -> Content| {
@@ -96,7 +97,8 @@ impl ViewSource for UserViews<'_> {
     }
 }
 
-/// Returns the content of a view at a moment in the past. Views of problems work even for a moment that was not recorded, because their incidents are still known.
+/// Returns the content of a view at a moment in the past. Views of problems work even for a moment
+/// that was not recorded, because their incidents are still known.
 pub(super) async fn past_content(
     cluster: VisibleCluster,
     view: &View,

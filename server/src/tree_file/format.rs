@@ -12,7 +12,9 @@ use zooscope_protocol::cluster::files::Certainty;
 use zooscope_protocol::{AclEntry, Bytes, RevisionId, SessionId, Timestamp, ZnodePath, Zxid};
 
 pub(super) const FORMAT: &str = "zooscope.tree.1";
-/// The longest text that is written as a JSON string, after escaping. It is about the size of the largest data in base64. Escapes can make a text six times as long, and its line would then be too long for the reader.
+/// The longest text that is written as a JSON string, after escaping. It is about the size of the
+/// largest data in base64. Escapes can make a text six times as long, and its line would then be
+/// too long for the reader.
 const MAX_ESCAPED_TEXT_BYTES: usize = SetData::MAX_DATA / 3 * 4;
 const MAX_NAMED_PATHS: usize = 20;
 
@@ -29,7 +31,9 @@ pub struct Header {
     /// Whether the file has only selected subtrees below `path`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub partial: bool,
-    /// The last transaction, in an export from a data directory. An export from a running cluster has no single last transaction: the mirror shows all writes that were confirmed before the export began, and may show later ones.
+    /// The last transaction, in an export from a data directory. An export from a running cluster
+    /// has no single last transaction: the mirror shows all writes that were confirmed before the
+    /// export began, and may show later ones.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub zxid: Option<Zxid>,
     /// How certain the tree is at `zxid`. It is set whenever `zxid` is set.
@@ -50,7 +54,8 @@ pub struct ZnodeLine {
     pub(super) null: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub omitted: Option<Omission>,
-    /// Whether the data or the ACL is newer than the revision, or missing because the znode was deleted.
+    /// Whether the data or the ACL is newer than the revision, or missing because the znode was
+    /// deleted.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub changed: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -86,8 +91,9 @@ pub struct Trailer {
     /// The number of ephemeral znodes. The file lists them, but they are never imported.
     #[serde(default)]
     pub ephemerals: u64,
-    /// The persistent znodes that cannot be imported, because the file lacks their data or the password hashes of their ACLs. Their
-    /// descendants cannot be imported either, and may be missing.
+    /// The persistent znodes that cannot be imported, because the file lacks their data or the
+    /// password hashes of their ACLs. Their descendants cannot be imported either, and may be
+    /// missing.
     #[serde(default)]
     pub left_out: CountedPaths,
     /// The roots of the subtrees that the console leaves out of its mirror.
@@ -130,7 +136,8 @@ impl ZnodeLine {
         }
     }
 
-    /// Returns whether the line lacks the znode's data or a password hash of its ACL. Long data that is missing because the znode was deleted during the export does not count.
+    /// Returns whether the line lacks the znode's data or a password hash of its ACL. Long data
+    /// that is missing because the znode was deleted during the export does not count.
     fn is_incomplete(&self) -> bool {
         let mut acl = self.acl.iter().flatten();
         matches!(self.omitted, Some(Omission::Masked | Omission::Unreadable))

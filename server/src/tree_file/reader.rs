@@ -24,7 +24,8 @@ use super::{Entry, TreeFile};
 /// The maximum size of a file before it is decompressed.
 pub const MAX_FILE_BYTES: u64 = 256 * 1024 * 1024;
 const MAX_TEXT_BYTES: u64 = 2 * 1024 * 1024 * 1024;
-/// The maximum length of a line. It has room for the largest data that the console writes, encoded in base64.
+/// The maximum length of a line. It has room for the largest data that the console writes, encoded
+/// in base64.
 const MAX_LINE_BYTES: u64 = 24 * 1024 * 1024;
 const MAX_ZNODES: usize = 2_000_000;
 const MAX_MESSAGE_CHARS: usize = 200;
@@ -71,13 +72,15 @@ struct Lines<R> {
     number: u64,
 }
 
-/// A reader that fails after a number of bytes. `Read::take` would report a normal end of the file instead.
+/// A reader that fails after a number of bytes. `Read::take` would report a normal end of the file
+/// instead.
 struct Limited<R> {
     input: R,
     bytes_left: u64,
 }
 
-/// A reader that fails if a single znode is too long. The limit is needed because the JSON parser keeps a whole string in memory.
+/// A reader that fails if a single znode is too long. The limit is needed because the JSON parser
+/// keeps a whole string in memory.
 struct ZnodeLimit<'a, R> {
     text: R,
     znode_bytes: &'a Cell<u64>,
@@ -85,7 +88,8 @@ struct ZnodeLimit<'a, R> {
 
 /// Reads an export of this console or of another tool, with or without gzip. This call blocks.
 ///
-/// `reserve` is called with the bytes of memory that each znode needs, and returns whether that much is available.
+/// `reserve` is called with the bytes of memory that each znode needs, and returns whether that
+/// much is available.
 pub fn read(
     mut input: impl BufRead,
     reserve: &mut dyn FnMut(usize) -> bool,
@@ -103,7 +107,8 @@ pub fn read(
         bytes_left: MAX_TEXT_BYTES,
     };
 
-    // A single read may not return enough bytes to detect the format, because an upload can arrive in pieces of any size.
+    // A single read may not return enough bytes to detect the format, because an upload can arrive
+    // in pieces of any size.
     let mut start = Vec::new();
     let read = input.by_ref().take(FORMAT_BYTES).read_to_end(&mut start);
     read.map_err(at_start)?;
@@ -192,7 +197,8 @@ fn parse<T: DeserializeOwned>(line: &[u8]) -> Result<T, FileDefect> {
     })
 }
 
-/// Converts an error of the JSON parser. Its message is shortened, because it can quote any amount of the file. Its line number is removed, because the parser saw only a single line.
+/// Converts an error of the JSON parser. Its message is shortened, because it can quote any amount
+/// of the file. Its line number is removed, because the parser saw only a single line.
 fn invalid_json(error: &serde_json::Error) -> FileDefect {
     let message = error.to_string();
     let position = format!(" at line {} column {}", error.line(), error.column());
@@ -298,7 +304,8 @@ impl FileBuilder<'_> {
         }
     }
 
-    /// Checks that a znode fits into the tree read so far. Returns the additional bytes of memory that its ancestors need because of it.
+    /// Checks that a znode fits into the tree read so far. Returns the additional bytes of memory
+    /// that its ancestors need because of it.
     fn check_position(&self, path: &ZnodePath, is_top: bool) -> Result<usize, FileDefect> {
         Self::check_depth(path)?;
         if !path.is_within(&self.file.top) {
@@ -377,7 +384,8 @@ fn record(line: &ZnodeLine, data: Data, number: Zxid) -> Result<Record, FileDefe
     let counter = i32::try_from(line.children_created).map_err(|_| FileDefect::InvalidCounter)?;
     let stat = Stat {
         czxid: number,
-        // ZooKeeper counts both creations and deletions of children in `cversion`. Twice the counter yields the right `children_created()` as long as `num_children` is 0.
+        // ZooKeeper counts both creations and deletions of children in `cversion`. Twice the
+        // counter yields the right `children_created()` as long as `num_children` is 0.
         cversion: counter.wrapping_mul(2),
         ephemeral_owner: line.session.map_or(0, |session| session.0),
         ..Stat::default()
@@ -412,7 +420,8 @@ fn record(line: &ZnodeLine, data: Data, number: Zxid) -> Result<Record, FileDefe
             readable: false,
             ..empty
         },
-        // An unread znode has no known stat, so its number of children is unknown. A mirror stores a private znode in the same way.
+        // An unread znode has no known stat, so its number of children is unknown. A mirror stores
+        // a private znode in the same way.
         Data::Unread => Record {
             stat: Stat {
                 version: Stat::UNKNOWN_VERSION,
@@ -425,7 +434,8 @@ fn record(line: &ZnodeLine, data: Data, number: Zxid) -> Result<Record, FileDefe
 }
 
 impl ReadError {
-    /// Converts an error of the JSON parser. `znode_bytes` is the number of bytes that a [`ZnodeLimit`] has counted for the current znode.
+    /// Converts an error of the JSON parser. `znode_bytes` is the number of bytes that a
+    /// [`ZnodeLimit`] has counted for the current znode.
     fn of_json(error: serde_json::Error, znode_bytes: u64) -> Self {
         if znode_bytes > MAX_LINE_BYTES {
             let max_bytes = MAX_LINE_BYTES;

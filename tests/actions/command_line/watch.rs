@@ -1,4 +1,5 @@
-//! `zooscope watch`. Each test waits for the row of one change before it makes the next, so the mirror reads every version.
+//! `zooscope watch`. Each test waits for the row of one change before it makes the next, so the
+//! mirror reads every version.
 
 use std::fs::File;
 use std::process::{Command, Stdio};
@@ -117,7 +118,8 @@ async fn rows_explain_a_lock_and_a_value_without_a_console() {
     assert_eq!(time.replace(char::is_numeric, "0"), "00:00:00.000");
     assert!(rest.starts_with("deleted     /app/lock/"), "{handover}");
 
-    // If several ephemeral znodes are deleted in one transaction, their session seems to have ended. Here a multi deletes them, and the session continues.
+    // If several ephemeral znodes are deleted in one transaction, their session seems to have
+    // ended. Here a multi deletes them, and the session continues.
     put(&client, "/app/pair", b"").await;
     let ephemerals = ["/app/one", "/app/pair/other"];
     let mut multi = client.new_multi_writer();

@@ -1,4 +1,5 @@
-//! Measures how fast the console reads a data directory. A real server first writes the transaction log in it.
+//! Measures how fast the console reads a data directory. A real server first writes the transaction
+//! log in it.
 
 use std::error::Error;
 use std::fs::{self, File};
@@ -87,7 +88,8 @@ pub(super) async fn rows() -> Result<Vec<Row>, Box<dyn Error>> {
     ])
 }
 
-/// Lets the server write `rounds` rounds of transactions to its log, and then kills it, so that it writes no snapshot.
+/// Lets the server write `rounds` rounds of transactions to its log, and then kills it, so that it
+/// writes no snapshot.
 async fn write_log(zookeeper: &mut PrivateZooKeeper, rounds: usize) {
     let mut clients = Vec::new();
     for _ in 0..SESSIONS {
@@ -112,7 +114,8 @@ async fn write_log(zookeeper: &mut PrivateZooKeeper, rounds: usize) {
     zookeeper.kill9();
 }
 
-/// Writes one round: one turn at a lock, one item through a queue, two znodes that stay, and four new values.
+/// Writes one round: one turn at a lock, one item through a queue, two znodes that stay, and four
+/// new values.
 async fn write_round(client: &Client, round: usize) {
     let number = round % DIRECTORIES;
     let service = format!("/services/{number}");
@@ -142,7 +145,8 @@ async fn write_round(client: &Client, round: usize) {
     }
 }
 
-/// Runs a command with its output in the file `output`, and returns its cost. The command must print at least `min_lines` lines.
+/// Runs a command with its output in the file `output`, and returns its cost. The command must
+/// print at least `min_lines` lines.
 fn measure(mut command: Command, output: &Path, min_lines: usize) -> Result<Usage, Box<dyn Error>> {
     command.stdin(Stdio::null()).stdout(File::create(output)?);
 

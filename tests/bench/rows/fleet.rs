@@ -1,4 +1,5 @@
-//! Measures what the console costs on an ordinary day, beside a scaled-down production ZooKeeper, while no browser is open.
+//! Measures what the console costs on an ordinary day, beside a scaled-down production ZooKeeper,
+//! while no browser is open.
 
 use std::error::Error;
 use std::time::Duration;
@@ -87,7 +88,8 @@ pub(super) async fn rows() -> Result<Vec<Row>, Box<dyn Error>> {
     Ok(rows)
 }
 
-/// Measures a quiet period. It gets its own console, because a visiting session starts a search for hidden changes that would last through the other periods.
+/// Measures a quiet period. It gets its own console, because a visiting session starts a search for
+/// hidden changes that would last through the other periods.
 pub(super) async fn quiet() -> Result<Vec<Row>, Box<dyn Error>> {
     let measure = async |fleet: Fleet<'_>| fleet.measure_quiet().await;
     let costs = with_fleet(DEFAULT_VERSION, measure).await?;
@@ -98,7 +100,8 @@ pub(super) async fn quiet() -> Result<Vec<Row>, Box<dyn Error>> {
     ])
 }
 
-/// Measures the same with [`PREVIOUS_VERSION`], but for a shorter time. The recording is left out, because it needs three minutes and does not depend on the server.
+/// Measures the same with [`PREVIOUS_VERSION`], but for a shorter time. The recording is left out,
+/// because it needs three minutes and does not depend on the server.
 pub(super) async fn previous_version() -> Result<Vec<Row>, Box<dyn Error>> {
     let [idle, busy] = with_fleet(PREVIOUS_VERSION, async |fleet| {
         Ok(measure_idle_and_busy(fleet, fleet.span).await?.0)
@@ -111,7 +114,8 @@ pub(super) async fn previous_version() -> Result<Vec<Row>, Box<dyn Error>> {
     ])
 }
 
-/// Measures the cost of idle lock directories, which kazoo never deletes. The reference is the same console after a restart, when it has seen none of these locks in use.
+/// Measures the cost of idle lock directories, which kazoo never deletes. The reference is the same
+/// console after a restart, when it has seen none of these locks in use.
 pub(super) async fn left_over_locks() -> Result<Vec<Row>, Box<dyn Error>> {
     let count = env_count("ZOOSCOPE_BENCH_LOCKS", 70_000) as usize;
     let home = installed("zookeeper").join(DEFAULT_VERSION);
@@ -177,7 +181,8 @@ async fn measure_idle_and_busy(
     fleet: Fleet<'_>,
     busy_period: Duration,
 ) -> Result<([Costs; 2], Load), Box<dyn Error>> {
-    // The sessions are queried once in each minute, so a shorter period would get none of these queries, or too many.
+    // The sessions are queried once in each minute, so a shorter period would get none of these
+    // queries, or too many.
     let idle = fleet.measure_idle(fleet.span).await?;
     print_costs("idle", &idle);
 
@@ -186,7 +191,8 @@ async fn measure_idle_and_busy(
     Ok(([idle, busy], load))
 }
 
-/// Prints the costs of a period at once, because the rows are printed only after the last period, and not at all if a period fails.
+/// Prints the costs of a period at once, because the rows are printed only after the last period,
+/// and not at all if a period fails.
 fn print_costs(state: &str, costs: &Costs) {
     println!("{state}: {costs:.2?}");
 }

@@ -1,4 +1,5 @@
-//! Measures how soon a fault of a server is reported and cleared. The tests count rounds of queries instead of seconds, because a busy machine makes the rounds longer.
+//! Measures how soon a fault of a server is reported and cleared. The tests count rounds of queries
+//! instead of seconds, because a busy machine makes the rounds longer.
 
 use std::time::{Duration, Instant};
 

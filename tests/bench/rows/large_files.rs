@@ -25,7 +25,8 @@ const HEAP_MIB: u32 = 4_096;
 const MOMENTS: usize = 20;
 const SECOND: Duration = Duration::from_secs(1);
 
-/// A running `zooscope open` and the times of its start-up, each counted from the start of the process.
+/// A running `zooscope open` and the times of its start-up, each counted from the start of the
+/// process.
 struct Opened {
     console: Console,
     listening: Duration,
@@ -39,7 +40,8 @@ pub(super) async fn rows() -> Result<Vec<Row>, Box<dyn Error>> {
     let folder = directory(transactions).await?;
     let data = folder.join("data");
     let zookeeper = zookeeper_start(&data).await?;
-    // Measure the commands right after their reference, because the later steps can push the files out of the page cache.
+    // Measure the commands right after their reference, because the later steps can push the files
+    // out of the page cache.
     let commands = command_rows(&folder, zookeeper).await?;
 
     let opened = open(&data).await?;
@@ -75,7 +77,8 @@ pub(super) async fn rows() -> Result<Vec<Row>, Box<dyn Error>> {
     Ok(rows)
 }
 
-/// Returns a folder with a large data directory in `data`, and a list of some real holds in `holds`. A real server needs minutes to write it, so later runs reuse it.
+/// Returns a folder with a large data directory in `data`, and a list of some real holds in
+/// `holds`. A real server needs minutes to write it, so later runs reuse it.
 async fn directory(transactions: usize) -> Result<PathBuf, Box<dyn Error>> {
     let tests = Path::new(env!("CARGO_MANIFEST_DIR"));
     let folder = tests.join(format!(
@@ -119,9 +122,11 @@ async fn directory(transactions: usize) -> Result<PathBuf, Box<dyn Error>> {
     Ok(folder)
 }
 
-/// Measures how long ZooKeeper takes to start on the directory. All files are read first, so that every program finds them in the page cache.
+/// Measures how long ZooKeeper takes to start on the directory. All files are read first, so that
+/// every program finds them in the page cache.
 async fn zookeeper_start(data: &Path) -> Result<Duration, Box<dyn Error>> {
-    // The server adds a snapshot to its directory, so it runs on a temporary folder with links to the files.
+    // The server adds a snapshot to its directory, so it runs on a temporary folder with links to
+    // the files.
     let copy = tempfile::tempdir()?;
     let links = copy.path().join("version-2");
     fs::create_dir(&links)?;

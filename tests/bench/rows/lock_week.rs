@@ -1,4 +1,5 @@
-//! Measures the timeline of a lock that was busy for a week. No server can log a week in minutes, so this module writes the transaction log itself, in ZooKeeper's format.
+//! Measures the timeline of a lock that was busy for a week. No server can log a week in minutes,
+//! so this module writes the transaction log itself, in ZooKeeper's format.
 
 use std::error::Error;
 use std::fs::File;
@@ -61,7 +62,8 @@ pub(super) async fn rows() -> Result<Vec<Row>, Box<dyn Error>> {
     Ok(vec![duration_row(name, week, minutes, 3.0, millis)])
 }
 
-/// Requests the timeline of the lock several times. Returns the median response time, and the number of acquisitions in the timeline.
+/// Requests the timeline of the lock several times. Returns the median response time, and the
+/// number of acquisitions in the timeline.
 async fn time_timeline(console: &Console, to: Timestamp, length_ms: i64) -> (Duration, u64) {
     let from = Timestamp(to.0 - length_ms);
     let url = format!("/clusters/{FILES_CLUSTER}/history/lock?path={LOCK}&from={from}&to={to}");
@@ -78,7 +80,8 @@ async fn time_timeline(console: &Console, to: Timestamp, length_ms: i64) -> (Dur
     answers[ROUNDS / 2]
 }
 
-/// Writes a log in which kazoo clients take `turns` turns. Each client queues in the middle of the previous client's hold. Returns the time of the last transaction.
+/// Writes a log in which kazoo clients take `turns` turns. Each client queues in the middle of the
+/// previous client's hold. Returns the time of the last transaction.
 fn write_week(path: &Path, turns: i64) -> io::Result<Timestamp> {
     let start = clock::now().0 - WEEK_MS;
     let time = |half_turns: i64| start + 1_000 + (WEEK_MS - 2_000) * half_turns / (2 * turns + 1);

@@ -30,7 +30,8 @@ pub(super) async fn rows() -> Result<Vec<Row>, Box<dyn Error>> {
     };
     let seeded = SeededZooKeeper::start(size, HEAP_MIB).await?;
 
-    // The lock is inside the large subtree, so leaving out the whole subtree would also lose the lock.
+    // The lock is inside the large subtree, so leaving out the whole subtree would also lose the
+    // lock.
     let lock = format!("{ROOT}/billing");
     let clients = [seeded.client().await, seeded.client().await];
     zookeeper::put(&clients[0], &lock, b"").await;

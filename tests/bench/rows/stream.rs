@@ -59,7 +59,8 @@ pub(super) async fn recorder() -> Result<Vec<Row>, Box<dyn Error>> {
             .await
     });
 
-    // The sampling period is not a multiple of the load's interval, so that the samples fall into all phases of the load.
+    // The sampling period is not a multiple of the load's interval, so that the samples fall into
+    // all phases of the load.
     let period = Duration::from_millis(23);
     let changes = (measurement_time().as_millis() / period.as_millis() / 8) as usize * 2;
     let mut medians = [Vec::new(), Vec::new()];

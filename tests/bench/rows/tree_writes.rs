@@ -13,7 +13,8 @@ use super::tree::{BYTES_PER_ZNODE, SCAN_TIMEOUT, SCANS, duration_row};
 use super::{format_count, format_seconds, znode_count};
 use crate::table::Row;
 
-/// The number of directories. With 812 children each and one parent, the tree has exactly 100,000 znodes, which is the limit of an undo.
+/// The number of directories. With 812 children each and one parent, the tree has exactly 100,000
+/// znodes, which is the limit of an undo.
 const DIRECTORIES: usize = 123;
 const MIRROR_COSTS: &str = "The mirror reads each new znode on the same two cores, and a job waits for it. The reference does neither.";
 const COPY_COSTS: &str = "Later 3.5, as for an import. A copy also reads each source again before its batch, and runs gave 3.2 to 3.7.";

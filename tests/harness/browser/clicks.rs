@@ -1,7 +1,8 @@
 //! Clicks that reach their element, also on a page that changes.
 //!
-//! WebDriver looks up the position of an element, and clicks there some milliseconds later. By then a list may have got a new row or
-//! another row height, and chromedriver still reports success. So the page discards a click that misses, and the harness repeats it.
+//! WebDriver looks up the position of an element, and clicks there some milliseconds later. By then
+//! a list may have got a new row or another row height, and chromedriver still reports success. So
+//! the page discards a click that misses, and the harness repeats it.
 
 use std::error::Error;
 
@@ -10,7 +11,9 @@ use serde_json::json;
 
 use super::Browser;
 
-/// A script that discards the next click if it misses the element given as the argument. Two cases don't count as a miss: the press itself removes the element, or a label passes the click on to its input.
+/// A script that discards the next click if it misses the element given as the argument. Two cases
+/// don't count as a miss: the press itself removes the element, or a label passes the click on to
+/// its input.
 const START_GUARD: &str = "
     const element = arguments[0];
     const guard = (window.clickGuard = {listeners: new AbortController(), missed: false});
@@ -30,7 +33,8 @@ const START_GUARD: &str = "
         addEventListener(type, check, {capture: true, signal: guard.listeners.signal});
     }";
 
-/// A script that removes the guard, and returns whether the click has missed. If the click has loaded a new page, that page has no guard, and the click counts as a hit.
+/// A script that removes the guard, and returns whether the click has missed. If the click has
+/// loaded a new page, that page has no guard, and the click counts as a hit.
 const END_GUARD: &str = "
     window.clickGuard?.listeners.abort();
     return window.clickGuard?.missed === true;";
@@ -50,7 +54,8 @@ impl Browser {
         .await;
     }
 
-    /// Opens a folder of the tree without the mouse, because the tree stops updating its rows while the pointer is over them.
+    /// Opens a folder of the tree without the mouse, because the tree stops updating its rows while
+    /// the pointer is over them.
     pub async fn expand_folder(&self, path: &str) {
         let row = format!("[data-testid=tree-row][data-path={path:?}]");
         let script = format!(
@@ -72,7 +77,8 @@ impl Browser {
             .await?;
         let clicked = element.click().await;
 
-        // The script fails if a new page is loading. Only a click that hit its element can have caused that.
+        // The script fails if a new page is loading. Only a click that hit its element can have
+        // caused that.
         let missed = self.client.execute(END_GUARD, Vec::new()).await;
         if missed.is_ok_and(|missed| missed == true) {
             return Err("the element has moved away from the pointer".into());

@@ -5,7 +5,8 @@ use serde_json::json;
 use super::Browser;
 use crate::wait::env_count;
 
-/// Delays half of all animation frames, responses and stream events by up to `max` milliseconds. Frames and events keep their order.
+/// Delays half of all animation frames, responses and stream events by up to `max` milliseconds.
+/// Frames and events keep their order.
 const DELAY_PAGE: &str = "max => {
     const pause = () => new Promise(resolve => setTimeout(resolve, Math.max(0, Math.random() * 2 - 1) * max));
 
@@ -51,7 +52,8 @@ const DELAY_PAGE: &str = "max => {
 }";
 
 impl Browser {
-    /// Installs the random delays in the pages. Does nothing unless `ZOOSCOPE_PAGE_DELAY_MS` is set.
+    /// Installs the random delays in the pages. Does nothing unless `ZOOSCOPE_PAGE_DELAY_MS` is
+    /// set.
     pub(super) async fn delay_pages(&self) {
         let max_ms = env_count("ZOOSCOPE_PAGE_DELAY_MS", 0);
         if max_ms > 0 {

@@ -5,7 +5,8 @@ use serde_json::{Value, json};
 use super::{Browser, ConsoleLine};
 use crate::HTTP;
 
-/// A script that records violations of the content security policy. It runs before the scripts of every page.
+/// A script that records violations of the content security policy. It runs before the scripts of
+/// every page.
 const RECORD_CSP_VIOLATIONS: &str = "
     window.cspViolations = [];
     document.addEventListener('securitypolicyviolation', event => window.cspViolations.push(
@@ -24,7 +25,8 @@ const READ_STORAGE: &str = "
     })().then(done, error => done(`failed: ${error}`));";
 
 impl Browser {
-    /// Starts recording violations of the content security policy. Call it before the page is opened.
+    /// Starts recording violations of the content security policy. Call it before the page is
+    /// opened.
     pub async fn record_csp_violations(&self) {
         let source = json!({"source": RECORD_CSP_VIOLATIONS});
         self.devtools("Page.addScriptToEvaluateOnNewDocument", source)
@@ -36,7 +38,8 @@ impl Browser {
         self.script_as("return window.cspViolations").await
     }
 
-    /// Makes all requests fail whose URL matches one of the patterns, in which `*` is a wildcard. Replaces earlier patterns.
+    /// Makes all requests fail whose URL matches one of the patterns, in which `*` is a wildcard.
+    /// Replaces earlier patterns.
     pub async fn block_requests(&self, patterns: &[&str]) {
         self.devtools("Network.enable", json!({})).await;
         self.devtools("Network.setBlockedURLs", json!({"urls": patterns}))
@@ -78,7 +81,8 @@ impl Browser {
         .await
     }
 
-    /// Returns the new lines of one of the browser's logs. The log `browser` is the JavaScript console, and `performance` has the network events.
+    /// Returns the new lines of one of the browser's logs. The log `browser` is the JavaScript
+    /// console, and `performance` has the network events.
     pub(super) async fn log_lines(&self, log: &str) -> Vec<ConsoleLine> {
         serde_json::from_value(self.post("se/log", &json!({"type": log})).await).expect("log lines")
     }

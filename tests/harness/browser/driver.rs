@@ -29,7 +29,8 @@ impl Driver {
         let chromium = find_program(
             "ZOOSCOPE_CHROMIUM",
             &[
-                // Prefer the headless shell. It has no user interface, and starts in a ninth of the time.
+                // Prefer the headless shell. It has no user interface, and starts in a ninth of the
+                // time.
                 "chromium-headless-shell",
                 "chromium",
                 "chromium-browser",
@@ -58,7 +59,8 @@ impl Driver {
             .env_remove("XDG_DATA_HOME")
             .env("TMPDIR", directory.path());
 
-        // chromedriver picks a port that is free for IPv6, and exits if another test uses the same port for IPv4. So try up to three times.
+        // chromedriver picks a port that is free for IPv6, and exits if another test uses the same
+        // port for IPv4. So try up to three times.
         for _ in 0..3 {
             let mut child =
                 Child::spawn_in(&mut command, directory.path()).expect("chromedriver starts");

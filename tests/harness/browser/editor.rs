@@ -27,7 +27,8 @@ impl Browser {
             .await;
     }
 
-    /// Waits until the editor accepts text, selects all of it, and pastes `text`. The editor keeps the focus.
+    /// Waits until the editor accepts text, selects all of it, and pastes `text`. The editor keeps
+    /// the focus.
     pub async fn replace_editor_text(&self, id: &str, text: &str) {
         let content = format!("{}?.shadowRoot?.querySelector('.cm-content')", host(id));
         let focus = format!(
@@ -66,7 +67,8 @@ impl Browser {
         pressed.expect("the browser accepts keys");
     }
 
-    /// Types like an input method editor: shows each of the `steps` in turn as the unfinished text, and then commits `text`.
+    /// Types like an input method editor: shows each of the `steps` in turn as the unfinished text,
+    /// and then commits `text`.
     pub async fn compose(&self, steps: &[&str], text: &str) {
         for step in steps {
             let end = step.encode_utf16().count();

@@ -13,12 +13,14 @@ pub struct Frames {
     pub median: f64,
     pub longest: f64,
     pub over_50_ms: usize,
-    /// The number of the page's tasks that took over 50 ms. If a frame is late without such a task, the browser was waiting for a processor.
+    /// The number of the page's tasks that took over 50 ms. If a frame is late without such a task,
+    /// the browser was waiting for a processor.
     pub long_tasks: usize,
 }
 
 impl Browser {
-    /// Measures the times between frames for `span`, and runs a JavaScript statement before each frame.
+    /// Measures the times between frames for `span`, and runs a JavaScript statement before each
+    /// frame.
     pub async fn measure_frames(&self, span: Duration, statement: &str) -> Frames {
         // A script may run for 30 seconds only, so the result is fetched later.
         let script = format!(
@@ -51,8 +53,8 @@ impl Browser {
         }
     }
 
-    /// The share of `span` in which the page's main thread runs tasks. Time in which it waits for a processor does
-    /// not count.
+    /// The share of `span` in which the page's main thread runs tasks. Time in which it waits for a
+    /// processor does not count.
     pub async fn main_thread_share(&self, span: Duration) -> f64 {
         let task_seconds = async || {
             let reply = self.devtools("Performance.getMetrics", json!({})).await;
@@ -82,7 +84,8 @@ impl Browser {
             .await;
     }
 
-    /// Limits the bandwidth that all requests share, in each direction, and delays each response by `latency`.
+    /// Limits the bandwidth that all requests share, in each direction, and delays each response by
+    /// `latency`.
     pub async fn throttle_network(&self, bits_per_second: u64, latency: Duration) {
         let conditions = json!({
             "offline": false,
@@ -120,7 +123,8 @@ impl Browser {
         self.time_from_start("const start = 0", expression).await
     }
 
-    /// Returns the milliseconds from `start` until an expression is true. The script `setup` must define the variable `start`.
+    /// Returns the milliseconds from `start` until an expression is true. The script `setup` must
+    /// define the variable `start`.
     async fn time_from_start(&self, setup: &str, expression: &str) -> f64 {
         let poll = format!(
             "({expression}) ? done(performance.now() - start) : requestAnimationFrame(poll)"

@@ -11,10 +11,12 @@ use crate::requirements::{binary, is_root};
 use crate::reverse_proxy::base_path;
 use crate::wait::wait_for_output;
 
-/// How long a console may take to listen. The time is long, because the demo starts a ZooKeeper first.
+/// How long a console may take to listen. The time is long, because the demo starts a ZooKeeper
+/// first.
 const START_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// The script that runs the console in the sandbox. It first copies the program into the folder, because `nobody` may have no access to the build folder.
+/// The script that runs the console in the sandbox. It first copies the program into the folder,
+/// because `nobody` may have no access to the build folder.
 const SANDBOX_SCRIPT: &str = r#"
 folder=$1; program=$2; shift 2
 mount --bind "$folder" "$folder" && touch "$folder/zooscope" && mount --bind "$program" "$folder/zooscope" \
@@ -70,7 +72,8 @@ pub(super) async fn spawn(
     }
     let opens_files = arguments.first().is_some_and(|name| name == "open");
     if opens_files {
-        // A killed console cannot remove its temporary folder, so put that inside the directory that the harness removes.
+        // A killed console cannot remove its temporary folder, so put that inside the directory
+        // that the harness removes.
         command.env("TMPDIR", directory);
     } else {
         command.arg("--data-dir").arg(directory.join("data"));
@@ -144,7 +147,8 @@ pub fn cpu_time(pid: u32) -> Option<Duration> {
     const TICKS_PER_SECOND: f64 = 100.0;
 
     let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
-    // Skip the process name in parentheses, which may contain spaces. The user and system times are fields 14 and 15 in proc(5).
+    // Skip the process name in parentheses, which may contain spaces. The user and system times are
+    // fields 14 and 15 in proc(5).
     let mut fields = stat.rsplit_once(')')?.1.split_whitespace().skip(11);
     let ticks = fields.next()?.parse::<f64>().ok()? + fields.next()?.parse::<f64>().ok()?;
     Some(Duration::from_secs_f64(ticks / TICKS_PER_SECOND))

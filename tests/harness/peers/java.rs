@@ -11,7 +11,9 @@ use crate::requirements::{
     INSTALL_HINT, MissingRequirement, find_program, installed, package_file,
 };
 
-/// The name of a hosts file beside the compiled classes. Curator writes the address of its host into its znodes, and the console would look up the name of that address unless it is a loopback address.
+/// The name of a hosts file beside the compiled classes. Curator writes the address of its host
+/// into its znodes, and the console would look up the name of that address unless it is a loopback
+/// address.
 const HOSTS_FILE: &str = "hosts";
 
 /// Runs the class `main`, compiled from these folders of `peers/`.
@@ -54,8 +56,8 @@ fn find_java_tool(name: &str, variable: &str) -> Result<PathBuf, MissingRequirem
     }
 }
 
-/// Returns the directory of the compiled classes. Its name contains a hash of the sources, and it is moved into place
-/// when complete, because several tests may compile at the same time.
+/// Returns the directory of the compiled classes. Its name contains a hash of the sources, and it
+/// is moved into place when complete, because several tests may compile at the same time.
 fn compile_classes(javac: &Path, folders: &[&str], libraries: &OsString) -> io::Result<PathBuf> {
     let mut sources = Vec::new();
     for folder in folders {
@@ -128,7 +130,8 @@ pub(super) fn maven_class_path(pom: &str) -> Result<OsString, MissingRequirement
     let entries = fs::read_dir(&jars)
         .map_err(|_| MissingRequirement::new(jars.display().to_string(), INSTALL_HINT))?;
 
-    // List each jar instead of using a wildcard, so that another version changes the hash of the compiled classes.
+    // List each jar instead of using a wildcard, so that another version changes the hash of the
+    // compiled classes.
     let mut jars: Vec<PathBuf> = entries.flatten().map(|entry| entry.path()).collect();
     jars.sort();
     Ok(std::env::join_paths(jars).expect("paths without a colon"))

@@ -1,4 +1,5 @@
-//! Measures pages of the frontend under two loads: 200 locks that change hands with 1,000 changes a second, and one lock that changes hands 100 times a second.
+//! Measures pages of the frontend under two loads: 200 locks that change hands with 1,000 changes a
+//! second, and one lock that changes hands 100 times a second.
 
 use std::time::{Duration, Instant};
 
@@ -15,7 +16,8 @@ pub(super) const WARM_UP: Duration = Duration::from_secs(5);
 const SLOWDOWN: u32 = 6;
 const LOCK_ROW: &str = "[data-testid=lock-row]";
 
-/// A script that records, for each frame, the oldest holder in the list and the time at which the next frame replaced it.
+/// A script that records, for each frame, the oldest holder in the list and the time at which the
+/// next frame replaced it.
 const RECORD_HOLDERS: &str = "
     window.holders = [];
     const record = () => {
@@ -38,7 +40,8 @@ pub struct BusyPages {
     pub frames: Frames,
     /// The memory of the list's page in bytes, before and after its frames were measured.
     pub heap: (u64, u64),
-    /// The longest time for which the list showed a former holder, with a processor that is six times slower.
+    /// The longest time for which the list showed a former holder, with a processor that is six
+    /// times slower.
     pub throttled_lag: Duration,
 }
 
@@ -56,7 +59,8 @@ pub struct BusyTreePage {
     pub share: f64,
 }
 
-/// Measures the tree page while it shows the locks, the contenders of the first lock, and the events of all locks.
+/// Measures the tree page while it shows the locks, the contenders of the first lock, and the
+/// events of all locks.
 pub async fn measure_tree(connect: &str, console: &Console, span: Duration) -> BusyTreePage {
     const NEWEST_EVENT: &str = "[data-testid=event-row] .c-when";
 
@@ -73,7 +77,8 @@ pub async fn measure_tree(connect: &str, console: &Console, span: Duration) -> B
         tokio::time::sleep(WARM_UP).await;
         let share = browser.main_thread_share(span).await;
 
-        // Check that the list of events is moving, because a list that stands still would cost nothing.
+        // Check that the list of events is moving, because a list that stands still would cost
+        // nothing.
         let newest = browser.text(NEWEST_EVENT).await;
         browser
             .wait_until_text(NEWEST_EVENT, "a newer event", |time| time != newest)
@@ -95,7 +100,9 @@ pub async fn measure_tree(connect: &str, console: &Console, span: Duration) -> B
     }
 }
 
-/// Measures the page of one busy lock. The lock is busy for `span` before the page opens, so that the timeline is full. The page is then measured for `span`, both with single turns and with sums, and the higher share of the main thread counts.
+/// Measures the page of one busy lock. The lock is busy for `span` before the page opens, so that
+/// the timeline is full. The page is then measured for `span`, both with single turns and with
+/// sums, and the higher share of the main thread counts.
 pub async fn measure_lock(connect: &str, console: &Console, span: Duration) -> BusyLockPage {
     const CHANGES_PER_SECOND: usize = 200;
 
@@ -129,7 +136,8 @@ pub async fn measure_lock(connect: &str, console: &Console, span: Duration) -> B
     }
 }
 
-/// Measures the pages that show many busy locks. Frames and memory are measured for `span`, everything else for a quarter of it.
+/// Measures the pages that show many busy locks. Frames and memory are measured for `span`,
+/// everything else for a quarter of it.
 pub async fn measure(connect: &str, console: &Console, span: Duration) -> BusyPages {
     let mut locks = ContendedLocks::create_named(connect, LOCKS).await;
     let committed = CommitTimes::default();
@@ -168,7 +176,8 @@ async fn visit_pages(
     let frames = browser.measure_frames(span, "").await;
     let heap_after = browser.heap_bytes().await;
 
-    // Calculate the rate before throttling starts, because throttling keeps a processor busy. A handover is two changes.
+    // Calculate the rate before throttling starts, because throttling keeps a processor busy. A
+    // handover is two changes.
     let changes = 2 * committed.lock().len();
     let changes_per_second = changes as f64 / start.elapsed().as_secs_f64();
 

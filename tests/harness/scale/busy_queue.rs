@@ -1,4 +1,5 @@
-//! Measures the recording and the page of one queue, while 20 consumers claim and finish 100 items a second.
+//! Measures the recording and the page of one queue, while 20 consumers claim and finish 100 items
+//! a second.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -20,7 +21,8 @@ use crate::zookeeper::{self, EPHEMERAL, PERSISTENT_SEQUENTIAL};
 const QUEUE: &str = "/busy/jobs";
 const CONSUMERS: u32 = 20;
 const ITEM_INTERVAL: Duration = Duration::from_millis(10);
-/// The most items that are looked up in the recording. One request returns at most 10,000 items, and newer items keep leaving the queue meanwhile.
+/// The most items that are looked up in the recording. One request returns at most 10,000 items,
+/// and newer items keep leaving the queue meanwhile.
 const MAX_COMPARED: usize = 8_000;
 
 #[derive(Debug, Clone, Copy)]
@@ -45,7 +47,8 @@ struct FinishedItem {
     consumer: String,
 }
 
-/// Measures a busy queue. The queue is busy for `span` before its page opens, so that the timeline is full. The page is then measured for `span`.
+/// Measures a busy queue. The queue is busy for `span` before its page opens, so that the timeline
+/// is full. The page is then measured for `span`.
 pub async fn measure(connect: &str, console: &Console, span: Duration) -> BusyQueue {
     let producer = seeded_zookeeper::client(connect).await;
     for part in ["entries", "taken"] {
@@ -66,7 +69,8 @@ pub async fn measure(connect: &str, console: &Console, span: Duration) -> BusyQu
     queue
 }
 
-/// Writes the znodes of kazoo's `LockingQueue`. Each item is assigned to one consumer: competing for it would mostly measure ZooKeeper.
+/// Writes the znodes of kazoo's `LockingQueue`. Each item is assigned to one consumer: competing
+/// for it would mostly measure ZooKeeper.
 async fn run_consumer(
     connect: &str,
     producer: &Client,
@@ -159,7 +163,8 @@ async fn cores_during(console: &Console, span: Duration) -> f64 {
     (cpu_time() - before).div_duration_f64(span)
 }
 
-/// Counts how many of the finished items the recording has. The load must still be running, because a later item is what shows that the recorder has caught up.
+/// Counts how many of the finished items the recording has. The load must still be running, because
+/// a later item is what shows that the recorder has caught up.
 async fn count_recorded(console: &Console, finished: &[FinishedItem]) -> usize {
     let url = |limit: u32| format!("/clusters/{CLUSTER}/history/items?path={QUEUE}&limit={limit}");
     let now = crate::clock::now();

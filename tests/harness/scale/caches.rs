@@ -15,7 +15,9 @@ pub struct CacheTiming {
     pub znodes: usize,
 }
 
-/// The largest tree for CuratorCache. Curator 5.1 to 5.5 never finishes loading a larger one, because it counts znodes in a `Phaser`, which is limited to 65,535 (CURATOR-690). `ZOOSCOPE_PEERS_CLASSPATH` may name such a version.
+/// The largest tree for CuratorCache. Curator 5.1 to 5.5 never finishes loading a larger one,
+/// because it counts znodes in a `Phaser`, which is limited to 65,535 (CURATOR-690).
+/// `ZOOSCOPE_PEERS_CLASSPATH` may name such a version.
 pub const CURATOR_MAX_ZNODES: usize = 60_000;
 
 pub async fn time_curator_cache(
@@ -38,7 +40,8 @@ pub async fn time_kazoo_cache(
     Ok(run_cache(command).await)
 }
 
-/// Runs a program that fills a cache, and parses its output: the milliseconds and the number of znodes.
+/// Runs a program that fills a cache, and parses its output: the milliseconds and the number of
+/// znodes.
 async fn run_cache(mut command: Command) -> CacheTiming {
     command
         .stdin(Stdio::null())

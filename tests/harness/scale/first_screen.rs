@@ -1,4 +1,5 @@
-//! Measures the time until the overview appears over a slow line, in a browser that has never seen the console.
+//! Measures the time until the overview appears over a slow line, in a browser that has never seen
+//! the console.
 
 use std::time::Duration;
 
@@ -15,7 +16,8 @@ pub const LATENCY: Duration = Duration::from_millis(40);
 
 #[derive(Debug, Clone, Copy)]
 pub struct FirstScreen {
-    /// The time from the start of the navigation until the overview shows the number of locks. Only the stream delivers that number.
+    /// The time from the start of the navigation until the overview shows the number of locks. Only
+    /// the stream delivers that number.
     pub shown: Duration,
     /// The compressed size of the scripts, styles, fonts and WebAssembly that had arrived by then.
     pub bytes: u64,
@@ -34,7 +36,8 @@ struct Asset {
     encoded_body_size: u64,
 }
 
-/// Measures the first screen. Panics if a file came from the cache, or if the files arrived faster than the throttled line allows.
+/// Measures the first screen. Panics if a file came from the cache, or if the files arrived faster
+/// than the throttled line allows.
 pub async fn measure(console: &Console, locks: usize) -> FirstScreen {
     let browser = Browser::start().await;
     browser.throttle_network(BITS_PER_SECOND, LATENCY).await;
@@ -100,7 +103,8 @@ fn assert_cache_was_cold(assets: &[Asset]) {
     );
 }
 
-/// Asserts that the line was really throttled. The time of the plain download is the real evidence, because the first screen could also be late on a slow processor.
+/// Asserts that the line was really throttled. The time of the plain download is the real evidence,
+/// because the first screen could also be late on a slow processor.
 fn assert_line_was_slow(first_screen: FirstScreen) {
     let shortest =
         Duration::from_secs_f64(first_screen.bytes as f64 * 8.0 / BITS_PER_SECOND as f64);

@@ -85,7 +85,8 @@ impl Fleet<'_> {
         self.measure(period).await
     }
 
-    /// Measures a quiet period, in which only one short session comes and goes every ten seconds, like that of a health check.
+    /// Measures a quiet period, in which only one short session comes and goes every ten seconds,
+    /// like that of a health check.
     pub async fn measure_quiet(self) -> Result<Costs, Box<dyn Error>> {
         let visits = async {
             loop {
@@ -129,11 +130,13 @@ impl Fleet<'_> {
         Ok(())
     }
 
-    /// Starts the load, and measures a busy period. The load keeps running until the returned value is dropped.
+    /// Starts the load, and measures a busy period. The load keeps running until the returned value
+    /// is dropped.
     pub async fn measure_busy(self, period: Duration) -> Result<(Costs, Load), Box<dyn Error>> {
         let load = Load::start(self.server);
 
-        // Wait until SQLite's write-ahead logs have reached their full size, so that their growth is not measured.
+        // Wait until SQLite's write-ahead logs have reached their full size, so that their growth
+        // is not measured.
         sleep(self.span / 2).await;
         let costs = self.measure_under_load(&load, period).await?;
         Ok((costs, load))
@@ -145,7 +148,8 @@ impl Fleet<'_> {
         self.measure_under_load(load, self.span).await
     }
 
-    /// Picks `count` holds from the whole time of the load, and requests the past state in the middle of each, the newest first.
+    /// Picks `count` holds from the whole time of the load, and requests the past state in the
+    /// middle of each, the newest first.
     pub async fn rewind(self, load: &Load, count: usize) -> RewindResult {
         let locks = format!("/clusters/{CLUSTER}/locks");
         let holds = load.holds();

@@ -1,4 +1,5 @@
-//! Measures how long a change takes to arrive in a frame of the stream, and how long to arrive as the event of a plain persistent watch.
+//! Measures how long a change takes to arrive in a frame of the stream, and how long to arrive as
+//! the event of a plain persistent watch.
 
 use std::time::{Duration, Instant};
 
@@ -67,7 +68,8 @@ pub async fn measure(
 
     let (frame_sender, mut frames) = mpsc::channel(16);
     let stream_task = tokio::spawn(async move {
-        // The first contender always holds. The number of members shows which change a frame contains.
+        // The first contender always holds. The number of members shows which change a frame
+        // contains.
         let mut shown = 1;
         loop {
             stream.next().await;

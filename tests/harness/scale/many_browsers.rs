@@ -40,7 +40,8 @@ pub struct BrowserLoad {
     pub bytes_per_browser: Option<u64>,
     /// The time from ZooKeeper's reply to a change until a browser shows the new holder.
     pub lag: Quantiles,
-    /// Time after the last change until all browsers were correct. `None` if some were not within [`SETTLE_TIME`].
+    /// Time after the last change until all browsers were correct. `None` if some were not within
+    /// [`SETTLE_TIME`].
     pub converged_after: Option<Duration>,
     pub correct_browsers: usize,
 }
@@ -149,7 +150,8 @@ pub async fn measure(
     }
 }
 
-/// Runs the handovers and their sessions on a thread of their own. Otherwise each reply would wait behind all browsers.
+/// Runs the handovers and their sessions on a thread of their own. Otherwise each reply would wait
+/// behind all browsers.
 fn start_load_thread() -> (Handle, oneshot::Sender<()>) {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
@@ -208,11 +210,13 @@ type SharedFrames = Arc<Mutex<FrameCache>>;
 struct FrameCache {
     /// Frames differ in their first bytes, so comparing them is cheaper than hashing them.
     frames: BTreeSet<Arc<[u8]>>,
-    /// The holders that result from a sequence of frames. The key lists the addresses of those frames.
+    /// The holders that result from a sequence of frames. The key lists the addresses of those
+    /// frames.
     shown: HashMap<Vec<usize>, Holders>,
 }
 
-/// Stores the frames of a browser, and decodes them only at the end. Decoding them at once would measure the test program instead of the console.
+/// Stores the frames of a browser, and decodes them only at the end. Decoding them at once would
+/// measure the test program instead of the console.
 async fn collect_frames(
     mut stream: StreamClient,
     cache: SharedFrames,
@@ -221,7 +225,8 @@ async fn collect_frames(
     let mut received_frames: Vec<Arc<[u8]>> = Vec::new();
     let mut last = Instant::now();
     loop {
-        // Check for the stop first. Browsers that have already stopped keep all threads busy with decoding, so the console may meanwhile close the streams of the others as stalled.
+        // Check for the stop first. Browsers that have already stopped keep all threads busy with
+        // decoding, so the console may meanwhile close the streams of the others as stalled.
         let message = tokio::select! {
             biased;
             _ = stopped.changed() => break,
@@ -306,7 +311,8 @@ impl ContendedLocks {
         Self::create_with(connect, LOCKS, false).await
     }
 
-    /// Contender N is named `worker-N`. Once the first contenders are gone, contender N + `count` follows it.
+    /// Contender N is named `worker-N`. Once the first contenders are gone, contender N + `count`
+    /// follows it.
     pub(super) async fn create_named(connect: &str, count: usize) -> Self {
         Self::create_with(connect, count, true).await
     }

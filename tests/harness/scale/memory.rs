@@ -6,11 +6,13 @@ use zooscope_protocol::ClusterStatus;
 
 use crate::Console;
 
-/// How long the memory must stay unchanged to count as stable. Allocators return memory with a delay.
+/// How long the memory must stay unchanged to count as stable. Allocators return memory with a
+/// delay.
 const STABLE_TIME: Duration = Duration::from_secs(3);
 const MIN_CHANGE_KIB: u64 = 1_024;
 
-/// Waits until the console's resident memory stops changing, but at most for `limit`, and returns it in bytes. Returns `None` if the operating system does not report it.
+/// Waits until the console's resident memory stops changing, but at most for `limit`, and returns
+/// it in bytes. Returns `None` if the operating system does not report it.
 pub async fn wait_until_stable(console: &Console, limit: Duration) -> Option<u64> {
     let end = Instant::now() + limit;
     let mut level = console.resident_kib()?;
@@ -27,7 +29,8 @@ pub async fn wait_until_stable(console: &Console, limit: Duration) -> Option<u64
     console.resident_kib().map(|kib| kib * 1_024)
 }
 
-/// The largest resident set that a process has had. `None` if the operating system does not report it.
+/// The largest resident set that a process has had. `None` if the operating system does not report
+/// it.
 pub fn read_peak_kib(pid: u32) -> Option<u64> {
     let status = std::fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
     let line = status

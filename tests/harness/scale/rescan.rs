@@ -17,9 +17,11 @@ use crate::proxy::Proxy;
 use crate::stream::StreamClient;
 use crate::zookeeper::PERSISTENT;
 
-/// The numbers of directories in which a znode gets new data, in which one is created, and in which one is deleted.
+/// The numbers of directories in which a znode gets new data, in which one is created, and in which
+/// one is deleted.
 const CHANGES: [usize; 3] = [4, 3, 3];
-/// The number of znodes that must differ. A creation or deletion counts twice, because its directory differs too.
+/// The number of znodes that must differ. A creation or deletion counts twice, because its
+/// directory differs too.
 pub const EXPECTED_DIFFERENCES: usize = CHANGES[0] + 2 * CHANGES[1] + 2 * CHANGES[2];
 
 #[derive(Debug, Clone)]

@@ -13,7 +13,8 @@ use crate::zookeeper;
 
 const ZNODE: &str = "/impact";
 const REQUEST_INTERVAL: Duration = Duration::from_millis(2);
-/// How often the phases with and without a console alternate. With several rounds, other load on the machine affects both alike.
+/// How often the phases with and without a console alternate. With several rounds, other load on
+/// the machine affects both alike.
 const ROUNDS: u32 = 5;
 
 #[derive(Clone, Copy, PartialEq)]

@@ -52,7 +52,9 @@ impl TreeSize {
     }
 }
 
-/// Returns the options of a server that uses Java's default garbage collector, like one in production. Only the benchmarks, which are release builds, also enable Java's optimising compiler: a test ends before that pays off.
+/// Returns the options of a server that uses Java's default garbage collector, like one in
+/// production. Only the benchmarks, which are release builds, also enable Java's optimising
+/// compiler: a test ends before that pays off.
 pub fn server_options(heap_mib: u32) -> Options {
     let mut java = vec!["-XX:-UseSerialGC", "-XX:+UseG1GC"];
     if !cfg!(debug_assertions) {
@@ -61,7 +63,8 @@ pub fn server_options(heap_mib: u32) -> Options {
 
     Options {
         heap_mib,
-        // This tick allows session timeouts of up to one minute, so that sessions survive on a busy machine.
+        // This tick allows session timeouts of up to one minute, so that sessions survive on a busy
+        // machine.
         tick_ms: 3_000,
         java: java.into_iter().map(str::to_owned).collect(),
         // Avoid snapshots during a measurement.

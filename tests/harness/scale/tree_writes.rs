@@ -1,4 +1,5 @@
-//! Measures the deletion, undo, import and copy of a large tree. The reference is the same work done by a plain client, while the console keeps mirroring.
+//! Measures the deletion, undo, import and copy of a large tree. The reference is the same work
+//! done by a plain client, while the console keeps mirroring.
 
 use std::process::Stdio;
 use std::time::{Duration, Instant};
@@ -17,13 +18,15 @@ use crate::zookeeper::{PERSISTENT, PERSISTENT_SEQUENTIAL};
 use crate::{Console, eventually};
 
 const COPY: &str = "/copy";
-/// The numbers of writes per transaction that the reference tries. ZooKeeper 3.9.5 is about equally fast with these, and needs twice as long with 50 or 100.
+/// The numbers of writes per transaction that the reference tries. ZooKeeper 3.9.5 is about equally
+/// fast with these, and needs twice as long with 50 or 100.
 const BATCH_SIZES: [usize; 3] = [1_000, 2_500, 5_000];
 const ACL_READS_IN_FLIGHT: usize = 1_000;
 const ROUNDS: usize = 2;
 const MIRROR_TIMEOUT: Duration = Duration::from_secs(300);
 
-/// The fastest time for each kind of work. The console's times count from the request for the plan to the end of the job.
+/// The fastest time for each kind of work. The console's times count from the request for the plan
+/// to the end of the job.
 #[derive(Debug)]
 pub struct WriteTimes {
     pub delete: Duration,
@@ -34,7 +37,8 @@ pub struct WriteTimes {
     pub copy_with_acls: Duration,
     /// The time of `zkCli deleteall`, from the start of its process to its exit.
     pub delete_all: Duration,
-    /// The time to create the tree with a plain client, in sequential transactions of the best size.
+    /// The time to create the tree with a plain client, in sequential transactions of the best
+    /// size.
     pub plain_creates: Duration,
     /// The time to send one pipelined `getACL` for each znode.
     pub acl_reads: Duration,

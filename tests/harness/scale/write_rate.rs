@@ -19,7 +19,8 @@ use crate::zookeeper::{self, PERSISTENT};
 const ROOT: &str = "/rate";
 const SESSIONS: usize = 4;
 const IN_FLIGHT_PER_SESSION: usize = 24;
-/// A znode that is written regularly. Its data version in the console shows how far the console lags behind.
+/// A znode that is written regularly. Its data version in the console shows how far the console
+/// lags behind.
 const PROBE: &str = "/rate-probe";
 const PROBE_INTERVAL: Duration = Duration::from_millis(20);
 

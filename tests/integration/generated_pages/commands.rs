@@ -35,7 +35,8 @@ fn help(command: &[&str]) -> String {
     lines.join("\n")
 }
 
-/// Returns the subcommands in a help text. The help lists them before the options, in one or several groups.
+/// Returns the subcommands in a help text. The help lists them before the options, in one or
+/// several groups.
 fn subcommands(help: &str) -> impl Iterator<Item = &str> {
     let lists = help.lines().take_while(|line| !line.starts_with("Options"));
     let names = lists.filter_map(|line| line.strip_prefix("  ")?.split(' ').next());

@@ -1,7 +1,8 @@
-//! The keys of `console.example.toml`, whose names and defaults the unit tests of `config` compare with the code.
+//! The keys of `console.example.toml`, whose names and defaults the unit tests of `config` compare
+//! with the code.
 //!
-//! The comment above a table or a key is its meaning. A key that is commented out has an example value. Its line may end with
-//! `# required`, `# default` or `# default: TEXT`.
+//! The comment above a table or a key is its meaning. A key that is commented out has an example
+//! value. Its line may end with `# required`, `# default` or `# default: TEXT`.
 
 const EXAMPLE: &str = include_str!("../../../server/console.example.toml");
 const HEADER: &str = "| key | default | meaning |\n|---|---|---|\n";

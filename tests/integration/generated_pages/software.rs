@@ -27,7 +27,8 @@ fn kind_name(kind: RecipeKind, confidence: Confidence) -> String {
     }
 }
 
-/// Returns the version of the software in each recorded run, keyed by its name as [`key`] writes it.
+/// Returns the version of the software in each recorded run, keyed by its name as [`key`] writes
+/// it.
 fn recorded_versions() -> BTreeMap<String, String> {
     let version = |file: io::Result<DirEntry>| {
         let text = fs::read_to_string(file.unwrap().path()).unwrap();
@@ -77,7 +78,8 @@ fn evidence_name(evidence: Evidence) -> &'static str {
 
 fn advice_name(capability: &Capability) -> &'static str {
     let has = |test: fn(&Guidance) -> bool| capability.guidance.iter().any(test);
-    // A library that was never run in a test may have the same znode layout as one that was, and so get the same advice.
+    // A library that was never run in a test may have the same znode layout as one that was, and so
+    // get the same advice.
     let has_run = capability.evidence == Evidence::Run;
     let has_tried = has(|guidance| matches!(guidance, Guidance::Tried(_)));
     let has_untried = has(|guidance| {
@@ -106,7 +108,8 @@ fn action_name(&(action, evidence): &(RecipeAction, Evidence)) -> String {
 }
 
 fn rows(software: &Software, recorded: Option<&String>) -> Vec<String> {
-    // A library already has versions from its trees in the model's fixtures, so it uses the recorded version only if it has none.
+    // A library already has versions from its trees in the model's fixtures, so it uses the
+    // recorded version only if it has none.
     let uses_recording = software.is_application || software.version.is_empty();
     let recorded = if uses_recording { recorded } else { None };
     let version = recorded.map_or(software.version, String::as_str);

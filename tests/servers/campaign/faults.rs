@@ -11,9 +11,11 @@ use zookeeper_client::{Acls, Client, Error};
 
 use super::{LOCKS, LOGIN, RECOVERY_TIMEOUT};
 
-/// The range of a fault's duration. The longer faults outlast the clients' session timeout of ten seconds.
+/// The range of a fault's duration. The longer faults outlast the clients' session timeout of ten
+/// seconds.
 const DURATION_MS: Range<usize> = 5_000..20_000;
-/// The duration of the first fault of each kind that loses a server. It is long enough for a wrong statement to stay false for more than ten seconds.
+/// The duration of the first fault of each kind that loses a server. It is long enough for a wrong
+/// statement to stay false for more than ten seconds.
 const FIRST_LOSS_MS: Range<usize> = 12_000..14_000;
 const FIRST_OTHER_MS: Range<usize> = 5_000..12_000;
 
@@ -35,7 +37,8 @@ impl Fault {
         Self::AclsTightened,
     ];
 
-    /// Picks the duration of a fault. `is_first` says whether this kind of fault happens for the first time, which in a short campaign is the only time.
+    /// Picks the duration of a fault. `is_first` says whether this kind of fault happens for the
+    /// first time, which in a short campaign is the only time.
     pub(super) fn duration(self, is_first: bool, random: &mut Random) -> Duration {
         let range = match self {
             _ if !is_first => DURATION_MS,
@@ -45,7 +48,8 @@ impl Fault {
         Duration::from_millis(random.pick(range) as u64)
     }
 
-    /// Causes the fault, ends it after `duration`, and waits until all servers serve. `own` has, for each console, the index of the server that it is connected to, if that is known.
+    /// Causes the fault, ends it after `duration`, and waits until all servers serve. `own` has,
+    /// for each console, the index of the server that it is connected to, if that is known.
     pub(super) async fn happen(
         self,
         duration: Duration,

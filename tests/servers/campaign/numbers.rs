@@ -1,4 +1,5 @@
-//! The console's statements about the number of servers, compared with the servers' own answers to `srvr`.
+//! The console's statements about the number of servers, compared with the servers' own answers to
+//! `srvr`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -44,7 +45,8 @@ pub(super) struct Census {
     serving: BTreeSet<u64>,
 }
 
-/// A period in which the console made a false statement. The statement may come and go during the period, as it does behind a load balancer.
+/// A period in which the console made a false statement. The statement may come and go during the
+/// period, as it does behind a load balancer.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Falsehood {
     statement: Statement,
@@ -55,7 +57,9 @@ pub(super) struct Falsehood {
 }
 
 impl Census {
-    /// Reads the console's statements, and asks the servers themselves. `servers` has their addresses, in the order of their ids. `secure` has their TLS addresses, if the console uses those.
+    /// Reads the console's statements, and asks the servers themselves. `servers` has their
+    /// addresses, in the order of their ids. `secure` has their TLS addresses, if the console uses
+    /// those.
     pub(super) async fn take(console: &Console, servers: &[String], secure: &[String]) -> Self {
         let probes = join_all(servers.iter().map(|address| serves(address)));
         let (report, answers) = tokio::join!(console.get_json::<Report>(REPORT), probes);
@@ -67,7 +71,8 @@ impl Census {
             serving: serving.map(|(id, _)| id).collect(),
         };
 
-        // On a busy machine, a new server answers on its plain port many seconds before it answers over TLS.
+        // On a busy machine, a new server answers on its plain port many seconds before it answers
+        // over TLS.
         for (id, address) in (1..).zip(secure) {
             let is_disputed = census.false_statements().contains(&Statement::IsOut(id));
             if is_disputed && !answers_handshake(address).await {
@@ -113,7 +118,9 @@ async fn serves(address: &str) -> bool {
     matches!(answer, Ok(Ok(text)) if text.contains("Mode: "))
 }
 
-/// Returns whether a server answers a TLS handshake in time. The request itself always fails, because the client does not trust the server, but it fails only after the server has sent its certificate.
+/// Returns whether a server answers a TLS handshake in time. The request itself always fails,
+/// because the client does not trust the server, but it fails only after the server has sent its
+/// certificate.
 async fn answers_handshake(address: &str) -> bool {
     let request = HTTP.get(address.replace("tcp+tls://", "https://")).send();
     tokio::time::timeout(PROBE_TIMEOUT, request).await.is_ok()
@@ -134,7 +141,8 @@ fn statements(report: &Report) -> BTreeSet<Statement> {
     }
     statements.extend(match report.health {
         EnsembleHealth::Healthy => Some(Statement::Healthy),
-        // If some servers serve, `Down` means only that the console has no session, so it is no statement about the servers.
+        // If some servers serve, `Down` means only that the console has no session, so it is no
+        // statement about the servers.
         EnsembleHealth::Down => (serving == 0).then_some(Statement::Down),
         EnsembleHealth::Unknown | EnsembleHealth::PartlyKnown | EnsembleHealth::Degraded => None,
     });
@@ -157,9 +165,11 @@ fn statements(report: &Report) -> BTreeSet<Statement> {
     statements
 }
 
-/// Returns the periods of false statements, the longest first. A period ends when its statement becomes true, or has not been made for `MAX_FALSE_MS`.
+/// Returns the periods of false statements, the longest first. A period ends when its statement
+/// becomes true, or has not been made for `MAX_FALSE_MS`.
 ///
-/// The time between two censuses counts only if both have the statement. That way, a stall of the test machine does not turn one false sample into a long period.
+/// The time between two censuses counts only if both have the statement. That way, a stall of the
+/// test machine does not turn one false sample into a long period.
 pub(super) fn falsehoods(censuses: &[Census]) -> Vec<Falsehood> {
     let mut open: BTreeMap<Statement, Falsehood> = BTreeMap::new();
     let mut ended = Vec::new();
@@ -208,7 +218,8 @@ impl std::fmt::Display for Falsehood {
 
 #[test]
 fn false_time_adds_up_until_the_statement_is_true() {
-    // Each letter stands for one second, in which the console says "2 available" rightly, wrongly, or not at all.
+    // Each letter stands for one second, in which the console says "2 available" rightly, wrongly,
+    // or not at all.
     let longest = |seconds: &str| {
         let census = |(second, letter): (i64, char)| Census {
             at: Timestamp(second * 1_000),

@@ -1,7 +1,7 @@
 //! Decides from the clients' own log whether a znode can have been the holder of a lock.
 //!
-//! A client learns late that it holds, and later still that it has lost. So the log gives each holder the longest
-//! period that is possible, and a mismatch is never caused by a slow client.
+//! A client learns late that it holds, and later still that it has lost. So the log gives each
+//! holder the longest period that is possible, and a mismatch is never caused by a slow client.
 
 use std::ops::RangeInclusive;
 
@@ -20,7 +20,8 @@ pub(super) struct Turn {
     released_ms: Option<i64>,
 }
 
-/// Whether `holder` can have held the lock at some moment of the period. `None` stands for a free lock.
+/// Whether `holder` can have held the lock at some moment of the period. `None` stands for a free
+/// lock.
 pub(super) fn is_possible(
     turns: &[Turn],
     holder: Option<&str>,
@@ -34,7 +35,8 @@ pub(super) fn is_possible(
             .any(|turn| turn.acquired_ms < start && turn.confirmed_ms > Some(end));
     };
 
-    // A client that lost its session while it waited has no turn in the log. The turns before and after it still limit when it can have been the holder.
+    // A client that lost its session while it waited has no turn in the log. The turns before and
+    // after it still limit when it can have been the holder.
     let position = sequence(holder);
     turns
         .iter()

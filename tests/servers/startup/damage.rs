@@ -14,7 +14,8 @@ const EPOCH_FILES: [&str; 4] = [
     "acceptedEpoch.tmp",
 ];
 
-/// One kind of damage to a data directory. The index of a log or snapshot counts from the newest file.
+/// One kind of damage to a data directory. The index of a log or snapshot counts from the newest
+/// file.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Damage {
     Log(usize, Edit),
@@ -122,7 +123,8 @@ impl Damage {
         }
     }
 
-    /// Applies the damage. Returns `None` if the directory lacks the file to damage. `next` is the zxid that follows the directory's last one.
+    /// Applies the damage. Returns `None` if the directory lacks the file to damage. `next` is the
+    /// zxid that follows the directory's last one.
     pub(super) fn apply(self, directory: &Directory, next: i64) -> Option<()> {
         let Directory {
             snapshot_folder,

@@ -1,4 +1,5 @@
-//! Drives `peers/DirectoryLoader.java`. ZooKeeper reads its settings only once, so each combination of settings gets its own JVM.
+//! Drives `peers/DirectoryLoader.java`. ZooKeeper reads its settings only once, so each combination
+//! of settings gets its own JVM.
 
 use std::collections::HashMap;
 use std::io::{BufRead as _, BufReader, Write as _};
@@ -50,7 +51,8 @@ impl Loader {
         }
     }
 
-    /// Lets ZooKeeper load a copy of the directory, because loading changes the files. The error is ZooKeeper's own message.
+    /// Lets ZooKeeper load a copy of the directory, because loading changes the files. The error is
+    /// ZooKeeper's own message.
     pub(super) fn start(
         &mut self,
         directory: &Directory,

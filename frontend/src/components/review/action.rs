@@ -19,7 +19,8 @@ use crate::router::{Page, Route};
 use crate::state::{ActionReview, Review, Stage, ViewHandle};
 use crate::text;
 
-/// Builds the dialog's content for a single action. `job` is shown instead if the console answers with the plan of a job.
+/// Builds the dialog's content for a single action. `job` is shown instead if the console answers
+/// with the plan of a job.
 pub(super) fn content(dialog: Dialog, review: ActionReview, job: Content) -> Content {
     let review = StoredValue::new(review);
     let target = replan_on_change(review, dialog.stage, move || dialog.plan()).lock;

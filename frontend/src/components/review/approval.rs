@@ -11,7 +11,8 @@ use crate::router::{Page, Route};
 use crate::state::{Operations, Stage};
 use crate::text;
 
-/// Finds the user's request for approval that matches the current plan, reason and ticket. If the user has typed nothing, it fills in the reason and ticket of an existing request.
+/// Finds the user's request for approval that matches the current plan, reason and ticket. If the
+/// user has typed nothing, it fills in the reason and ticket of an existing request.
 pub(super) fn matching_approval(
     cluster: String,
     stage: RwSignal<Stage>,

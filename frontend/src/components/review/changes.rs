@@ -1,4 +1,5 @@
-//! Shows the changes that a job makes to a tree, each with the data that the job will write. The source may have different data by now.
+//! Shows the changes that a job makes to a tree, each with the data that the job will write. The
+//! source may have different data by now.
 
 use leptos::prelude::*;
 use zooscope_protocol::action::job::{ChangeContent, PlannedChange, PlannedChanges, WriteKind};
@@ -8,7 +9,8 @@ use crate::api;
 use crate::components::{button, dynamic, loaded, znode_diff, znode_row};
 use crate::state::use_fetch;
 
-/// Identifies a job. It includes the cluster, because the job need not be in the cluster of the page.
+/// Identifies a job. It includes the cluster, because the job need not be in the cluster of the
+/// page.
 #[derive(Clone, PartialEq)]
 struct JobKey {
     cluster: String,

@@ -21,7 +21,8 @@ pub(super) struct ConfirmFields {
     pub(super) reason: RwSignal<String>,
     pub(super) ticket: RwSignal<String>,
     pub(super) confirmation: RwSignal<String>,
-    /// Whether the place chosen for a requeued item still lacks a valid value. The shown plan is then for a different place.
+    /// Whether the place chosen for a requeued item still lacks a valid value. The shown plan is
+    /// then for a different place.
     pub(super) lacks_place: RwSignal<bool>,
 }
 
@@ -79,13 +80,15 @@ impl Dialog {
         is_required && self.approval_state() != Some(OperationState::Approved)
     }
 
-    /// Returns why the plan cannot be executed, or `None` if it can. The text is empty if the dialog shows the reason elsewhere.
+    /// Returns why the plan cannot be executed, or `None` if it can. The text is empty if the
+    /// dialog shows the reason elsewhere.
     pub(super) fn disabled_reason(self, cluster: ClusterState) -> Option<String> {
         if let Some(input) = self.input {
             if let Some(problem) = input.problem() {
                 return Some(problem);
             }
-            // The plan for the current input is still loading. Until it arrives, only an earlier plan can tell which fields are required.
+            // The plan for the current input is still loading. Until it arrives, only an earlier
+            // plan can tell which fields are required.
             if input.is_outdated() && !matches!(*self.stage.read(), Stage::Ready(_)) {
                 return cluster.disabled_reason.get();
             }
@@ -216,7 +219,8 @@ enum Field {
     Confirmation,
 }
 
-/// Returns the field that gets the focus: the first required field, or else the reason. Returns `None` for a release and for a form, which focus their options or their own fields.
+/// Returns the field that gets the focus: the first required field, or else the reason. Returns
+/// `None` for a release and for a form, which focus their options or their own fields.
 fn first_field(dialog: Dialog) -> Option<Field> {
     if dialog.input.is_some() || dialog.review.read_value().kind() == ActionKind::Release {
         return None;
@@ -238,7 +242,8 @@ fn reason_and_ticket(dialog: Dialog) -> AnyView {
         focus_field_on_mount(reason_field);
     }
 
-    // The fields are locked once approval is requested, because an approval is valid only for its reason and ticket.
+    // The fields are locked once approval is requested, because an approval is valid only for its
+    // reason and ticket.
     let is_read_only = move || {
         matches!(
             dialog.approval_state(),
@@ -304,7 +309,8 @@ fn confirmation_field(dialog: Dialog, confirmation: Confirmation) -> AnyView {
     let (what, expected) = (confirmation.what.to_string(), confirmation.expected.clone());
     let is_correct = move || confirmation.accepts(&typed.read());
 
-    // A field that appears with a later plan must not take the focus from an option or from the reason.
+    // A field that appears with a later plan must not take the focus from an option or from the
+    // reason.
     let field = NodeRef::new();
     let is_typing = document()
         .active_element()

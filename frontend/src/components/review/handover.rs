@@ -25,7 +25,8 @@ pub(super) fn handover(
     let ActionReview { action, seen, .. } = review.get_value();
     let holder = seen.map(|seen| holder(dialog, seen, target));
 
-    // Successors are shown only for a forced release. A holder that is merely asked to release may keep the lock.
+    // Successors are shown only for a forced release. A holder that is merely asked to release may
+    // keep the lock.
     let successors = matches!(action, Action::Release(_)).then(|| {
         view! {
             <span class="handover-arrow" aria-hidden="true">{icon(Icon::CHEVRON)}</span>
@@ -56,7 +57,8 @@ fn holder(dialog: Dialog, seen: ExpectedZnode, target: ViewHandle<LockDetail>) -
         Some(view! { <span>{address}</span> })
     };
 
-    // The lock records an acquisition time only for its first holder. For another holder, its znode tells when the client joined the line.
+    // The lock records an acquisition time only for its first holder. For another holder, its znode
+    // tells when the client joined the line.
     let time_held = target.select(move |detail: &LockDetail| {
         let mut holders = detail.holders.iter().enumerate();
         let (index, holder) = holders.find(|(_, holder)| holder.czxid == czxid)?;
@@ -97,7 +99,8 @@ fn owner_name(znode: &ExpectedZnode) -> String {
     name.unwrap_or_else(|| znode.path.name().to_owned())
 }
 
-/// Renders the next holders. For each, it shows the plan's own sentence until the stream has delivered the holder's name.
+/// Renders the next holders. For each, it shows the plan's own sentence until the stream has
+/// delivered the holder's name.
 fn successors(target: ViewHandle<LockDetail>, plan: Memo<Option<Plan>>) -> AnyView {
     let waiters = target.select(|detail: &LockDetail| {
         let waiters = detail.waiters.iter().take(MAX_SUCCESSORS);

@@ -1,6 +1,7 @@
 //! Requests plans for the input of a review dialog that has its own fields, while the user types.
 //!
-//! These plans are dry runs, which the server neither keeps nor audits. On submit the dialog requests the real plan, and executes it if it equals the plan that is shown.
+//! These plans are dry runs, which the server neither keeps nor audits. On submit the dialog
+//! requests the real plan, and executes it if it equals the plan that is shown.
 
 use std::time::Duration;
 
@@ -24,7 +25,8 @@ pub(super) struct InputState {
     /// Whether the stage belongs to an earlier input.
     is_outdated: RwSignal<bool>,
     is_submitting: StoredValue<bool>,
-    /// A counter that increases with each input and each request. A response is used only if the counter has not changed since its request.
+    /// A counter that increases with each input and each request. A response is used only if the
+    /// counter has not changed since its request.
     turn: StoredValue<u32>,
     dry_run: StoredValue<DryRun>,
 }
@@ -34,7 +36,8 @@ pub(super) struct InputState {
 enum DryRun {
     Idle,
     Running,
-    /// A dry run is running, and the next one waits for it. The value is the `turn` of the waiting one.
+    /// A dry run is running, and the next one waits for it. The value is the `turn` of the waiting
+    /// one.
     Queued(u32),
 }
 
@@ -68,7 +71,8 @@ impl InputState {
     pub(super) fn plan_while_typing(self, dialog: Dialog) {
         let was_job = StoredValue::new(false);
 
-        // After a connection loss, the plan is requested again only if there is none. If a plan is shown, the user may be typing its confirmation.
+        // After a connection loss, the plan is requested again only if there is none. If a plan is
+        // shown, the user may be typing its confirmation.
         let retry = Trigger::new();
         Effect::new(move |was_enabled: Option<bool>| {
             let is_enabled = self.cluster.disabled_reason.with(Option::is_none);
@@ -95,7 +99,8 @@ impl InputState {
                 return dialog.stage.set(Stage::Planning);
             }
 
-            // Planning a job reads its whole subtree, so only the first plan is requested automatically. The user must ask for further ones.
+            // Planning a job reads its whole subtree, so only the first plan is requested
+            // automatically. The user must ask for further ones.
             let is_next_job = is_job && was_job.get_value();
             was_job.set_value(is_job);
             if is_next_job {
@@ -199,7 +204,8 @@ impl InputState {
     }
 }
 
-/// Whether the plan of this stage may be running or may have run. The input must then stay as it is.
+/// Whether the plan of this stage may be running or may have run. The input must then stay as it
+/// is.
 pub(super) fn is_executing(stage: &Stage) -> bool {
     match stage {
         Stage::Working(_)

@@ -20,14 +20,16 @@ pub(crate) struct ReviewForm {
     pub(crate) title: &'static str,
     /// The path that follows the title.
     pub(crate) subject: Signal<String>,
-    /// The review for the empty form. It only supplies the cluster, the znode and the kind of action, and no plan is requested for it.
+    /// The review for the empty form. It only supplies the cluster, the znode and the kind of
+    /// action, and no plan is requested for it.
     pub(crate) blank: Review,
     /// The review of the current input, or what is wrong with it.
     pub(crate) review: Memo<Result<Review, String>>,
     pub(crate) close: Callback<()>,
 }
 
-/// Renders a review dialog with its own fields. `fields` renders them, and gets the callback that submits the form.
+/// Renders a review dialog with its own fields. `fields` renders them, and gets the callback that
+/// submits the form.
 pub(crate) fn review_form(
     form: ReviewForm,
     fields: impl FnOnce(Callback<()>) -> AnyView,
@@ -113,7 +115,8 @@ fn plan_view(dialog: Dialog) -> Option<AnyView> {
     }
 }
 
-/// Renders a button that plans the same input again, because the cause of a refusal may have gone away.
+/// Renders a button that plans the same input again, because the cause of a refusal may have gone
+/// away.
 fn retry_button(dialog: Dialog) -> AnyView {
     button("plan-look-again", "Retry", move || dialog.plan())
 }

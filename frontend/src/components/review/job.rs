@@ -57,7 +57,8 @@ pub(super) fn content(dialog: Dialog) -> Content {
     }
 }
 
-/// Renders the plan of a job, or returns `None` for a single action. `id` is the ID of the operation. The job's owner may pass its digest instead.
+/// Renders the plan of a job, or returns `None` for a single action. `id` is the ID of the
+/// operation. The job's owner may pass its digest instead.
 pub(crate) fn job_plan(cluster: &str, id: &str, plan: &OperationPlan) -> Option<AnyView> {
     let work = plan.job()?;
     let unit = match work.action {
@@ -99,7 +100,8 @@ pub(crate) fn job_plan(cluster: &str, id: &str, plan: &OperationPlan) -> Option<
     Some(view.into_any())
 }
 
-/// Renders the ACL that a job will set. An approver needs it, because they have not seen the editor in which it was made.
+/// Renders the ACL that a job will set. An approver needs it, because they have not seen the editor
+/// in which it was made.
 fn new_acl(action: &JobAction) -> Option<AnyView> {
     let JobAction::SetAcl { acl, .. } = action else {
         return None;

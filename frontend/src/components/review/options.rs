@@ -21,7 +21,8 @@ use crate::text;
 #[derive(Clone, Copy)]
 struct Options {
     dialog: Dialog,
-    /// The remedies for the holder, or `None` until the stream has them. The stream has remedies only for the first holders of a lock.
+    /// The remedies for the holder, or `None` until the stream has them. The stream has remedies
+    /// only for the first holders of a lock.
     remedies: Memo<Option<Vec<Remedy>>>,
     has_session: bool,
     plan: Memo<Option<Plan>>,
@@ -43,7 +44,8 @@ impl Options {
         }
     }
 
-    /// Whether the user can select this option. Stopping the client is only advice, because the console cannot do that.
+    /// Whether the user can select this option. Stopping the client is only advice, because the
+    /// console cannot do that.
     fn can_choose(self, kind: RemedyKind) -> bool {
         kind != RemedyKind::Stop && self.is_available(kind)
     }
@@ -140,7 +142,8 @@ fn option_row(options: Options, kind: RemedyKind) -> AnyView {
     .into_any()
 }
 
-/// Renders the radio button of an option. If a forced release is the only option, it gets a checkbox instead.
+/// Renders the radio button of an option. If a forced release is the only option, it gets a
+/// checkbox instead.
 fn option_input(options: Options, kind: RemedyKind) -> AnyView {
     let choice = options.dialog.choice;
     let name = match kind {

@@ -19,7 +19,8 @@ use crate::text;
 /// Renders the summary of a plan. If there is a `review`, the summary also names its target.
 pub(super) fn summary(review: Option<&ActionReview>, plan: &Plan) -> AnyView {
     let card = review.and_then(|review| {
-        // A review that comes from the fix of a problem has not seen its item, so the item is taken from the plan.
+        // A review that comes from the fix of a problem has not seen its item, so the item is taken
+        // from the plan.
         let is_on_item = matches!(review.action, Action::DeadLetter(_));
         let planned = plan.work.identities.first().filter(|_| is_on_item);
         let seen = review.seen.as_ref().or(planned)?;
@@ -40,7 +41,8 @@ pub(super) fn summary(review: Option<&ActionReview>, plan: &Plan) -> AnyView {
     .into_any()
 }
 
-/// Renders the summary of a plan below the fields of a form. The data and the ACL are left out, because the fields already show them.
+/// Renders the summary of a plan below the fields of a form. The data and the ACL are left out,
+/// because the fields already show them.
 pub(super) fn input_summary(plan: &Plan) -> AnyView {
     let is_shown = |code| !is_folded(code) && code != EffectCode::NewAcl;
     let effects = plan.effects.iter().filter(|effect| is_shown(effect.code()));

@@ -28,9 +28,11 @@ use crate::{api, text};
 
 mod places;
 
-/// The highest position in the queue that is shown as a number. An item further back is shown without its position.
+/// The highest position in the queue that is shown as a number. An item further back is shown
+/// without its position.
 const MAX_POSITION: u32 = 200;
-/// How often the dialog plans again because the item's state has changed. Without a limit, an item that changes hands quickly would keep it planning forever.
+/// How often the dialog plans again because the item's state has changed. Without a limit, an item
+/// that changes hands quickly would keep it planning forever.
 const MAX_CORRECTIONS: u8 = 3;
 
 #[derive(Clone, Copy)]
@@ -43,7 +45,8 @@ struct Requeue {
     queue: ViewHandle<QueueDetail>,
     consumer: Memo<Option<Member>>,
     is_gone: Memo<bool>,
-    /// How many more times a refusal may correct `state`. It drops to 0 once the user has seen a plan.
+    /// How many more times a refusal may correct `state`. It drops to 0 once the user has seen a
+    /// plan.
     corrections: StoredValue<u8>,
     reviewed_claim: StoredValue<Option<Zxid>>,
     /// Whether the review was interrupted. The flag stays set until the user asks for a new review.
@@ -199,7 +202,8 @@ impl Requeue {
                 self.reviewed_claim.set_value(claim);
                 return self.corrections.set_value(0);
             }
-            // The new plan differs only in the item's new name, because the queue or the clock has moved on.
+            // The new plan differs only in the item's new name, because the queue or the clock has
+            // moved on.
             Stage::Changed(old, Ok(new)) if self.state.get() == ItemState::Waiting => {
                 if was_ready && old.plan.warnings == new.plan.warnings {
                     self.dialog.stage.set(Stage::Ready(new));
@@ -411,7 +415,9 @@ impl Requeue {
 
 /// Renders the risks of a plan, and the effects that the chosen place does not already state.
 ///
-/// The warning about how a kazoo consumer reacts amounts to the advice to restart it. `repeats_restart` says that the dialog already gives that advice as the safer way, so the warning is left to the details.
+/// The warning about how a kazoo consumer reacts amounts to the advice to restart it.
+/// `repeats_restart` says that the dialog already gives that advice as the safer way, so the
+/// warning is left to the details.
 fn consequences(plan: &Plan, repeats_restart: bool) -> AnyView {
     let mut warnings = plan.warnings.clone();
     warnings.retain(|it| !(repeats_restart && it.code() == WarningCode::OldConsumerReaction));

@@ -145,7 +145,8 @@ pub(super) fn replan_on_change(
     target
 }
 
-/// Whether the target was deleted or replaced. Items are exempt, because the server follows them to their new znodes.
+/// Whether the target was deleted or replaced. Items are exempt, because the server follows them to
+/// their new znodes.
 fn is_target_gone(target: TargetViews, review: &ActionReview) -> bool {
     if matches!(
         review.action,

@@ -1,6 +1,7 @@
 //! Lists the classes and strings in serialized Java objects.
 //!
-//! The scanner looks for their marker bytes and builds no objects. So it needs no classes, but may mistake other bytes for a string. Source: Java Object Serialization Specification, section 6.4.
+//! The scanner looks for their marker bytes and builds no objects. So it needs no classes, but may
+//! mistake other bytes for a string. Source: Java Object Serialization Specification, section 6.4.
 
 use crate::format::escape_invisible;
 
@@ -32,7 +33,8 @@ pub(super) fn classes_and_strings(data: &[u8], max: usize) -> String {
                 class(&mut cursor).map(|name| format!("class {}", escape_invisible(name)))
             }
             STRING => string(&mut cursor).map(quoted),
-            // A string that an object writes with `writeUTF` comes after the length byte of its data block.
+            // A string that an object writes with `writeUTF` comes after the length byte of its
+            // data block.
             BLOCK_DATA => cursor
                 .split_off(..1)
                 .and_then(|_| string(&mut cursor))
@@ -80,7 +82,8 @@ fn class<'a>(data: &mut &'a [u8]) -> Option<&'a str> {
     Some(name)
 }
 
-/// Reads a string. Returns `None` if it is empty or has control characters, because it is then more likely a number.
+/// Reads a string. Returns `None` if it is empty or has control characters, because it is then more
+/// likely a number.
 fn string<'a>(data: &mut &'a [u8]) -> Option<&'a str> {
     let length = length(data)?;
     let bytes = data.split_off(..length)?;

@@ -2,7 +2,8 @@
 
 use serde::de::IgnoredAny;
 
-/// Whether the text is valid JSON or, if it is `truncated`, the beginning of valid JSON. Any nesting depth works, because the check does not recurse.
+/// Whether the text is valid JSON or, if it is `truncated`, the beginning of valid JSON. Any
+/// nesting depth works, because the check does not recurse.
 pub(in crate::format) fn is_valid(text: &str, truncated: bool) -> bool {
     match serde_json::from_str::<IgnoredAny>(text) {
         Ok(_) => true,
@@ -10,8 +11,8 @@ pub(in crate::format) fn is_valid(text: &str, truncated: bool) -> bool {
     }
 }
 
-/// Adds line breaks and indentation, and changes nothing else: the order of the keys, duplicate keys and numbers stay
-/// as they are stored. Stops soon after `max` bytes.
+/// Adds line breaks and indentation, and changes nothing else: the order of the keys, duplicate
+/// keys and numbers stay as they are stored. Stops soon after `max` bytes.
 pub(in crate::format) fn indent(text: &str, max: usize) -> String {
     let mut indented = String::new();
     let mut depth = 0_usize;
@@ -79,7 +80,8 @@ pub fn looks_like_json(text: &str) -> bool {
         .starts_with(|next: char| "\"{[-".contains(next) || next.is_ascii_digit())
 }
 
-/// Splits any fragment of JSON, such as one line, into tokens without losing a character. After `max` parts, the rest becomes one part.
+/// Splits any fragment of JSON, such as one line, into tokens without losing a character. After
+/// `max` parts, the rest becomes one part.
 pub fn json_tokens(text: &str, max: usize) -> Vec<(Option<JsonToken>, &str)> {
     let mut parts = Vec::new();
     let mut rest = text;
@@ -128,7 +130,8 @@ fn first_token(text: &str) -> (Option<JsonToken>, usize) {
     (token, length)
 }
 
-/// Returns the length of the JSON string at the start of `text`, including both quotes. If the closing quote is missing, it returns the length of the text.
+/// Returns the length of the JSON string at the start of `text`, including both quotes. If the
+/// closing quote is missing, it returns the length of the text.
 pub(in crate::format) fn string_length(text: &str) -> usize {
     let mut escaped = false;
     for (index, byte) in text.bytes().enumerate().skip(1) {

@@ -96,7 +96,8 @@ impl ZnodeData {
     }
 }
 
-/// Removes the outermost encoding of `data`. `truncated` says whether `data` is only the beginning of the value.
+/// Removes the outermost encoding of `data`. `truncated` says whether `data` is only the beginning
+/// of the value.
 fn remove_layer(data: &[u8], truncated: bool) -> Option<Payload> {
     if let Some(deflated) = without_gzip_header(data) {
         // The size of the checksum and the length that follow the compressed data.
@@ -222,7 +223,8 @@ fn java_class(data: &[u8]) -> Option<&str> {
     (!name.contains(char::is_control)).then_some(name)
 }
 
-/// Extracts the protobuf message from data that HBase has written. HBase puts the ID of the writer before the message.
+/// Extracts the protobuf message from data that HBase has written. HBase puts the ID of the writer
+/// before the message.
 fn hbase_message(data: &[u8]) -> Option<&[u8]> {
     let Some(message) = protobuf::strip_hbase_header(data) else {
         return data.strip_prefix(b"PBUF");
@@ -233,7 +235,8 @@ fn hbase_message(data: &[u8]) -> Option<&[u8]> {
     message.strip_prefix(b"PBUF").or(unmarked)
 }
 
-/// Extracts a protobuf message that follows a line of text. BookKeeper 4 writes a line with the version of a ledger's metadata, and then the length and the message.
+/// Extracts a protobuf message that follows a line of text. BookKeeper 4 writes a line with the
+/// version of a ledger's metadata, and then the length and the message.
 fn message_after_line(data: &[u8]) -> Option<&[u8]> {
     const MAX_LINE_BYTES: usize = 80;
 

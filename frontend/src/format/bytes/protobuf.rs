@@ -1,4 +1,5 @@
-//! Prints protocol buffers without their schema: fields have numbers instead of names, and their types are guessed.
+//! Prints protocol buffers without their schema: fields have numbers instead of names, and their
+//! types are guessed.
 
 use std::fmt::{self, Write as _};
 
@@ -55,7 +56,8 @@ mod tests {
 
     #[test]
     fn fields_have_numbers_and_nested_messages() {
-        // The sample is an HBase server with host, port and start time, followed by a fixed-length number, an empty string and some bytes.
+        // The sample is an HBase server with host, port and start time, followed by a fixed-length
+        // number, an empty string and some bytes.
         let server = b"\x0a\x11\x0a\x05host1\x10\x94}\x18\xe0\xd4\x98\xac\xd31";
         let data = [server.as_slice(), b"\x15\x01\0\0\0\x1a\0\x22\x02\xff\0"].concat();
         assert!(is_message(&data));

@@ -1,4 +1,5 @@
-//! Prints Thrift structs without their schema. Fields have numbers instead of names, and their types come from the wire format.
+//! Prints Thrift structs without their schema. Fields have numbers instead of names, and their
+//! types come from the wire format.
 
 use std::fmt::Write as _;
 
@@ -10,15 +11,18 @@ use super::quoted_or_hex;
 /// Data that is nested deeper than this counts as invalid.
 const MAX_DEPTH: usize = 16;
 
-/// Prints the values of a Thrift struct. Each value takes at least one byte, so the work is linear in the size of the data.
+/// Prints the values of a Thrift struct. Each value takes at least one byte, so the work is linear
+/// in the size of the data.
 struct Printer<'a> {
     input: &'a mut dyn TInputProtocol,
     text: String,
-    /// The length of text, in bytes, after which further values are only validated and no longer printed.
+    /// The length of text, in bytes, after which further values are only validated and no longer
+    /// printed.
     max: usize,
 }
 
-/// Prints one field per line, and stops soon after `max` bytes. Returns `None` unless the data is exactly one struct, in the binary or the compact protocol.
+/// Prints one field per line, and stops soon after `max` bytes. Returns `None` unless the data is
+/// exactly one struct, in the binary or the compact protocol.
 pub(super) fn fields(data: &[u8], max: usize) -> Option<String> {
     // Shorter data, such as a counter, would too often parse as a struct by accident.
     const MIN_BYTES: usize = 5;

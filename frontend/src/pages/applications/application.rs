@@ -157,7 +157,8 @@ pub(crate) fn application_page(key: String) -> AnyView {
         Some(view! { <a class="button small" href=href>"Open in Tree"</a> })
     });
 
-    // Only a known application shows its root here. Any other subtree already has its root as the title.
+    // Only a known application shows its root here. Any other subtree already has its root as the
+    // title.
     let known_root = memo(move |_| {
         let application = application.read();
         let known = application
@@ -208,7 +209,8 @@ fn contents(detail: Detail, root: &ZnodePath) -> AnyView {
     .into_any()
 }
 
-/// Renders the application's problems, or says that none were found. It also shows the leader and the number of members.
+/// Renders the application's problems, or says that none were found. It also shows the leader and
+/// the number of members.
 fn status(detail: Detail) -> AnyView {
     let has_evidence = expect_context::<ClusterState>().has_evidence;
     let problems = memo(move |_| Some(detail.read().as_ref()?.problems.clone()));
@@ -423,7 +425,8 @@ fn queue_depth(queue: Row<Queue>) -> AnyView {
         .into_any()
 }
 
-/// Renders the whole path below the root without truncating it, because the elections of an application differ in the middle of their paths.
+/// Renders the whole path below the root without truncating it, because the elections of an
+/// application differ in the middle of their paths.
 fn relative_path(path: Option<&ZnodePath>, root: &ZnodePath) -> AnyView {
     let names: Vec<&str> = path
         .iter()
@@ -445,7 +448,8 @@ fn relative_path(path: Option<&ZnodePath>, root: &ZnodePath) -> AnyView {
     .into_any()
 }
 
-/// Renders the names of some members of a lock. `select` returns the first members and the total number.
+/// Renders the names of some members of a lock. `select` returns the first members and the total
+/// number.
 fn names(
     lock: Row<Lock>,
     marker: &'static str,

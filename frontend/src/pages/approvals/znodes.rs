@@ -66,7 +66,8 @@ fn comparison(
         memo(move |_| view.read(|node: &Option<Box<Node>>| node.as_ref().map(|node| node.stat)));
     let now = view.select(|node: &Option<Box<Node>>| node.as_deref().map(expected_node));
 
-    // The first content that arrives also counts as a change, because the znode may have changed since the plan was loaded.
+    // The first content that arrives also counts as a change, because the znode may have changed
+    // since the plan was loaded.
     let changes = change_count(move || stat.with(|_| ()));
     Effect::new(move || {
         if changes.get() > 0 {

@@ -74,7 +74,8 @@ pub(super) fn client_panels() -> AnyView {
         })
     };
 
-    // These parts have buttons, so they use memos. A redraw for each new figure would drop the focus.
+    // These parts have buttons, so they use memos. A redraw for each new figure would drop the
+    // focus.
     let rest = memo(move |_| {
         clients.value(|clients| (clients.total as usize).saturating_sub(clients.hosts.len()))
     });

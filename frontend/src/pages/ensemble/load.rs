@@ -142,7 +142,8 @@ fn with_former_servers(mut servers: Vec<ServerKey>, history: &LoadHistory) -> Ve
     servers
 }
 
-/// Describes the highest latency. Returns `None` if only the mean since the server's start is known, because a slow period does not show in that mean.
+/// Describes the highest latency. Returns `None` if only the mean since the server's start is
+/// known, because a slow period does not show in that mean.
 fn latency_peak(history: &LoadHistory, servers: &[ServerKey]) -> Option<String> {
     let latencies = history
         .series
@@ -164,7 +165,8 @@ fn latency_peak(history: &LoadHistory, servers: &[ServerKey]) -> Option<String> 
     ))
 }
 
-/// Builds the chart's panels, each with one series per server. The latency from `srvr` is shown only if no better measurement was recorded.
+/// Builds the chart's panels, each with one series per server. The latency from `srvr` is shown
+/// only if no better measurement was recorded.
 fn panels(history: &LoadHistory, quantities: &[Quantity], servers: &[ServerKey]) -> Vec<Panel> {
     let is_recorded = |metric| history.series.iter().any(|series| series.metric == metric);
     let is_shown = |quantity: &&Quantity| {
@@ -207,7 +209,8 @@ fn gaps(history: &LoadHistory, range: TimeRange) -> Vec<(f64, f64)> {
     let mut gaps = Vec::new();
     let mut start = 0;
     for run in history.is_recorded.chunk_by(bool::eq) {
-        // The newest column is not shown as a gap, because its first measurement may still be on its way.
+        // The newest column is not shown as a gap, because its first measurement may still be on
+        // its way.
         if run.contains(&false) && start + 1 < history.is_recorded.len() {
             gaps.push((edge(start), edge(start + run.len())));
         }

@@ -1,4 +1,5 @@
-//! The sessions and directories with the most watches. They are counted only on a click, because that is costly for a server.
+//! The sessions and directories with the most watches. They are counted only on a click, because
+//! that is costly for a server.
 
 use leptos::prelude::*;
 use zooscope_protocol::cluster::ensemble::{
@@ -18,7 +19,8 @@ const COST: &str = "A count finds the sessions and directories with the most wat
     unless it has so many that its clients would notice.";
 const PAUSE: &str = "A count can delay clients, so the servers are asked at most every 30 seconds.";
 
-/// Renders the panel of the watches. Setting `requested` makes the next request of `clients` start a count of the watches.
+/// Renders the panel of the watches. Setting `requested` makes the next request of `clients` start
+/// a count of the watches.
 pub(super) fn watches_panel(
     clients: Fetch<ClientHosts>,
     requested: RwSignal<Option<WatchLimit>>,
@@ -85,7 +87,8 @@ fn force_offer(start: impl Fn(WatchLimit) + 'static) -> AnyView {
     .into_any()
 }
 
-/// Focuses this panel if a link leads to it. It first waits for the clients, because their table pushes this panel down.
+/// Focuses this panel if a link leads to it. It first waits for the clients, because their table
+/// pushes this panel down.
 fn focus_if_linked(clients: Fetch<ClientHosts>) -> NodeRef<leptos::html::Section> {
     let router = expect_context::<Router>();
     let panel = NodeRef::<leptos::html::Section>::new();

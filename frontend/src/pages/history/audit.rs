@@ -72,7 +72,8 @@ const COLUMNS: &[Column<Arc<AuditEntry>>] = &[
     }),
 ];
 
-/// Returns what the entry's reason does not say: which client lost its lock, or why the action failed.
+/// Returns what the entry's reason does not say: which client lost its lock, or why the action
+/// failed.
 fn outcome_note(entry: &AuditEntry) -> Option<String> {
     let detail = entry.detail.as_ref()?;
     let is_outcome = matches!(
@@ -101,7 +102,8 @@ enum Content {
 }
 
 impl AuditLog {
-    /// Merges the newest page into the log. Known entries that are older than the page are kept, unless the filters have changed.
+    /// Merges the newest page into the log. Known entries that are older than the page are kept,
+    /// unless the filters have changed.
     fn merge_newest(&mut self, filters: AuditRequest, page: &AuditPage) {
         let is_same_query = self.filters.as_ref() == Some(&filters);
         let is_older = |entry: &AuditEntry| {
@@ -143,7 +145,8 @@ impl AuditLog {
     }
 }
 
-/// Loads the newest entries into `log` periodically, and older ones while the user is near the end of the list. The returned memo holds the error message if loading fails.
+/// Loads the newest entries into `log` periodically, and older ones while the user is near the end
+/// of the list. The returned memo holds the error message if loading fails.
 fn follow_log(
     log: RwSignal<AuditLog>,
     filters: Memo<AuditRequest>,
@@ -330,7 +333,8 @@ fn filter_controls(router: Router, has_several_clusters: bool) -> impl IntoView 
     }
 }
 
-/// Renders a button that removes a filter for which the page has no control. Returns `None` if the URL does not have that filter. Reactive.
+/// Renders a button that removes a filter for which the page has no control. Returns `None` if the
+/// URL does not have that filter. Reactive.
 fn filter_chip(router: Router, key: &'static str) -> Option<impl IntoView> {
     let value = router.query(key);
     if value.is_empty() {

@@ -90,7 +90,8 @@ fn entry_body(action: &AuditAction) -> impl IntoView + use<> {
     }
 }
 
-/// Renders the plan of an action. A plan from another version of the console that cannot be parsed is shown as JSON.
+/// Renders the plan of an action. A plan from another version of the console that cannot be parsed
+/// is shown as JSON.
 fn plan_section(json: &serde_json::Value, parsed: Option<&Plan>) -> AnyView {
     let content = match parsed {
         Some(plan) => plan_details(plan).into_any(),
@@ -118,7 +119,8 @@ fn snapshot_section(action: &AuditAction, is_final: bool) -> AnyView {
     section("Before the action", tools, snapshots)
 }
 
-/// Renders the download link for the saved znodes. Only administrators get it, because the file contains masked data and password hashes.
+/// Renders the download link for the saved znodes. Only administrators get it, because the file
+/// contains masked data and password hashes.
 fn saved_link(cluster: &str, request: &SavedZnodesRequest, testid: &'static str) -> AnyView {
     let user = expect_context::<CurrentUser>();
     let url = api::link(cluster, request);
@@ -130,7 +132,8 @@ fn saved_link(cluster: &str, request: &SavedZnodesRequest, testid: &'static str)
     when(is_admin, link).into_any()
 }
 
-/// Renders the section about the job, if the action is one transaction of a job that writes a subtree.
+/// Renders the section about the job, if the action is one transaction of a job that writes a
+/// subtree.
 fn job_section(action: &AuditAction, is_final: bool) -> Option<AnyView> {
     let entry = action.lines.iter().find(|line| line.job.is_some())?;
     let digest = entry.job.clone()?;

@@ -1,4 +1,5 @@
-//! The entries of the history, grouped by day. Rows stay in place when the history is reloaded, so that their links keep the focus.
+//! The entries of the history, grouped by day. Rows stay in place when the history is reloaded, so
+//! that their links keep the focus.
 
 use leptos::prelude::*;
 use zooscope_protocol::Timestamp;
@@ -191,7 +192,8 @@ fn action_cells(action: &AuditEntry) -> Cells {
         .and_then(|reason| reason.lines().next());
     let reason = reason.map(|reason| format!("“{}”", escape_invisible(reason)));
 
-    // For a release, the entry's path is the holder's znode. The lock and the holder's name are in the entry's detail.
+    // For a release, the entry's path is the holder's znode. The lock and the holder's name are in
+    // the entry's detail.
     let (title, path) = match &action.detail {
         Some(detail) if detail.code() == AuditDetailCode::LockReleased => (
             escape_invisible(&format!("{} {detail} by force", action.who)),

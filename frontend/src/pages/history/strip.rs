@@ -1,4 +1,5 @@
-//! The entries on a time axis. The list has the same entries and links, so the keyboard and screen readers skip the strip.
+//! The entries on a time axis. The list has the same entries and links, so the keyboard and screen
+//! readers skip the strip.
 
 use leptos::html::Div;
 use leptos::prelude::*;

@@ -11,7 +11,8 @@ use crate::router::{Page, Router};
 use crate::state::browser_time_ms;
 use crate::text;
 
-/// The average number of waiters from which a lock counts as slow. Below it, the lock gets an explanation only if its waiting has changed.
+/// The average number of waiters from which a lock counts as slow. Below it, the lock gets an
+/// explanation only if its waiting has changed.
 const MIN_WAITING: f64 = 0.05;
 /// How long a headline keeps its figures, as long as its cause stays the same.
 const MIN_LIFE_MS: i64 = 30_000;
@@ -25,14 +26,16 @@ pub(super) struct SlowStory {
 }
 
 impl SlowStory {
-    /// Returns a memo with the explanation of the profile's lock or family. It is `None` unless that lock or family is slow.
+    /// Returns a memo with the explanation of the profile's lock or family. It is `None` unless
+    /// that lock or family is slow.
     pub(super) fn follow(profile: Profile) -> Memo<Option<Self>> {
         memo(move |before: Option<&Option<Self>>| {
             let before = before.and_then(Option::as_ref);
             let (explanation, waiting) =
                 profile.with(|it| Some((it.explanation.clone()?, it.figures.waiting)))?;
 
-            // A lock that is already slow gets a lower threshold, so that its page does not keep switching between two layouts.
+            // A lock that is already slow gets a lower threshold, so that its page does not keep
+            // switching between two layouts.
             let least = MIN_WAITING / if before.is_some() { 2.0 } else { 1.0 };
             if explanation.change.is_none() && waiting.is_none_or(|it| it < least) {
                 return None;
@@ -80,7 +83,8 @@ impl SlowStory {
         view! { <span class="client warn">{escape_invisible(client)}</span> {escape_invisible(rest)} }.into_any()
     }
 
-    /// Returns the page of the other lock that the explanation names, and the label for a link to it.
+    /// Returns the page of the other lock that the explanation names, and the label for a link to
+    /// it.
     fn other_page(&self) -> Option<(Page, &'static str)> {
         let path = self.explanation.other_lock.as_ref()?.to_string();
         Some(match path.contains('*') {

@@ -1,4 +1,5 @@
-//! The page of one lock: its blocker or why it is slow, its timeline, the distributions of its holds and waits, and the options.
+//! The page of one lock: its blocker or why it is slow, its timeline, the distributions of its
+//! holds and waits, and the options.
 
 mod clients;
 mod distribution;
@@ -35,7 +36,8 @@ use crate::timeline::{HOUR_MS, TimeRange, is_long_hold, is_long_wait};
 
 /// The longest time span for which the timeline shows single turns instead of sums.
 const MAX_NARROW_SPAN_MS: i64 = HOUR_MS / 6;
-/// With fewer turns than this, the timeline never shows sums, because the turns can be told apart in any range.
+/// With fewer turns than this, the timeline never shows sums, because the turns can be told apart
+/// in any range.
 const MIN_SUMMED_TURNS: u64 = 100;
 const MAX_CLIENTS: u32 = 13;
 
@@ -47,7 +49,8 @@ struct Slowness {
     story: Memo<Option<SlowStory>>,
     /// Whether the timeline shows sums instead of single turns.
     is_wide: Memo<bool>,
-    /// Whether the page is still waiting for the profile. It waits so that its layout does not change a moment after it appears.
+    /// Whether the page is still waiting for the profile. It waits so that its layout does not
+    /// change a moment after it appears.
     is_awaited: Memo<bool>,
 }
 
@@ -57,7 +60,8 @@ impl Slowness {
         let rewind = expect_context::<Rewind>();
         let span = memo(move |_| router.option(LOCK_SPAN, &LOCK_SPANS));
 
-        // The profile ignores a narrow zoom, so that the explanation stays while the user zooms in on single turns.
+        // The profile ignores a narrow zoom, so that the explanation stays while the user zooms in
+        // on single turns.
         let profile = Profile::follow(move || {
             let zoom = rewind
                 .zoom
@@ -126,7 +130,8 @@ pub(crate) fn lock_page(path: String) -> AnyView {
         DetailState::Found => untrack(|| head::headline(state, slowness)),
     };
 
-    // Many locks have their directory deleted whenever they are free. The page must still show their past.
+    // Many locks have their directory deleted whenever they are free. The page must still show
+    // their past.
     let has_past = move || state.has_past.get() || slowness.story.read().is_some();
     let has_panels = move || has_past() && detail.get() != DetailState::Loading;
     let own_path = path.clone();
@@ -170,7 +175,8 @@ fn is_in_picture(finding: &Finding) -> bool {
     is_long_hold(finding) || is_long_wait(finding)
 }
 
-/// Renders the reason why the lock may really be another recipe, with buttons to answer. It renders nothing if the answer would make no difference.
+/// Renders the reason why the lock may really be another recipe, with buttons to answer. It renders
+/// nothing if the answer would make no difference.
 fn kind_question(state: LockState, path: ZnodePath) -> AnyView {
     let question = memo(move |_| {
         let (lock, blame) = (state.lock.read(), state.blame.read());
@@ -181,7 +187,8 @@ fn kind_question(state: LockState, path: ZnodePath) -> AnyView {
             _ if blame.doubt == Some(HoldDoubt::Guess) => {
                 Some((HoldDoubt::Guess.sentence(), Some(DeclaredKind::Mutex)))
             }
-            // No answer is offered here, because declaring the lock a mutex would overrule the sharing that was observed.
+            // No answer is offered here, because declaring the lock a mutex would overrule the
+            // sharing that was observed.
             _ if blame.doubt == Some(HoldDoubt::Sharing) => None,
             _ if lock.kind_evidence == KindEvidence::Declaration => None,
             LockKind::Election if lock.confidence == Confidence::Likely => {
@@ -297,7 +304,8 @@ fn panels(state: LockState, slowness: Slowness, path: &ZnodePath, problem: Probl
     .into_any()
 }
 
-/// Renders the waiters of a lock that consists of a single znode. They have no lanes, because their waits cannot be measured.
+/// Renders the waiters of a lock that consists of a single znode. They have no lanes, because their
+/// waits cannot be measured.
 fn watchers(state: LockState) -> AnyView {
     let watchers = memo(move |_| {
         let line = state.line.read();
@@ -316,7 +324,8 @@ fn watchers(state: LockState) -> AnyView {
     .into_any()
 }
 
-/// Returns the range of the loaded timeline. Unlike the range of the lanes, it does not move with each tick of the clock.
+/// Returns the range of the loaded timeline. Unlike the range of the lanes, it does not move with
+/// each tick of the clock.
 fn loaded_range(state: LockState) -> Memo<TimeRange> {
     memo(move |_| {
         let loaded = |timeline: &LockTimeline| TimeRange::between(timeline.from, timeline.to);

@@ -99,7 +99,8 @@ fn row(table: LockTable, line: LockLine, index: Signal<usize>) -> AnyView {
     }
 }
 
-/// Returns the CSS class with the colour that a row has in the chart. A hot key has the colour of its family.
+/// Returns the CSS class with the colour that a row has in the chart. A hot key has the colour of
+/// its family.
 fn series_class(table: LockTable, path: StoredValue<ZnodePath>) -> Memo<&'static str> {
     memo(move |_| {
         let family = table
@@ -115,7 +116,8 @@ fn series_class(table: LockTable, path: StoredValue<ZnodePath>) -> Memo<&'static
     })
 }
 
-/// Renders the cells that come from the recording: the share of the waiting, the trend and the busy time.
+/// Renders the cells that come from the recording: the share of the waiting, the trend and the busy
+/// time.
 fn recorded_cells(
     table: LockTable,
     path: StoredValue<ZnodePath>,
@@ -218,7 +220,8 @@ fn lock_row(
     .into_any()
 }
 
-/// Renders the lock's problem and the main cause of its waiting. If the lock is stuck or no cause is known, it shows the current hold and wait instead.
+/// Renders the lock's problem and the main cause of its waiting. If the lock is stuck or no cause
+/// is known, it shows the current hold and wait instead.
 fn lock_cause(table: LockTable, path: StoredValue<ZnodePath>, lock: Row<Lock>) -> AnyView {
     let problem = memo(move |_| {
         let lock = lock.read();
@@ -278,7 +281,8 @@ fn lock_name(path: ZnodePath, lock: Row<Lock>, series: Memo<&'static str>) -> An
     .into_any()
 }
 
-/// Renders the row of a family. A click on the row shows its hottest keys, and its name links to the family's page.
+/// Renders the row of a family. A click on the row shows its hottest keys, and its name links to
+/// the family's page.
 fn family_row(table: LockTable, pattern: ZnodePath, index: Signal<usize>) -> AnyView {
     let router = expect_context::<Router>();
     let name = pattern.to_string();
@@ -411,7 +415,8 @@ fn heading_row(table: LockTable, group: LockGroup, index: Signal<usize>) -> AnyV
         router.set_query(group_key(group), next);
     };
 
-    // The other locks cannot always be called idle. If the ranking is cut off or there is no recording, they may have had waiters too.
+    // The other locks cannot always be called idle. If the ranking is cut off or there is no
+    // recording, they may have had waiters too.
     let are_others_idle = memo(move |_| {
         let is_complete = table
             .profile

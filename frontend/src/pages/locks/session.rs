@@ -171,7 +171,8 @@ fn client_facts(session: &Session) -> impl IntoView + use<> {
     }
 }
 
-/// Renders the session's timeout, or a countdown to its expiry if the client has disconnected or fallen silent.
+/// Renders the session's timeout, or a countdown to its expiry if the client has disconnected or
+/// fallen silent.
 pub(super) fn session_timeout(session: Memo<Option<Session>>) -> AnyView {
     let clock = expect_context::<Stream>().clock;
     let timeout = move || session.read().as_ref()?.client_info.timeout_ms;

@@ -1,4 +1,5 @@
-//! The distributions of holds and waits, computed from the recorded contention totals. Those totals also cover holds that were thinned out of the recording.
+//! The distributions of holds and waits, computed from the recorded contention totals. Those totals
+//! also cover holds that were thinned out of the recording.
 
 use leptos::prelude::*;
 use zooscope_protocol::ZnodePath;
@@ -27,7 +28,8 @@ struct Durations {
     before: Option<TurnFigures>,
 }
 
-/// Renders the distributions of a profile. If the waiting has changed, it shows the durations since the change beside the earlier ones.
+/// Renders the distributions of a profile. If the waiting has changed, it shows the durations since
+/// the change beside the earlier ones.
 pub(super) fn profile_durations(profile: Profile) -> AnyView {
     let durations = memo(move |_| {
         let times = profile.times()?;

@@ -17,7 +17,8 @@ use crate::panels::ranking::{ChosenLocks, in_use_at, lock_weights, ranked_lines}
 use crate::router::{Router, UrlOption};
 use crate::state::{Rewind, Stream, ViewHandle};
 
-/// The query parameter with the pattern of the open family. Without it, the first family with a hot key is open.
+/// The query parameter with the pattern of the open family. Without it, the first family with a hot
+/// key is open.
 pub(super) const OPEN_FAMILY: &str = "open";
 /// The current state of ranked locks is requested in pages of this many rows.
 const CHOSEN_PAGE: usize = 25;
@@ -32,13 +33,15 @@ pub(super) const SORTS: [UrlOption<LockSort>; 4] = [
 
 #[derive(Clone, Copy)]
 pub(super) enum TableScope {
-    /// The table lists all locks. The overview supplies the held locks that are beyond the first rows of the list.
+    /// The table lists all locks. The overview supplies the held locks that are beyond the first
+    /// rows of the list.
     All(ViewHandle<Box<Overview>>),
     /// The table lists the keys of one family.
     Family,
 }
 
-/// The state of a table of locks. All methods except [`Self::new`] and [`Self::follow_lines`] read signals.
+/// The state of a table of locks. All methods except [`Self::new`] and [`Self::follow_lines`] read
+/// signals.
 #[derive(Clone, Copy)]
 pub(super) struct LockTable {
     pub(super) data: ListData<LockList>,
@@ -128,7 +131,8 @@ impl LockTable {
         listed.or_else(|| self.chosen.family(pattern))
     }
 
-    /// Returns the lines of the table in a stable order. More lines are loaded when the user scrolls near the end.
+    /// Returns the lines of the table in a stable order. More lines are loaded when the user
+    /// scrolls near the end.
     pub(super) fn follow_lines(self) -> Memo<Vec<LockLine>> {
         let lines = memo(move |_| self.layout.read().lines.clone());
         let opened = memo(move |_| {
@@ -146,7 +150,8 @@ impl LockTable {
         shown
     }
 
-    /// Whether some long-held locks are missing from the list, because the overview cannot supply all of them.
+    /// Whether some long-held locks are missing from the list, because the overview cannot supply
+    /// all of them.
     fn lacks_held_locks(self, list: &LockList) -> bool {
         const MAX_TOP_LOCKS: usize = 10;
 
@@ -169,7 +174,8 @@ impl LockTable {
         lacks_some.unwrap_or_default()
     }
 
-    /// Raises the limit when the user scrolls near the end, and the list or the ranking has more rows.
+    /// Raises the limit when the user scrolls near the end, and the list or the ranking has more
+    /// rows.
     fn load_near_end(self, shown: Memo<Vec<LockLine>>) {
         let ListData { view, limit, .. } = self.data;
         let has_more = view.select(move |list: &LockList| {
@@ -190,7 +196,8 @@ impl LockTable {
     }
 }
 
-/// Computes the inputs of the table's layout. The group of idle locks is folded only if there is a ranking, and never while a filter is set.
+/// Computes the inputs of the table's layout. The group of idle locks is folded only if there is a
+/// ranking, and never while a filter is set.
 fn follow_parts(
     data: ListData<LockList>,
     profile: Profile,
@@ -217,7 +224,8 @@ fn follow_parts(
             Vec::from_iter(used.map(|lock| lock.path.clone()))
         });
 
-        // A lock that may be an election is not ranked, but it has had waiters, so it counts as in use.
+        // A lock that may be an election is not ranked, but it has had waiters, so it counts as in
+        // use.
         let elections = profile.with(|it| {
             Some(Vec::from_iter(
                 it.possible_elections.iter().map(|it| it.path.clone()),

@@ -25,7 +25,8 @@ use crate::timeline::{
     before_and_selected, gap_sides, remaining_waiting, stacked_shapes, waiting_top,
 };
 
-/// Returns a layer for each of the four series with the most waiting, and one for the rest. `locks` supplies the colours that the table uses.
+/// Returns a layer for each of the four series with the most waiting, and one for the rest. `locks`
+/// supplies the colours that the table uses.
 pub(super) fn ranked_layers(
     profile: Profile,
     locks: Memo<Ranking>,
@@ -101,7 +102,8 @@ pub(super) fn change_of(profile: Profile) -> Option<WaitChange> {
     profile.with(|profile| profile.explanation.as_ref()?.change.clone())
 }
 
-/// Renders the stacked chart of waiting clients. A drag calls `select` if it is given, and zooms otherwise.
+/// Renders the stacked chart of waiting clients. A drag calls `select` if it is given, and zooms
+/// otherwise.
 pub(super) fn waiting_chart(
     profile: Profile,
     layers: Memo<Vec<Layer>>,
@@ -174,7 +176,8 @@ pub(super) fn waiting_chart(
     .into_any()
 }
 
-/// Returns the legend entry of each layer. An entry has the layer's average at the time `at`, or else its share of the selected waiting. Reactive.
+/// Returns the legend entry of each layer. An entry has the layer's average at the time `at`, or
+/// else its share of the selected waiting. Reactive.
 fn legend_entries(
     profile: Profile,
     layers: Memo<Vec<Layer>>,
@@ -236,7 +239,8 @@ fn selection_frame(chart: &WaitingChart) -> Option<AnyView> {
     Some(frame.into_any())
 }
 
-/// Returns a sentence such as `In the last 12 min, 2.6 clients waited on average.` If a period is selected, the sentence compares it with the time before. Reactive.
+/// Returns a sentence such as `In the last 12 min, 2.6 clients waited on average.` If a period is
+/// selected, the sentence compares it with the time before. Reactive.
 pub(super) fn waiting_sentence(profile: Profile) -> Option<String> {
     let times = profile.times()?;
 
@@ -268,7 +272,8 @@ pub(super) fn change_mark(before: Option<f64>, after: Option<f64>) -> Option<Any
     Some(view! { <span class=class data-testid="change">{text}</span> }.into_any())
 }
 
-/// One line of the comparison: its label, the function that reads its value, and the function that formats the value.
+/// One line of the comparison: its label, the function that reads its value, and the function that
+/// formats the value.
 type Figure = (
     &'static str,
     fn(&TurnFigures) -> Option<f64>,
@@ -300,7 +305,8 @@ const FIGURES: [Figure; 5] = [
     }),
 ];
 
-/// Renders the figures of a lock or family. If its waiting has changed, it shows the figures before and after the change.
+/// Renders the figures of a lock or family. If its waiting has changed, it shows the figures before
+/// and after the change.
 pub(super) fn comparison(profile: Profile) -> AnyView {
     let content = memo(move |_| {
         let times = profile.times()?;

@@ -1,4 +1,5 @@
-//! The top of the ranking of locks, on the overview: when clients waited, why, and the state of each lock now.
+//! The top of the ranking of locks, on the overview: when clients waited, why, and the state of
+//! each lock now.
 
 use leptos::prelude::*;
 use zooscope_protocol::history::ContentionBy;
@@ -24,10 +25,12 @@ use crate::text;
 
 use zooscope_protocol::stream::view::Overview as Summary;
 
-/// The most rows of this section. With these limits, the queues and the servers still fit on a screen that is 900 pixels high.
+/// The most rows of this section. With these limits, the queues and the servers still fit on a
+/// screen that is 900 pixels high.
 const MAX_ROWS: usize = 10;
 const MAX_ROWS_BELOW_PROBLEMS: usize = 6;
-/// The length of the requested ranking. It exceeds the number of rows, so that it also has the shares of locks that are listed for their problems.
+/// The length of the requested ranking. It exceeds the number of rows, so that it also has the
+/// shares of locks that are listed for their problems.
 const MAX_RANKED: u32 = 20;
 
 #[derive(Clone, PartialEq, Eq, Hash)]
@@ -234,7 +237,8 @@ fn share_cell(profile: Profile, path: ZnodePath, waiters: Memo<Option<u64>>) -> 
     view! { <td class="right num" data-label="Share" data-testid="share">{share}</td> }.into_any()
 }
 
-/// Returns the level of the lock's worst problem, and the cells of its row. If the lock is stuck or no cause is known, the row shows the current hold instead of a cause.
+/// Returns the level of the lock's worst problem, and the cells of its row. If the lock is stuck or
+/// no cause is known, the row shows the current hold instead of a cause.
 fn lock_cells(sources: Sources, path: ZnodePath) -> (Memo<Level>, AnyView) {
     let path = StoredValue::new(path);
     let lock: Row<Lock> = latest(move || {

@@ -15,7 +15,8 @@ use crate::text;
 use crate::timeline::Steps;
 use zooscope_protocol::stream::view::Overview as Summary;
 
-/// The highest age of a latency figure that is still shown. Older figures say nothing about the present.
+/// The highest age of a latency figure that is still shown. Older figures say nothing about the
+/// present.
 const MAX_LATENCY_AGE_MS: u64 = 10_000;
 
 pub(super) fn key_figures(summary: Memo<Summary>) -> AnyView {

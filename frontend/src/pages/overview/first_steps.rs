@@ -1,4 +1,5 @@
-//! The overview of a cluster without locks and queues: what the console is connected to, and what to do next.
+//! The overview of a cluster without locks and queues: what the console is connected to, and what
+//! to do next.
 
 use leptos::prelude::*;
 use zooscope_protocol::stream::view::Overview as Summary;

@@ -1,4 +1,5 @@
-//! The page of one problem, which is also its post-mortem: the blocker, what is left to do, and what happened.
+//! The page of one problem, which is also its post-mortem: the blocker, what is left to do, and
+//! what happened.
 
 mod cycle;
 mod figures;
@@ -108,7 +109,8 @@ fn problem_head(problem: ProblemMemo) -> AnyView {
     .into_any()
 }
 
-/// Loads the explanation of a problem and its incidents with their actions. They are loaded again whenever the problem's row shows a change.
+/// Loads the explanation of a problem and its incidents with their actions. They are loaded again
+/// whenever the problem's row shows a change.
 fn fetch_detail(problem: ProblemMemo) -> Fetch<ProblemDetail> {
     let router = expect_context::<Router>();
     let clock = expect_context::<Stream>().clock;
@@ -236,7 +238,8 @@ fn return_note(problem: ProblemMemo) -> AnyView {
     problem_part(problem, newest, move |page| page.map(note).into_any())
 }
 
-/// Shows the follow-up problem of a release, if there is one. A release does not stop the old holder, and that is reported as a problem of its own.
+/// Shows the follow-up problem of a release, if there is one. A release does not stop the old
+/// holder, and that is reported as a problem of its own.
 fn released_holders(problem: ProblemMemo) -> AnyView {
     let router = expect_context::<Router>();
     let open_problems = expect_context::<OpenProblems>();

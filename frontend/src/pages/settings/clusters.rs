@@ -1,4 +1,5 @@
-//! The clusters of the console, and the form that adds one. It is the first screen while no cluster is reachable.
+//! The clusters of the console, and the form that adds one. It is the first screen while no cluster
+//! is reachable.
 
 mod draft;
 mod form;
@@ -314,7 +315,8 @@ fn removal_dialog(name: String, clusters: Clusters) -> AnyView {
     card_dialog("Remove cluster", "cluster-removal", close, content)
 }
 
-/// Renders the other ways to start the console. They are shown as shell commands, because the browser must not name files or start programs on the console's machine.
+/// Renders the other ways to start the console. They are shown as shell commands, because the
+/// browser must not name files or start programs on the console's machine.
 fn other_sources() -> impl IntoView {
     let card = |symbol: Icon, title: &'static str, body: &'static str, command: &'static str| {
         view! {

@@ -17,7 +17,8 @@ pub(super) struct Draft {
     pub(super) readers: RwSignal<String>,
     pub(super) capacity: RwSignal<String>,
     pub(super) claims: RwSignal<String>,
-    /// The decoder for client names. The JSON pointer of the `Json` decoder is kept in a separate field.
+    /// The decoder for client names. The JSON pointer of the `Json` decoder is kept in a separate
+    /// field.
     pub(super) identity: RwSignal<IdentityDecoder>,
     pub(super) pointer: RwSignal<String>,
     pub(super) persistent: RwSignal<bool>,
@@ -68,7 +69,8 @@ impl Draft {
         self.actions_off.set(!setting.actions);
     }
 
-    /// Switches the fields from the setting `old` to the setting `new` of another path. The kind, the limits and the note are kept if the user has changed them.
+    /// Switches the fields from the setting `old` to the setting `new` of another path. The kind,
+    /// the limits and the note are kept if the user has changed them.
     pub(super) fn exchange(self, old: Option<&Declaration>, new: Option<&Declaration>) {
         let empty = Declaration::new(String::new(), String::new());
         let (old, mut shown) = (old.unwrap_or(&empty), new.unwrap_or(&empty).clone());
@@ -90,7 +92,8 @@ impl Draft {
         self.fill(&shown);
     }
 
-    /// Builds a setting from only the fields that an operator may change. Limits that do not apply to the chosen kind are left out. Reactive.
+    /// Builds a setting from only the fields that an operator may change. Limits that do not apply
+    /// to the chosen kind are left out. Reactive.
     pub(super) fn limits_and_note(self) -> Result<Declaration, String> {
         let path = typed(self.path).ok_or("Enter a path.")?;
         let mut setting = Declaration {

@@ -68,7 +68,8 @@ impl Form {
         Some(limit.format(limit.proposal(highest).min(max)))
     }
 
-    /// Whether the form shows the field of a limit. It does if the limit has a value or would have an effect. Reactive.
+    /// Whether the form shows the field of a limit. It does if the limit has a value or would have
+    /// an effect. Reactive.
     fn offers(self, limit: Limit) -> bool {
         let seen = self
             .facts
@@ -91,7 +92,8 @@ impl Form {
     }
 }
 
-/// Renders the form. If `edited` is given, entering another path moves that setting there. Otherwise the form shows the existing setting of whichever path is entered.
+/// Renders the form. If `edited` is given, entering another path moves that setting there.
+/// Otherwise the form shows the existing setting of whichever path is entered.
 pub(super) fn setting_form(
     start: SettingStart,
     edited: Option<Declaration>,
@@ -307,7 +309,8 @@ fn limit_field(form: Form, limit: Limit) -> AnyView {
     .into_any()
 }
 
-/// Renders why saving would be refused or have no effect. Otherwise it says what the setting would have changed in the past.
+/// Renders why saving would be refused or have no effect. Otherwise it says what the setting would
+/// have changed in the past.
 fn consequence(form: Form) -> AnyView {
     let sentence = memo(move |_| {
         form.refusal().or_else(|| {

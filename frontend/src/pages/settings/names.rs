@@ -1,4 +1,5 @@
-//! The fields of a setting that few users need: the names of its znodes, with a preview of their matches, and its actions.
+//! The fields of a setting that few users need: the names of its znodes, with a preview of their
+//! matches, and its actions.
 
 use std::time::Duration;
 

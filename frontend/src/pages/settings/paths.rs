@@ -28,7 +28,8 @@ struct Paths {
 }
 
 impl Paths {
-    /// Returns a button and the form that it opens. `edited` returns the setting to edit, or `None` for a new setting.
+    /// Returns a button and the form that it opens. `edited` returns the setting to edit, or `None`
+    /// for a new setting.
     fn editor(
         self,
         name: String,

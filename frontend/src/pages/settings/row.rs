@@ -31,7 +31,8 @@ impl Cells {
     }
 }
 
-/// Renders the column headings. They are hidden from screen readers, because each cell explains itself.
+/// Renders the column headings. They are hidden from screen readers, because each cell explains
+/// itself.
 pub(super) fn headings(labels: &'static [&'static str]) -> AnyView {
     let cells = labels
         .iter()

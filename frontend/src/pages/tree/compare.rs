@@ -1,4 +1,5 @@
-//! Compares a subtree of any cluster, or an export, with a subtree of the open cluster. The URL names both.
+//! Compares a subtree of any cluster, or an export, with a subtree of the open cluster. The URL
+//! names both.
 
 mod znode;
 
@@ -25,7 +26,8 @@ use crate::state::{ClusterState, Fetch, Load, Reviews, use_request};
 use crate::text;
 
 const PAGE_SIZE: u32 = 200;
-/// The value of the source field that means "a file". It is empty, because no cluster has an empty name.
+/// The value of the source field that means "a file". It is empty, because no cluster has an empty
+/// name.
 const FILE: &str = "";
 
 #[component]
@@ -132,7 +134,9 @@ impl CompareFields {
         ]
     }
 
-    /// Updates the fields when their URL parameters change, because the browser's Back button changes the URL without reopening the page. A change of any other parameter leaves the typed input alone.
+    /// Updates the fields when their URL parameters change, because the browser's Back button
+    /// changes the URL without reopening the page. A change of any other parameter leaves the typed
+    /// input alone.
     fn follow_url(self, router: Router) {
         let parameters = self.by_parameter();
         let in_url = memo(move |_| {

@@ -39,11 +39,13 @@ pub(super) struct Cursor {
     pub(super) path: RwSignal<Option<String>>,
     /// The row to focus as soon as it is rendered.
     destination: RwSignal<Option<Destination>>,
-    /// Whether the user pressed Enter before the destination was rendered. The row is then opened as soon as it is.
+    /// Whether the user pressed Enter before the destination was rendered. The row is then opened
+    /// as soon as it is.
     opens_on_arrival: StoredValue<bool>,
     typed: RwSignal<String>,
     has_match: RwSignal<bool>,
-    /// The request that asks the server for the typed name. It is needed in a directory that is only partly loaded.
+    /// The request that asks the server for the typed name. It is needed in a directory that is
+    /// only partly loaded.
     lookup: RwSignal<Option<ChildRange>>,
 }
 
@@ -82,7 +84,8 @@ impl Cursor {
     pub(super) fn reveal(self, path: Option<String>) {
         let path = path.filter(|path| path != "/");
         if let Some(path) = &path {
-            // The rows are unpinned, because a pointer that rests on the tree would keep the row of a new znode from appearing.
+            // The rows are unpinned, because a pointer that rests on the tree would keep the row of
+            // a new znode from appearing.
             if self.rows.read_untracked().position(path).is_none() {
                 self.directories.point_at(None);
             }
@@ -102,7 +105,8 @@ impl Cursor {
         }
     }
 
-    /// Returns the key of the only row in the tab order: the cursor's row if it is visible, or else another visible row. Reactive.
+    /// Returns the key of the only row in the tab order: the cursor's row if it is visible, or else
+    /// another visible row. Reactive.
     pub(super) fn tab_stop(self) -> String {
         let range = self.handle.range.get();
         let rows = self.rows.read();
@@ -165,7 +169,8 @@ impl Cursor {
         }
     }
 
-    /// Moves the focus to the list itself, because the focused row may be removed while the list scrolls. Otherwise further keys would be treated as shortcuts.
+    /// Moves the focus to the list itself, because the focused row may be removed while the list
+    /// scrolls. Otherwise further keys would be treated as shortcuts.
     fn park(self) {
         set_focus(self.handle.container.get_untracked());
     }

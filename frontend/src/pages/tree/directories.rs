@@ -90,7 +90,8 @@ impl OpenDirectories {
         self.load(path, 0, None);
     }
 
-    /// Loads the window of a directory that begins at the position `start`, or that contains the child `around`.
+    /// Loads the window of a directory that begins at the position `start`, or that contains the
+    /// child `around`.
     fn load(self, path: &str, start: usize, around: Option<&str>) {
         let Some(first) = self.first_children(path) else {
             return;
@@ -125,7 +126,8 @@ impl OpenDirectories {
         }
     }
 
-    /// Returns the request for the first children of `path`, with the tree's order and filter. Returns `None` for a path that cannot be opened.
+    /// Returns the request for the first children of `path`, with the tree's order and filter.
+    /// Returns `None` for a path that cannot be opened.
     fn first_children(self, path: &str) -> Option<ChildRange> {
         let parent = ZnodePath::parse(path).ok().filter(|_| !is_too_long(path))?;
         let listing = self.listing.read_untracked();
@@ -137,7 +139,8 @@ impl OpenDirectories {
         })
     }
 
-    /// The request for the first child whose name begins with `prefix`. `None` unless the directory is open and only partly loaded.
+    /// The request for the first child whose name begins with `prefix`. `None` unless the directory
+    /// is open and only partly loaded.
     pub(super) fn lookup(self, path: &str, prefix: &str) -> Option<ChildRange> {
         if !self.with(path, |list| list.rows.len() < list.total as usize)? {
             return None;
@@ -311,7 +314,8 @@ impl OpenDirectories {
     }
 
     fn swap_loaded_windows(self) {
-        // If the server refuses the requested moment, the rows of the previous moment must not stay on the screen.
+        // If the server refuses the requested moment, the rows of the previous moment must not stay
+        // on the screen.
         let has_arrived = |next: SubscriptionId| match self.stream.capabilities.get().past_tree {
             true => self.stream.is_answered(next),
             false => self.stream.has_content(next),
@@ -338,7 +342,8 @@ impl OpenDirectories {
     }
 }
 
-/// Returns each ancestor of a znode, from the root down, paired with its child that leads to the znode.
+/// Returns each ancestor of a znode, from the root down, paired with its child that leads to the
+/// znode.
 fn steps_to(path: &str) -> impl Iterator<Item = (String, String)> {
     let directories = ancestors(path);
     let children = directories

@@ -213,7 +213,8 @@ impl Fact {
         }
     }
 
-    /// Returns the figure by which the rows are sorted, or else the number of children or the size of the data.
+    /// Returns the figure by which the rows are sorted, or else the number of children or the size
+    /// of the data.
     fn of_size(child: &Child, sort: ChildSort) -> Option<Self> {
         let size = text::lower_bound(child.is_partial, format_size(child.subtree_bytes));
         let Some(children) = u64::try_from(child.num_children).ok().filter(|n| *n > 0) else {

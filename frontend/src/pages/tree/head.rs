@@ -72,7 +72,8 @@ pub(super) fn head(tree: TreeState, directory: Memo<Option<String>>) -> AnyView 
     .into_any()
 }
 
-/// Renders a note with the number of matches. It also says if the server had to fall back to sorting by name.
+/// Renders a note with the number of matches. It also says if the server had to fall back to
+/// sorting by name.
 pub(super) fn listing_note(directories: OpenDirectories, listing: &Listing) -> Option<AnyView> {
     let directory = listing.filtered.as_deref()?;
     let total = directories.with(directory, |list| list.total)?;

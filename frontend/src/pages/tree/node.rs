@@ -36,7 +36,8 @@ use crate::router::{Page, Router};
 use crate::state::{Fetch, Stream, capabilities, use_fetch, use_view, views};
 use crate::{api, text};
 
-/// The number of bytes that are loaded at first, which is ZooKeeper's default `jute.maxbuffer`. More data is loaded only on request.
+/// The number of bytes that are loaded at first, which is ZooKeeper's default `jute.maxbuffer`.
+/// More data is loaded only on request.
 const FIRST_BYTES: usize = 1024 * 1024;
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -47,7 +48,8 @@ type FetchedNode = Fetch<Node>;
 #[derive(Clone, Copy)]
 struct OpenZnode {
     path: StoredValue<ZnodePath>,
-    /// The znode from the stream. It is updated first, but has no ACL and only the beginning of large data.
+    /// The znode from the stream. It is updated first, but has no ACL and only the beginning of
+    /// large data.
     node: Memo<Option<Node>>,
     stat: Memo<Option<Stat>>,
     fetched: FetchedNode,
@@ -57,7 +59,8 @@ struct OpenZnode {
     is_watched: RwSignal<bool>,
 }
 
-/// Renders the panel of one znode. Whenever the stream reports a change, the full data and the ACL are fetched over HTTP.
+/// Renders the panel of one znode. Whenever the stream reports a change, the full data and the ACL
+/// are fetched over HTTP.
 pub(crate) fn node_panel(
     path: String,
     menu_button: AnyView,
@@ -100,7 +103,8 @@ pub(crate) fn node_panel(
         view! { {compare_button(znode.path.get_value())} {export::export_button(znode.path.get_value())} }
     };
 
-    // A draft stays on the page after its znode was deleted. The events stay too, because many locks delete and recreate their directory.
+    // A draft stays on the page after its znode was deleted. The events stay too, because many
+    // locks delete and recreate their directory.
     let shown = memo(
         move |_| match znode.editor.is_edited() || znode.is_watched.get() {
             true => DetailState::Found,
@@ -196,7 +200,8 @@ fn znode_tabs(znode: OpenZnode, children_table: fn(ZnodePath) -> AnyView) -> Any
         view! { {dynamic(note)} {children_table(znode.path.get_value())} }.into_any()
     };
 
-    // A tab loads its content only when it is opened. After that the editor stays mounted, so that it keeps its cursor and its undo history.
+    // A tab loads its content only when it is opened. After that the editor stays mounted, so that
+    // it keeps its cursor and its undo history.
     let was_opened = latest(move || (open.get() == Tab::Data).then_some(()));
     let data = when(
         move || was_opened.get().is_some(),
@@ -226,7 +231,8 @@ fn znode_tabs(znode: OpenZnode, children_table: fn(ZnodePath) -> AnyView) -> Any
     .into_any()
 }
 
-/// Chooses the tab that opens first. A znode without data opens on its events. A past moment or a data directory has no live events, so there a folder opens on its children.
+/// Chooses the tab that opens first. A znode without data opens on its events. A past moment or a
+/// data directory has no live events, so there a folder opens on its children.
 fn first_tab(znode: OpenZnode) -> Tab {
     let node = znode.node.read();
     let Some(node) = node.as_ref().filter(|_| !znode.editor.is_edited()) else {
@@ -263,7 +269,8 @@ fn child_count(node: &Node) -> Option<u32> {
     }
 }
 
-/// Renders the summary line of a znode, such as `Version 14 · Modified 2d ago · 447 B · Persistent`.
+/// Renders the summary line of a znode, such as
+/// `Version 14 · Modified 2d ago · 447 B · Persistent`.
 fn essentials(router: Router, stat: &Stat) -> AnyView {
     if !stat.is_known() {
         return view! {
@@ -321,7 +328,9 @@ fn stat_details(znode: OpenZnode) -> AnyView {
     .into_any()
 }
 
-/// Fetches the znode, and again whenever it changes. A change causes a refetch and not a new key, because a new key abandons the running request. A znode that changes faster than it loads would then never load.
+/// Fetches the znode, and again whenever it changes. A change causes a refetch and not a new key,
+/// because a new key abandons the running request. A znode that changes faster than it loads would
+/// then never load.
 fn fetch_node(node: Memo<Option<Node>>, max_bytes: RwSignal<usize>) -> FetchedNode {
     let router = expect_context::<Router>();
     let at = expect_context::<Stream>().clock.tree_moment;

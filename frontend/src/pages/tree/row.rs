@@ -18,7 +18,8 @@ use crate::memo::memo;
 use crate::router::{Page, Router};
 use crate::state::{Drafts, Stream, shows_files};
 
-/// The range of ages in which a row mentions its last change. The page's clock moves only once a second, so an age may be negative.
+/// The range of ages in which a row mentions its last change. The page's clock moves only once a
+/// second, so an age may be negative.
 const RECENT_AGES_MS: Range<i64> = -2_000..30_000;
 /// How long a row is highlighted after a change.
 const FRESH_MS: u64 = 5_000;
@@ -90,7 +91,8 @@ impl TreeRow {
             .open_beside(Page::Tree(Some(self.path.get_value())));
     }
 
-    /// Selects the znode, and opens its folder. An open folder is closed only if its znode was already selected.
+    /// Selects the znode, and opens its folder. An open folder is closed only if its znode was
+    /// already selected.
     fn activate(self) {
         let is_chosen = self.tree.selected.get_untracked() == Some(self.path.get_value());
         if self.has_children.get_untracked() && (is_chosen || !self.is_open.get_untracked()) {
@@ -102,10 +104,12 @@ impl TreeRow {
 
     fn handle_click(self, event: &web_sys::MouseEvent) {
         if self.has_children.get_untracked() && !shows_panes_side_by_side() {
-            // On a narrow screen the details would replace the tree, so a click only opens or closes the folder. The details have their own button.
+            // On a narrow screen the details would replace the tree, so a click only opens or
+            // closes the folder. The details have their own button.
             self.toggle();
         } else if event.detail() <= 1 {
-            // The second click of a double click is ignored, because it would close the folder again.
+            // The second click of a double click is ignored, because it would close the folder
+            // again.
             self.activate();
         }
     }
@@ -118,7 +122,8 @@ impl TreeRow {
         self.tree.dialogs.set(Some(TreeDialog::Menu(path, pointer)));
     }
 
-    /// Opens the context menu. If the row is one of several selected rows, the menu applies to all of them.
+    /// Opens the context menu. If the row is one of several selected rows, the menu applies to all
+    /// of them.
     fn open_context_menu(self, pointer: Option<Point>) {
         let path = self.path.get_value();
         let selection = self.tree.selection;
@@ -239,7 +244,8 @@ pub(super) fn tree_row(tree: TreeState, key: String, index: Signal<usize>) -> An
         row.open_context_menu(Some(Point::of(&event)));
     };
 
-    // The buttons are created only once the row was hovered. Hidden buttons would make up nearly half of the elements that scrolling creates.
+    // The buttons are created only once the row was hovered. Hidden buttons would make up nearly
+    // half of the elements that scrolling creates.
     let was_hovered = RwSignal::new(false);
     let has_buttons = move || was_hovered.get() || tree.shows_buttons.get();
 
@@ -356,7 +362,8 @@ fn content(
     .into_any()
 }
 
-/// Renders the buttons of a row. The style sheet shows the last button only on screens where the details replace the tree.
+/// Renders the buttons of a row. The style sheet shows the last button only on screens where the
+/// details replace the tree.
 fn buttons(row: TreeRow) -> AnyView {
     let TreeRow { tree, path, .. } = row;
     let show_details = move |event: web_sys::MouseEvent| {

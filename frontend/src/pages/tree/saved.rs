@@ -1,4 +1,5 @@
-//! The bookmarks and recent paths. They are below the tree, so that a new entry does not move its rows.
+//! The bookmarks and recent paths. They are below the tree, so that a new entry does not move its
+//! rows.
 
 use leptos::prelude::*;
 use zooscope_protocol::{Timestamp, ZnodePath};
@@ -26,7 +27,8 @@ pub(super) fn record_visits(tree: TreeState) {
         (exists && saved.is_ready() && !is_too_long(&path)).then_some(path)
     });
 
-    // The last recorded path is remembered, because the row is unloaded and loaded again while the user scrolls.
+    // The last recorded path is remembered, because the row is unloaded and loaded again while the
+    // user scrolls.
     Effect::new(move |recorded: Option<Option<String>>| {
         let recorded = recorded.flatten();
         let Some(path) = visited.get() else {

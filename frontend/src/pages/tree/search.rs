@@ -95,7 +95,8 @@ pub(crate) fn Search() -> impl IntoView {
     let handle = ListHandle::new();
     let count = memo(move |_| found.with(|found| found.items.len()));
 
-    // The selection is cleared when the query changes, because the new results might hide selected rows.
+    // The selection is cleared when the query changes, because the new results might hide selected
+    // rows.
     let selection = ZnodeSelection::new();
     let query = memo(move |_| router.query("q"));
     Effect::new(move || {
@@ -190,7 +191,8 @@ pub(crate) fn Search() -> impl IntoView {
     }
 }
 
-/// Renders the button that searches all data of large znodes. `truncated` is the number of znodes that were not searched completely.
+/// Renders the button that searches all data of large znodes. `truncated` is the number of znodes
+/// that were not searched completely.
 fn all_data_button(search: ZnodeSearch, truncated: Memo<u64>) -> impl IntoView {
     view! {
         <button

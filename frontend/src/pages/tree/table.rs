@@ -67,7 +67,8 @@ fn value(child: &Child) -> String {
     }
 }
 
-/// Renders the table of children, with the same order and filter as the tree. It renders nothing if there are no children.
+/// Renders the table of children, with the same order and filter as the tree. It renders nothing if
+/// there are no children.
 pub(crate) fn children_table(parent: ZnodePath) -> AnyView {
     let router = expect_context::<Router>();
     let limit = RwSignal::new(FIRST_ROWS);

@@ -1,4 +1,5 @@
-//! The dialog that prepares an import, a copy or a move, and the fields that it shares with the Compare page.
+//! The dialog that prepares an import, a copy or a move, and the fields that it shares with the
+//! Compare page.
 
 use leptos::prelude::*;
 use wasm_bindgen_futures::JsFuture;
@@ -18,9 +19,11 @@ use crate::{api, text};
 pub(crate) struct TransferDraft {
     /// The kind of transfer: `Import`, `Copy` or `Move`.
     pub(crate) kind: ActionKind,
-    /// The source, or `None` if the user must choose a file. A subtree source always names its cluster.
+    /// The source, or `None` if the user must choose a file. A subtree source always names its
+    /// cluster.
     pub(crate) from: Option<TreeSource>,
-    /// The suggested target path. If there is no source, this is the directory for the imported file, and an empty text stands for the path stored in the file.
+    /// The suggested target path. If there is no source, this is the directory for the imported
+    /// file, and an empty text stands for the path stored in the file.
     pub(crate) to: String,
 }
 
@@ -117,7 +120,8 @@ pub(crate) fn transfer_dialog(draft: TransferDraft, close: impl Fn() + Copy + 's
             return;
         };
 
-        // The target cluster is opened first, because the review dialog shows the environment and the connection state of the open cluster.
+        // The target cluster is opened first, because the review dialog shows the environment and
+        // the connection state of the open cluster.
         let cluster = cluster.get_untracked();
         if cluster != router.cluster() {
             router.navigate(Route::new(&cluster, Page::Tree(Some(to.to_string()))));
@@ -141,7 +145,8 @@ pub(crate) fn transfer_dialog(draft: TransferDraft, close: impl Fn() + Copy + 's
         {options.view(kind)}
     };
 
-    // A copy to a path that has no znodes yet may start without a review, so its button has a different label.
+    // A copy to a path that has no znodes yet may start without a review, so its button has a
+    // different label.
     let submit_label = if kind == ActionKind::Copy {
         "Copy"
     } else {
@@ -166,7 +171,8 @@ pub(crate) fn transfer_dialog(draft: TransferDraft, close: impl Fn() + Copy + 's
     )
 }
 
-/// Returns the path at which an export is imported. That is normally a child of `directory`, but `directory` itself if the exported znode has the same name.
+/// Returns the path at which an export is imported. That is normally a child of `directory`, but
+/// `directory` itself if the exported znode has the same name.
 fn import_target(directory: &str, exported: &ZnodePath) -> String {
     if directory.is_empty() {
         exported.to_string()
@@ -230,7 +236,8 @@ pub(super) fn select_field(
     .into_any()
 }
 
-/// Renders the field that uploads a file or a folder to the open cluster. `on_change` gets `None` at first, and the upload once the console has accepted it.
+/// Renders the field that uploads a file or a folder to the open cluster. `on_change` gets `None`
+/// at first, and the upload once the console has accepted it.
 pub(super) fn file_field(on_change: Callback<Option<Upload>>) -> AnyView {
     let router = expect_context::<Router>();
     let submission = Submission::default();
@@ -287,7 +294,8 @@ pub(super) fn file_field(on_change: Callback<Option<Upload>>) -> AnyView {
     .into_any()
 }
 
-/// Reads a folder for an upload. Each file becomes a znode, below a znode that is named after the folder. Browsers leave out empty folders.
+/// Reads a folder for an upload. Each file becomes a znode, below a znode that is named after the
+/// folder. Browsers leave out empty folders.
 async fn read_folder(files: &web_sys::FileList) -> Result<String, ApiError> {
     let mut folder = FolderUpload::default();
     for file in (0..files.length()).filter_map(|index| files.get(index)) {

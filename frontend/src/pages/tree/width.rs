@@ -6,7 +6,8 @@ use crate::browser::{closest_target, storage};
 use crate::components::track_drag;
 
 const STORAGE_KEY: &str = "zooscope.tree-width";
-/// The default width. All widths are in pixels, and in a narrow window the style sheet allows less than the maximum.
+/// The default width. All widths are in pixels, and in a narrow window the style sheet allows less
+/// than the maximum.
 const DEFAULT_WIDTH: i32 = 336;
 const MIN_WIDTH: i32 = 240;
 const MAX_WIDTH: i32 = 800;

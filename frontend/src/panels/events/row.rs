@@ -38,7 +38,8 @@ fn relative_path<'a>(path: &'a ZnodePath, top: &ZnodePath) -> &'a str {
     below.unwrap_or(path.as_str())
 }
 
-/// Renders the path of an event. The directory gets its own line, because it names the lock or queue, and the names of members are long.
+/// Renders the path of an event. The directory gets its own line, because it names the lock or
+/// queue, and the names of members are long.
 fn znode(path: &str) -> AnyView {
     let (directory, name) = match path.rfind('/') {
         Some(slash) if slash > 0 => path.split_at(slash + 1),
@@ -112,7 +113,8 @@ pub(super) fn event_row(
     .into_any()
 }
 
-/// Renders the details of an event: its full path and description, which a row may cut off, and links to pages that show more.
+/// Renders the details of an event: its full path and description, which a row may cut off, and
+/// links to pages that show more.
 pub(super) fn event_details(event: &Event, close: impl Fn() + 'static) -> AnyView {
     let router = expect_context::<Router>();
     let known = event.meaning.as_deref();

@@ -1,4 +1,5 @@
-//! The overview of all logged changes: their rate, deleted subtrees, growth and the busiest sessions.
+//! The overview of all logged changes: their rate, deleted subtrees, growth and the busiest
+//! sessions.
 
 use leptos::prelude::*;
 use zooscope_protocol::api::request::ActivityRequest;
@@ -73,7 +74,8 @@ fn changes_panel(activity: &FilesActivity) -> AnyView {
     };
     let rewind = expect_context::<Rewind>();
 
-    // The recording ends at the last good moment, so it lacks the gap after that moment. Empty bars in that gap are shown as unknown.
+    // The recording ends at the last good moment, so it lacks the gap after that moment. Empty bars
+    // in that gap are shown as unknown.
     let files = expect_context::<ClusterState>()
         .info
         .read()

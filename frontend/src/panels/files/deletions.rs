@@ -53,7 +53,8 @@ fn deletion_row(deletion: &Deletion) -> AnyView {
         peak,
     } = deletion.clone();
 
-    // The link goes back one millisecond, because a time selects the state after the last transaction of that millisecond.
+    // The link goes back one millisecond, because a time selects the state after the last
+    // transaction of that millisecond.
     let intact_at = Timestamp(first_time.0 - 1);
     let page = Page::Tree(Some(path.to_string()));
     let link = moment_link(

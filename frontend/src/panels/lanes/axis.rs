@@ -1,4 +1,5 @@
-//! The time axis below the lanes, and their background. The background shows the grid, the gaps, the thinned periods, and the time since the blocker took the lock.
+//! The time axis below the lanes, and their background. The background shows the grid, the gaps,
+//! the thinned periods, and the time since the blocker took the lock.
 
 use leptos::html::Div;
 use leptos::prelude::*;
@@ -75,7 +76,8 @@ impl Axis {
         .into_any()
     }
 
-    /// Renders the labels of the axis. A label is left out if it would overlap a more important one: the cursor, the end of the axis, or the start of the blocker's hold.
+    /// Renders the labels of the axis. A label is left out if it would overlap a more important
+    /// one: the cursor, the end of the axis, or the start of the blocker's hold.
     pub(crate) fn labels(self) -> AnyView {
         let recording = self.recording;
         let rewind = expect_context::<Rewind>();

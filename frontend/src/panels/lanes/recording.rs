@@ -1,4 +1,5 @@
-//! The range and the recorded holds of a timeline. Locks and queues share them, because a claim is recorded like a hold.
+//! The range and the recorded holds of a timeline. Locks and queues share them, because a claim is
+//! recorded like a hold.
 
 use std::time::Duration;
 
@@ -29,7 +30,8 @@ const RETRY_INTERVAL_MS: i64 = 10_000;
 /// If the caller's range ends at most this long ago, it is treated as following the present.
 const MAX_RANGE_DELAY_MS: i64 = 15_000;
 
-/// The time spans that the user can choose. `None` chooses a span that fits the current holds and waits.
+/// The time spans that the user can choose. `None` chooses a span that fits the current holds and
+/// waits.
 #[rustfmt::skip]
 pub(crate) static LOCK_SPANS: [UrlOption<Option<i64>>; 5] = [
     UrlOption { value: None, in_url: "", label: "Auto" },
@@ -48,9 +50,11 @@ pub(crate) struct Recording {
     pub(crate) recorded_since: Memo<Option<Timestamp>>,
     /// Whether the console has a recording, or `None` until it has answered.
     pub(crate) has_recording: Memo<Option<bool>>,
-    /// The recorded holds and waits, without anything that happened after the moment that the page shows.
+    /// The recorded holds and waits, without anything that happened after the moment that the page
+    /// shows.
     pub(crate) timeline: Fetch<LockTimeline>,
-    /// The parts of the range from which short holds were removed. They are known even if none of this lock's holds remain in them.
+    /// The parts of the range from which short holds were removed. They are known even if none of
+    /// this lock's holds remain in them.
     pub(crate) thinned: Memo<Vec<ThinnedPeriod>>,
     /// The time of the newest mark of an action.
     pub(super) acted_at: RwSignal<Option<Timestamp>>,
@@ -62,7 +66,9 @@ pub(crate) struct Recording {
 impl Recording {
     /// Follows the recording of `path`.
     ///
-    /// The range is the zoom if there is one, or else the `given` range, or else the span that the user has chosen. `auto` computes the automatic range from the start of the recording, the time of the last action, and the present.
+    /// The range is the zoom if there is one, or else the `given` range, or else the span that the
+    /// user has chosen. `auto` computes the automatic range from the start of the recording, the
+    /// time of the last action, and the present.
     pub(crate) fn follow(
         path: &ZnodePath,
         given: Option<Signal<TimeRange>>,
@@ -158,7 +164,9 @@ pub(crate) fn range_control(has_spans: bool) -> AnyView {
     dynamic(control).into_any()
 }
 
-/// Returns a throttled copy of a view's content. A change is copied at once, unless the last copy is less than a second old, or less than two seconds if `is_busy` returns true. Content for a past moment is never delayed.
+/// Returns a throttled copy of a view's content. A change is copied at once, unless the last copy
+/// is less than a second old, or less than two seconds if `is_busy` returns true. Content for a
+/// past moment is never delayed.
 pub(crate) fn sample<C>(
     view: ViewHandle<C>,
     clock: Clock,
@@ -171,7 +179,8 @@ where
     let due = Trigger::new();
     let copied_at = StoredValue::new(0);
 
-    // The view changes with every frame. This memo keeps those changes from waking the effect while it waits.
+    // The view changes with every frame. This memo keeps those changes from waking the effect while
+    // it waits.
     let is_ready = memo(move |_| view.is_ready());
 
     Effect::new(move || {
@@ -258,7 +267,8 @@ fn load_timeline(
 
 /// Loads the data for a time range. `load` gets the cluster and the range to request.
 ///
-/// A range that follows the present is loaded again once it has moved by a few pixels. That happens less often if the console is slow or `is_large` returns true for its answer.
+/// A range that follows the present is loaded again once it has moved by a few pixels. That happens
+/// less often if the console is slow or `is_large` returns true for its answer.
 pub(crate) fn load_range<T, F>(
     range: Memo<TimeRange>,
     is_wanted: Memo<bool>,
@@ -276,7 +286,8 @@ where
     let rewind = expect_context::<Rewind>();
     let clock = expect_context::<Stream>().clock;
 
-    // Loading waits for the cluster's status. Only the status tells whether "the present" is the end of a data directory's files.
+    // Loading waits for the cluster's status. Only the status tells whether "the present" is the
+    // end of a data directory's files.
     let info = expect_context::<ClusterState>().info;
     let key = move || {
         let knows_present = info.read().is_some() || clock.files().is_some();
@@ -296,7 +307,8 @@ where
         async move {
             sleep(LOAD_DELAY).await;
             let range = range.get_untracked();
-            // One millisecond is added, because the end of a range is exclusive and the page often shows the exact moment of a change.
+            // One millisecond is added, because the end of a range is exclusive and the page often
+            // shows the exact moment of a change.
             let to = Timestamp(range.to.0 + 1);
 
             let started = browser_time_ms();

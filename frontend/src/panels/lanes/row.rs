@@ -1,4 +1,5 @@
-//! Renders one lane: a client's past holds and waits, the bar of its current hold or wait, and its place in the line.
+//! Renders one lane: a client's past holds and waits, the bar of its current hold or wait, and its
+//! place in the line.
 
 use leptos::prelude::*;
 use zooscope_protocol::finding::holds::HoldStart;
@@ -116,7 +117,8 @@ impl LaneRow {
             .is_some_and(|place| !place.member.has_stat())
     }
 
-    /// Returns how long the client has held or waited. The first holder and the first waiter use the lock's own durations, so that they agree with the list of locks and with the problem.
+    /// Returns how long the client has held or waited. The first holder and the first waiter use
+    /// the lock's own durations, so that they agree with the list of locks and with the problem.
     fn elapsed(self) -> Option<Elapsed> {
         let place = self.place.read();
         let place = place.as_ref()?;
@@ -154,7 +156,8 @@ impl LaneRow {
         self.is_first().then_some(testid)
     }
 
-    /// Returns the findings about this client's znode. Those about a long hold or wait are left out, because the bar already shows them.
+    /// Returns the findings about this client's znode. Those about a long hold or wait are left
+    /// out, because the bar already shows them.
     fn findings(self) -> Vec<Finding> {
         let place = self.place.read();
         let lock = self.state.lock.read();
@@ -170,7 +173,8 @@ impl LaneRow {
         lock.findings.iter().filter(is_shown).cloned().collect()
     }
 
-    /// Whether this client waits for the client in the lane above. A line then connects the two lanes.
+    /// Whether this client waits for the client in the lane above. A line then connects the two
+    /// lanes.
     fn is_linked(self, above: Memo<Option<LaneKey>>) -> bool {
         self.place
             .read()
@@ -238,7 +242,8 @@ pub(super) fn lane_row(
     .into_any()
 }
 
-/// Renders the bar of the current hold or wait. A line to the lane above means that this client waits for that one. The line is solid if the servers report the watch.
+/// Renders the bar of the current hold or wait. A line to the lane above means that this client
+/// waits for that one. The line is solid if the servers report the watch.
 fn present_bar(row: LaneRow, above: Memo<Option<LaneKey>>) -> AnyView {
     let LaneRow {
         state, place, role, ..
@@ -354,7 +359,8 @@ fn client_cells(
     .into_any()
 }
 
-/// Renders the name of a client. Only a long name is split into parts, so that it can be truncated in the middle.
+/// Renders the name of a client. Only a long name is split into parts, so that it can be truncated
+/// in the middle.
 fn client_name(name: &str) -> AnyView {
     const MAX_SHORT_CHARS: usize = 20;
 
@@ -409,7 +415,8 @@ pub(super) fn client_details(
     let findings = memo(move |_| row.findings());
     let member = memo(move |_| Some(place.read().as_ref()?.member.clone()));
 
-    // Only one of several holders gets a release button here. A sole holder is released with the page's own button.
+    // Only one of several holders gets a release button here. A sole holder is released with the
+    // page's own button.
     let is_one_of_several = move || {
         let has_several = state
             .lock

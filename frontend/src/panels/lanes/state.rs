@@ -21,23 +21,28 @@ const FIRST_MEMBERS: usize = 20;
 /// One lock, at the moment that the page shows. All methods are reactive.
 #[derive(Clone, Copy)]
 pub(crate) struct LockState {
-    /// The subscription to the lock. Use it only for its loading state, because its content changes with every frame.
+    /// The subscription to the lock. Use it only for its loading state, because its content changes
+    /// with every frame.
     pub(crate) view: ViewHandle<LockDetail>,
-    /// The lock with its line of holders and waiters, or `None` until it has arrived. It changes at most once a second, however busy the lock is.
+    /// The lock with its line of holders and waiters, or `None` until it has arrived. It changes at
+    /// most once a second, however busy the lock is.
     pub(crate) line: ReadSignal<Option<LockDetail>>,
-    /// The lock of [`Self::line`] with its first holders and waiters. `None` if the path is not a lock.
+    /// The lock of [`Self::line`] with its first holders and waiters. `None` if the path is not a
+    /// lock.
     pub(crate) lock: Memo<Option<Lock>>,
     pub(crate) blame: Memo<Blame>,
     /// The kind of the lock. It keeps its value while the lock's directory is gone.
     pub(crate) kind: Memo<LockKind>,
-    /// Whether the page has seen the lock, or the user has asked for its past. The timeline is not loaded before that.
+    /// Whether the page has seen the lock, or the user has asked for its past. The timeline is not
+    /// loaded before that.
     pub(crate) has_past: RwSignal<bool>,
     pub(crate) recording: Recording,
     pub(crate) clock: Clock,
 }
 
 impl LockState {
-    /// Subscribes to the lock and follows its recording. Without a `given` range, the user chooses one. A zoom overrides either.
+    /// Subscribes to the lock and follows its recording. Without a `given` range, the user chooses
+    /// one. A zoom overrides either.
     pub(crate) fn follow(path: &ZnodePath, given: Option<Signal<TimeRange>>) -> Self {
         let clock = expect_context::<Stream>().clock;
 
@@ -102,12 +107,14 @@ impl LockState {
         has_holds(self.kind.get())
     }
 
-    /// Whether the range ends at the moment that the page shows. Only then do the lanes end with the current holders and waiters.
+    /// Whether the range ends at the moment that the page shows. Only then do the lanes end with
+    /// the current holders and waiters.
     pub(crate) fn ends_at_line(self) -> bool {
         self.recording.reaches_moment()
     }
 
-    /// Returns when the blocker acquired the lock. Returns `None` if there is no blocker, or if the console did not see the acquisition.
+    /// Returns when the blocker acquired the lock. Returns `None` if there is no blocker, or if the
+    /// console did not see the acquisition.
     pub(super) fn blocked_since(self) -> Option<Timestamp> {
         let lock = self.lock.read();
         let lock = lock.as_ref().filter(|lock| lock.held_seen)?;

@@ -17,7 +17,8 @@ pub(crate) struct Story {
     pub(crate) blockers: Memo<Vec<Blocker>>,
 }
 
-/// Renders the labels of the `own` marks and of the ensemble's marks. The labels stay above the chart, and only their lines reach into it.
+/// Renders the labels of the `own` marks and of the ensemble's marks. The labels stay above the
+/// chart, and only their lines reach into it.
 pub(crate) fn marks_row(
     recording: Recording,
     own: impl Fn() -> Option<Vec<ChartMark>> + Send + Sync + 'static,

@@ -55,7 +55,8 @@ pub(super) fn use_throughput(state: LockState) -> Memo<Throughput> {
     })
 }
 
-/// Renders the throughput chart. From the start of the blocker's hold on, the line has the blocker's colour.
+/// Renders the throughput chart. From the start of the blocker's hold on, the line has the
+/// blocker's colour.
 pub(super) fn throughput_chart(state: LockState, throughput: Memo<Throughput>) -> AnyView {
     let shapes = memo(move |_| throughput.read().shapes(state.recording.range.get()));
     let split = memo(move |_| {
@@ -109,7 +110,8 @@ pub(super) fn line_figures(state: LockState, throughput: Memo<Throughput>) -> An
             return throughput.read().rate_at(at);
         }
 
-        // The live rate is used only if it averages over the same window as the chart, because the caption names the chart's window.
+        // The live rate is used only if it averages over the same window as the chart, because the
+        // caption names the chart's window.
         let has_live_window = throughput.read().window_ms <= RATE_WINDOW_MS;
         let live = state
             .lock

@@ -33,7 +33,8 @@ pub(crate) fn problem_banner() -> AnyView {
     let href = move || Some(router.href(page_of(worst.read().as_ref()?)));
     let is = move |test: fn(&ProblemRow) -> bool| worst.read().as_ref().is_some_and(test);
 
-    // The name of the problem is shown here only if it has a headline of its own. Otherwise the headline already is the name.
+    // The name of the problem is shown here only if it has a headline of its own. Otherwise the
+    // headline already is the name.
     let kind = move || {
         view! {
             {problem_part(worst, problem_level, level_label)}
@@ -43,7 +44,8 @@ pub(crate) fn problem_banner() -> AnyView {
         }
     };
 
-    // Without a fix, the main action only opens the lock or queue. It is left out if the "Open" link leads there too.
+    // Without a fix, the main action only opens the lock or queue. It is left out if the "Open"
+    // link leads there too.
     let has_main_action =
         move || is(|problem| problem.fix.is_some() || sole_subject(problem).is_none());
 

@@ -1,4 +1,5 @@
-//! The headline of a problem and the sentence below it. Their durations run with the clock of the page.
+//! The headline of a problem and the sentence below it. Their durations run with the clock of the
+//! page.
 
 use leptos::prelude::*;
 use zooscope_protocol::FindingCode;
@@ -51,7 +52,8 @@ pub(crate) fn session_headline(session: SessionId) -> AnyView {
     let router = expect_context::<Router>();
     let problems = expect_context::<OpenProblems>();
 
-    // Problems about a released holder are left out, because the session's page has its own note about them.
+    // Problems about a released holder are left out, because the session's page has its own note
+    // about them.
     let is_cause = move |problem: &ProblemRow| {
         let blocker = problem
             .blocking_client
@@ -113,7 +115,8 @@ fn sentence(problem: ProblemMemo, select: fn(&ProblemRow) -> Vec<Phrase>) -> Any
     })
 }
 
-/// Renders text so that a name such as `worker-1` stays on one line. A text with a timestamp is rendered by `prose` instead.
+/// Renders text so that a name such as `worker-1` stays on one line. A text with a timestamp is
+/// rendered by `prose` instead.
 fn words(text: &str) -> AnyView {
     if split_timestamps(text) != [TextPart::Text(text)] {
         return prose(text).into_any();

@@ -113,7 +113,8 @@ pub(super) fn mute_control(problem: ProblemMemo) -> AnyView {
     .into_any()
 }
 
-/// Mutes an incident, or unmutes it if `minutes` is 0. An undo is offered only if it was not muted before, because a second mute overwrites the end of the first.
+/// Mutes an incident, or unmutes it if `minutes` is 0. An undo is offered only if it was not muted
+/// before, because a second mute overwrites the end of the first.
 fn send_mute(toasts: Toasts, cluster: String, incident: u64, minutes: u32, was_muted: bool) {
     toasts.run(async move {
         api::send(

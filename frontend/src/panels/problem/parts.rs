@@ -38,7 +38,8 @@ pub(crate) fn page_of(problem: &ProblemRow) -> Page {
     Page::Problem(problem.key.to_string())
 }
 
-/// Returns the permanent page of a problem's incident, or `None` until the problem has become an incident.
+/// Returns the permanent page of a problem's incident, or `None` until the problem has become an
+/// incident.
 pub(crate) fn permalink_page(problem: &ProblemRow) -> Option<Page> {
     Some(Page::Incident(problem.current_incident()?.to_string()))
 }
@@ -58,7 +59,8 @@ pub(crate) fn incident_key(problem: &ProblemRow) -> ProblemKey {
         .map_or_else(|| problem.key.clone(), ProblemKey::of_incident)
 }
 
-/// Renders a note that says what the console could not see. Show it next to every "No problems found".
+/// Renders a note that says what the console could not see. Show it next to every "No problems
+/// found".
 pub(crate) fn caveat_note() -> AnyView {
     let problems = expect_context::<OpenProblems>();
     let has_evidence = expect_context::<ClusterState>().has_evidence;
@@ -71,7 +73,8 @@ pub(crate) fn caveat_note() -> AnyView {
     dynamic(move || sentence.get().map(note)).into_any()
 }
 
-/// Renders a label with the severity of an open problem, or one that says that the problem has ended.
+/// Renders a label with the severity of an open problem, or one that says that the problem has
+/// ended.
 pub(crate) fn state_pill(problem: ProblemMemo) -> AnyView {
     let state = |problem: &ProblemRow| (problem.state, problem_level(problem));
     let unsure = |label: &'static str, reason: &'static str| {
@@ -94,7 +97,8 @@ pub(crate) fn problem_name(problem: ProblemMemo) -> Signal<String> {
     text_of(problem, |problem| problem.finding.name())
 }
 
-/// Renders the lock, queue or directory that a problem is about. A server is not shown here, but as the blocker.
+/// Renders the lock, queue or directory that a problem is about. A server is not shown here, but as
+/// the blocker.
 pub(crate) fn problem_subject(problem: ProblemMemo) -> AnyView {
     let subject = |problem: &ProblemRow| {
         let locks = problem.finding.deadlocked_locks();
@@ -167,7 +171,8 @@ enum MainAction {
     CopyReport,
 }
 
-/// Renders the main button of a problem: its fix, or else a link to its subject. For a problem that has ended, the button copies the report.
+/// Renders the main button of a problem: its fix, or else a link to its subject. For a problem that
+/// has ended, the button copies the report.
 pub(crate) fn main_action(problem: ProblemMemo) -> AnyView {
     let choose = |problem: &ProblemRow| match problem.state {
         ProblemState::Open if problem.fix.is_some() => MainAction::Fix,
@@ -182,7 +187,8 @@ pub(crate) fn main_action(problem: ProblemMemo) -> AnyView {
     })
 }
 
-/// Renders the button that opens the setting of the problem's lock or queue. It renders nothing unless the problem comes from an exceeded limit.
+/// Renders the button that opens the setting of the problem's lock or queue. It renders nothing
+/// unless the problem comes from an exceeded limit.
 pub(crate) fn normal_button(problem: ProblemMemo) -> AnyView {
     let start = |problem: &ProblemRow| {
         let is_alarm =
@@ -201,7 +207,8 @@ pub(crate) fn normal_button(problem: ProblemMemo) -> AnyView {
     })
 }
 
-/// Renders the buttons that correct the kind of a lock. They appear for a lock whose kind was guessed, and for possible elections in a deadlock.
+/// Renders the buttons that correct the kind of a lock. They appear for a lock whose kind was
+/// guessed, and for possible elections in a deadlock.
 pub(crate) fn kind_buttons(problem: ProblemMemo) -> AnyView {
     let locks = |problem: &ProblemRow| {
         let guessed = problem
@@ -243,7 +250,8 @@ fn left_over_action(problem: ProblemMemo) -> AnyView {
 }
 
 fn fix_action(problem: ProblemMemo) -> AnyView {
-    // The target is left out so that the button is not redrawn and keeps its focus. A poison item has a new znode after each retry.
+    // The target is left out so that the button is not redrawn and keeps its focus. A poison item
+    // has a new znode after each retry.
     let fix = |problem: &ProblemRow| {
         let fix = problem.fix.clone()?;
         Some(Fix {

@@ -1,4 +1,5 @@
-//! Finds the *subject* of a problem. An open problem that is about exactly one lock or queue has that as its subject, and is shown on its page.
+//! Finds the *subject* of a problem. An open problem that is about exactly one lock or queue has
+//! that as its subject, and is shown on its page.
 
 use zooscope_protocol::FindingScope;
 use zooscope_protocol::history::problem::{ProblemRow, ProblemState};
@@ -8,10 +9,12 @@ use crate::panels::problem::parts::{ProblemMemo, page_of, permalink_page};
 use crate::router::Page;
 use crate::state::{use_view, views};
 
-/// The number of problems to request. One is not enough, because locks and queues below the subject may have problems too.
+/// The number of problems to request. One is not enough, because locks and queues below the subject
+/// may have problems too.
 const MAX_PROBLEMS: u32 = 50;
 
-/// Returns the lock or queue that an open problem is about, unless one of its symptoms is at another path. That lock or queue may no longer exist.
+/// Returns the lock or queue that an open problem is about, unless one of its symptoms is at
+/// another path. That lock or queue may no longer exist.
 pub(crate) fn sole_subject(problem: &ProblemRow) -> Option<&FindingScope> {
     let about = &problem.finding.about;
     let is_sole = problem.state == ProblemState::Open
@@ -21,7 +24,8 @@ pub(crate) fn sole_subject(problem: &ProblemRow) -> Option<&FindingScope> {
     is_sole.then_some(about)
 }
 
-/// Subscribes to the open problem whose [`sole_subject`] is `subject`. `OpenProblems` cannot be used, because it has only the worst problems.
+/// Subscribes to the open problem whose [`sole_subject`] is `subject`. `OpenProblems` cannot be
+/// used, because it has only the worst problems.
 pub(crate) fn use_own_problem(subject: FindingScope) -> ProblemMemo {
     let filter = ProblemFilter {
         open: Some(true),
@@ -35,7 +39,9 @@ pub(crate) fn use_own_problem(subject: FindingScope) -> ProblemMemo {
     })
 }
 
-/// Returns the page to which a lock or queue links for the details of its problem. If it is the problem's only subject, that is the incident's page, because the problem's URL would redirect straight back.
+/// Returns the page to which a lock or queue links for the details of its problem. If it is the
+/// problem's only subject, that is the incident's page, because the problem's URL would redirect
+/// straight back.
 pub(crate) fn details_page(problem: &ProblemRow) -> Option<Page> {
     match sole_subject(problem) {
         Some(_) => permalink_page(problem),

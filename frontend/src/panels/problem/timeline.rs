@@ -22,7 +22,8 @@ enum Subject {
     Queue(String),
 }
 
-/// Returns the lock or queue whose history shows the problem. For a deadlock that is its first lock. Returns `None` for servers and plain directories, which have no such history.
+/// Returns the lock or queue whose history shows the problem. For a deadlock that is its first
+/// lock. Returns `None` for servers and plain directories, which have no such history.
 fn subject(problem: &ProblemRow) -> Option<Subject> {
     let finding = &problem.finding;
 
@@ -85,7 +86,8 @@ pub(crate) fn timeline(problem: ProblemMemo, detail: Fetch<ProblemDetail>) -> An
     })
 }
 
-/// Returns the period of a problem with a margin on both sides. A lock may have been held for days before anybody waited, so that time is cut off.
+/// Returns the period of a problem with a margin on both sides. A lock may have been held for days
+/// before anybody waited, so that time is cut off.
 fn range_around(
     problem: Option<&ProblemRow>,
     recorded_since: Option<Timestamp>,
@@ -108,7 +110,8 @@ fn range_around(
     )
 }
 
-/// Returns a mark for each step of a problem. Actions come first, because labels without room are left out. A step in a gap gets no mark, because its time is unknown.
+/// Returns a mark for each step of a problem. Actions come first, because labels without room are
+/// left out. A step in a gap gets no mark, because its time is unknown.
 fn marks(steps: &[ProblemStep]) -> Vec<ChartMark> {
     let kinds = [
         (StepKind::Action, "ok"),

@@ -26,11 +26,13 @@ pub(crate) fn problem_tools(problem: ProblemMemo) -> AnyView {
     when(move || problem.read().is_some(), tools).into_any()
 }
 
-/// Returns the permanent URL of a problem, or `None` until the problem has become an incident. Reactive.
+/// Returns the permanent URL of a problem, or `None` until the problem has become an incident.
+/// Reactive.
 pub(crate) fn permalink(router: Router, problem: ProblemMemo) -> Option<String> {
     let page = permalink_page(problem.read().as_ref()?)?;
 
-    // The zoom is kept only on the problem's own page. On the page of a lock or queue, it has nothing to do with the incident.
+    // The zoom is kept only on the problem's own page. On the page of a lock or queue, it has
+    // nothing to do with the incident.
     let route = match router.route()?.page.problem_key() {
         Some(_) => router.link(page).with(ZOOM, &router.query(ZOOM)),
         None => Route::new(&router.cluster(), page),

@@ -71,7 +71,8 @@ pub(super) fn use_consumers(picture: QueuePicture) -> Memo<Vec<ConsumerLane>> {
         });
         let mut lanes = recorded.unwrap_or_else(|| consumer_lanes(sources));
 
-        // After an error, the bars of the last answer are still true. Its rates are not, because they cover a minute that is now over.
+        // After an error, the bars of the last answer are still true. Its rates are not, because
+        // they cover a minute that is now over.
         if recording.timeline.last_error().is_some() {
             for lane in &mut lanes {
                 lane.per_minute = None;
@@ -199,7 +200,8 @@ fn end_label(end: ContenderEnd) -> Option<&'static str> {
     }
 }
 
-/// Renders the text cells of a consumer's lane. They link to the consumer's item, or else to its session.
+/// Renders the text cells of a consumer's lane. They link to the consumer's item, or else to its
+/// session.
 fn consumer_cells(
     picture: QueuePicture,
     lane: LaneMemo,

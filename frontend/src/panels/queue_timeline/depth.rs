@@ -77,7 +77,8 @@ pub(super) fn depth_chart(picture: QueuePicture) -> AnyView {
         picture.history.last_value(steps).unwrap_or_default()
     });
 
-    // The scale also covers the live depth. The recording lags behind, and the figure beside the chart must not exceed the scale.
+    // The scale also covers the live depth. The recording lags behind, and the figure beside the
+    // chart must not exceed the scale.
     let top = memo(move |_| {
         let depth = picture
             .sampled

@@ -1,4 +1,5 @@
-//! The data for a queue's timeline: the queue from the stream, sampled once a second, and its recorded past.
+//! The data for a queue's timeline: the queue from the stream, sampled once a second, and its
+//! recorded past.
 
 use leptos::prelude::*;
 use zooscope_protocol::api::request::{ItemWaitsRequest, QueueHistoryRequest};
@@ -18,15 +19,18 @@ use crate::router::{Page, Router};
 use crate::state::{Fetch, OpenProblems, Stream, ViewHandle, use_view, views};
 use crate::timeline::{TimeRange, range_after_action, range_since};
 
-/// The rate, in items per second, from which a queue counts as busy. Each sample then replaces all visible rows, which is expensive and too fast to read.
+/// The rate, in items per second, from which a queue counts as busy. Each sample then replaces all
+/// visible rows, which is expensive and too fast to read.
 const BUSY_RATE: f64 = 20.0;
 const MANY_DOTS: usize = 1_000;
 
-/// One queue at the moment that the page shows. It changes at most once a second, however busy the queue is.
+/// One queue at the moment that the page shows. It changes at most once a second, however busy the
+/// queue is.
 #[derive(Clone, Copy)]
 pub(crate) struct SampledQueue {
     pub(crate) path: StoredValue<ZnodePath>,
-    /// The subscription to the queue. Use it only for its loading state, because its content changes with every frame.
+    /// The subscription to the queue. Use it only for its loading state, because its content
+    /// changes with every frame.
     pub(crate) view: ViewHandle<QueueDetail>,
     /// The number of items to load.
     pub(crate) limit: RwSignal<u32>,
@@ -119,14 +123,16 @@ pub(crate) struct QueuePicture {
     pub(crate) began: Memo<Option<Timestamp>>,
     /// Whether ZooKeeper shows which consumer has an item.
     pub(crate) has_claims: Memo<bool>,
-    /// Whether the page has seen the queue. Its past stays on the page when its directory is deleted.
+    /// Whether the page has seen the queue. Its past stays on the page when its directory is
+    /// deleted.
     pub(crate) has_past: Memo<bool>,
     /// Whether the recording can be asked for items.
     pub(crate) has_item_history: Memo<bool>,
 }
 
 impl QueuePicture {
-    /// Follows the queue's problem and its recording. Without a `given` range, the user chooses one.
+    /// Follows the queue's problem and its recording. Without a `given` range, the user chooses
+    /// one.
     pub(crate) fn follow(sampled: SampledQueue, given: Option<Signal<TimeRange>>) -> Self {
         let problems = expect_context::<OpenProblems>();
         let SampledQueue { path, queue, .. } = sampled;
@@ -207,7 +213,8 @@ impl QueuePicture {
         }
     }
 
-    /// Returns the start of the problem, if the timeline's range includes both that start and the present. Reactive.
+    /// Returns the start of the problem, if the timeline's range includes both that start and the
+    /// present. Reactive.
     pub(crate) fn blocked_since(self) -> Option<Timestamp> {
         let is_shown = self.level.get() >= Level::Warn && self.recording.reaches_moment();
         self.began

@@ -13,7 +13,9 @@ pub const ADMIN: u32 = 16;
 /// A reference-counted ACL. Most znodes have one of a few ACLs, so sharing them avoids copies.
 pub type Acl = Arc<[AclEntry]>;
 
-/// Returns whether an ACL has entries and all its password hashes. ZooKeeper shows `x` instead of the hashes to clients without ADMIN permission (`FinalRequestProcessor`), and a new znode with such an ACL would be inaccessible.
+/// Returns whether an ACL has entries and all its password hashes. ZooKeeper shows `x` instead of
+/// the hashes to clients without ADMIN permission (`FinalRequestProcessor`), and a new znode with
+/// such an ACL would be inaccessible.
 pub fn is_complete(acl: &[AclEntry]) -> bool {
     !acl.is_empty() && !acl.iter().any(AclEntry::lacks_password_hash)
 }

@@ -1,4 +1,5 @@
-//! Checks the znodes that an undo or an import creates in one cluster, and raises the sequence counters of their directories.
+//! Checks the znodes that an undo or an import creates in one cluster, and raises the sequence
+//! counters of their directories.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::OnceLock;
@@ -35,7 +36,8 @@ pub(crate) struct TreeBuilder<'a, P> {
     wanted_counters: HashMap<ZnodePath, u32>,
     /// The root of the subtree that contains all changes.
     scope: ZnodePath,
-    /// The revision without the znodes that the console has imported. It is computed only if the plan touches a protected znode.
+    /// The revision without the znodes that the console has imported. It is computed only if the
+    /// plan touches a protected znode.
     without_imports: OnceLock<Option<Revision>>,
 }
 
@@ -69,7 +71,8 @@ impl<'a, P: Probe> TreeBuilder<'a, P> {
         application_warning(self.side.revision, path).filter(|warning| self.applies(warning, path))
     }
 
-    /// Returns whether a warning is relevant. An application needs no protection if its znodes were only imported, and no client has used them.
+    /// Returns whether a warning is relevant. An application needs no protection if its znodes were
+    /// only imported, and no client has used them.
     fn applies(&self, warning: &Warning, path: &ZnodePath) -> bool {
         let Warning::Protection {
             protection:
@@ -86,7 +89,8 @@ impl<'a, P: Probe> TreeBuilder<'a, P> {
         earlier.is_none_or(|earlier| new_children(earlier, path).protection.is_some())
     }
 
-    /// Returns the lock that a new znode at this path would join as a member. Such a znode must be left out.
+    /// Returns the lock that a new znode at this path would join as a member. Such a znode must be
+    /// left out.
     pub(crate) fn joined_lock(&self, path: &ZnodePath) -> Option<ZnodePath> {
         let parent = path.parent()?;
         if !is_numbered(path) || self.directories.get(&parent)?.check(path.name()).is_ok() {
@@ -101,7 +105,8 @@ impl<'a, P: Probe> TreeBuilder<'a, P> {
         self.left_out.insert(path.clone());
     }
 
-    /// Returns the refusal for the children of `parent`, if `parent` itself is left out of the plan.
+    /// Returns the refusal for the children of `parent`, if `parent` itself is left out of the
+    /// plan.
     pub(crate) fn parent_left_out(&self, parent: &ZnodePath) -> Option<Refusal> {
         if !self.left_out.contains(parent) {
             return None;
@@ -111,7 +116,8 @@ impl<'a, P: Probe> TreeBuilder<'a, P> {
         Some(TreeRefusal::ParentLeftOut { parent }.into())
     }
 
-    /// Returns the ACL that a directory has or will get, or `None` if that ACL is not completely known.
+    /// Returns the ACL that a directory has or will get, or `None` if that ACL is not completely
+    /// known.
     pub(crate) async fn acl_of(&mut self, directory: &ZnodePath) -> Result<Option<Acl>, Refusal> {
         if let Some(acl) = self.created.get(directory) {
             return Ok(Some(acl.clone()));
@@ -126,7 +132,8 @@ impl<'a, P: Probe> TreeBuilder<'a, P> {
         })
     }
 
-    /// Plans the creation of a znode. Its parent must either exist, or have been planned by an earlier call.
+    /// Plans the creation of a znode. Its parent must either exist, or have been planned by an
+    /// earlier call.
     pub(crate) async fn create(
         &mut self,
         path: &ZnodePath,
@@ -163,7 +170,8 @@ impl<'a, P: Probe> TreeBuilder<'a, P> {
         Ok(decision)
     }
 
-    /// Leaves out a write that fails [`Self::check_write`], or whose ACL has a scheme that the server does not know.
+    /// Leaves out a write that fails [`Self::check_write`], or whose ACL has a scheme that the
+    /// server does not know.
     pub(crate) async fn decide(&mut self, change: Change) -> Result<Decision, Refusal> {
         if let ChangeKind::Create { acl, .. } | ChangeKind::SetAcl { acl, .. } = &change.kind
             && let Some(scheme) = self.side.probe.unknown_scheme(acl).await?
@@ -177,7 +185,8 @@ impl<'a, P: Probe> TreeBuilder<'a, P> {
         Ok(Decision::from_check(self.check_write(change)))
     }
 
-    /// Refuses a write with an incomplete ACL, or one that ZooKeeper would not accept because of its size.
+    /// Refuses a write with an incomplete ACL, or one that ZooKeeper would not accept because of
+    /// its size.
     pub(crate) fn check_write(&self, change: Change) -> Result<Change, Refusal> {
         let path = || (&change.path).into();
         check_reserved(&change.path)?;
@@ -203,7 +212,8 @@ impl<'a, P: Probe> TreeBuilder<'a, P> {
         }
 
         let may_create = if let Some(acl) = self.created.get(parent) {
-            // If the probe cannot determine the permission, the plan assumes it, and the execution will show whether that was right.
+            // If the probe cannot determine the permission, the plan assumes it, and the execution
+            // will show whether that was right.
             self.side.probe.grants(acl, CREATE).await? != Some(false)
         } else {
             if !self.directories.contains_key(parent)
@@ -223,7 +233,8 @@ impl<'a, P: Probe> TreeBuilder<'a, P> {
         ))
     }
 
-    /// Records how clients use an existing directory. Returns a refusal instead if the directory is gone or ephemeral.
+    /// Records how clients use an existing directory. Returns a refusal instead if the directory is
+    /// gone or ephemeral.
     async fn add_directory(&mut self, path: &ZnodePath) -> Result<Option<Refusal>, Refusal> {
         let parent = path.into();
         match self.side.probe.acl(path).await? {
@@ -247,7 +258,9 @@ impl<'a, P: Probe> TreeBuilder<'a, P> {
         Ok(None)
     }
 
-    /// Refuses a name with which the new znode would join a lock. If the parent is a queue, returns the path of the znode with which a consumer would claim the new item. That znode must not exist.
+    /// Refuses a name with which the new znode would join a lock. If the parent is a queue, returns
+    /// the path of the znode with which a consumer would claim the new item. That znode must not
+    /// exist.
     fn check_name(&self, parent: &ZnodePath, name: &str) -> Result<Option<ZnodePath>, Refusal> {
         match self.directories.get(parent) {
             Some(directory) if !self.creates(parent) => directory.check(name),
@@ -255,9 +268,11 @@ impl<'a, P: Probe> TreeBuilder<'a, P> {
         }
     }
 
-    /// Records that the next sequential child of a directory must get a number of at least `children_created`.
+    /// Records that the next sequential child of a directory must get a number of at least
+    /// `children_created`.
     pub(crate) fn want_counter(&mut self, path: &ZnodePath, children_created: u32) {
-        // Raising a counter creates children, so it is only done in directories whose children are mirrored.
+        // Raising a counter creates children, so it is only done in directories whose children are
+        // mirrored.
         let has_mirrored_children = || self.side.revision.leave_out.place(path) == Place::Mirrored;
 
         if children_created > 0 && !path.is_root() && has_mirrored_children() {
@@ -302,13 +317,15 @@ impl<'a, P: Probe> TreeBuilder<'a, P> {
             });
         }
 
-        // A counter that was too low before is not worth a warning, unless the job adds children to its directory.
+        // A counter that was too low before is not worth a warning, unless the job adds children to
+        // its directory.
         let mut counters = Counters::choose(shortfalls);
         counters.too_low.retain(|path| !untouched.contains(path));
         Ok(counters)
     }
 
-    /// Returns how far the sequence counter of a directory is below `wanted`. Returns 0 if the directory will not exist, or must not be touched.
+    /// Returns how far the sequence counter of a directory is below `wanted`. Returns 0 if the
+    /// directory will not exist, or must not be touched.
     async fn missing_numbers(&mut self, path: &ZnodePath, wanted: u32) -> Result<u32, Refusal> {
         if self.creates(path) || wanted == 0 {
             return Ok(wanted);
@@ -333,7 +350,8 @@ impl<'a, P: Probe> TreeBuilder<'a, P> {
         })
     }
 
-    /// Inserts the changes that raise the counter of each new directory right after its creation. This minimizes the time in which clients could get sequence numbers that are too low.
+    /// Inserts the changes that raise the counter of each new directory right after its creation.
+    /// This minimizes the time in which clients could get sequence numbers that are too low.
     pub(crate) fn with_raises(&self, changes: Vec<Change>, counters: &Counters) -> Vec<Change> {
         if counters.raised.is_empty() {
             return changes;

@@ -1,4 +1,5 @@
-//! Defines the change of a single znode, groups changes into batches, and turns a batch into the steps of a transaction.
+//! Defines the change of a single znode, groups changes into batches, and turns a batch into the
+//! steps of a transaction.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -12,11 +13,14 @@ use zooscope_protocol::{AclEntry, Permission, Refusal, Stat, Step, ZnodePath};
 
 use crate::acl::Acl;
 
-/// The maximum number of changes in one batch. With ZooKeeper 3.9.5, batches of 100 took twice as long per znode. Larger batches gain little, and other clients have to wait for each batch.
+/// The maximum number of changes in one batch. With ZooKeeper 3.9.5, batches of 100 took twice as
+/// long per znode. Larger batches gain little, and other clients have to wait for each batch.
 pub const MAX_BATCH_CHANGES: usize = 1_000;
-/// The maximum size of a batch. Servers before 3.6 accept 512 KiB, which must include the commit marker. A larger znode gets a batch of its own.
+/// The maximum size of a batch. Servers before 3.6 accept 512 KiB, which must include the commit
+/// marker. A larger znode gets a batch of its own.
 const MAX_BATCH_BYTES: usize = 480 * 1024;
-/// The maximum size of the name and ACL of a znode that the console creates for itself: a commit marker, or the temporary child that raises a counter.
+/// The maximum size of the name and ACL of a znode that the console creates for itself: a commit
+/// marker, or the temporary child that raises a counter.
 const OWN_ZNODE_BYTES: usize = 96;
 
 /// One write of a plan, with the conditions under which it may run.
@@ -24,11 +28,14 @@ const OWN_ZNODE_BYTES: usize = 96;
 pub struct Change {
     pub path: ZnodePath,
     pub kind: ChangeKind,
-    /// The original znode, if this change writes a copy. The change is skipped if the original has changed.
+    /// The original znode, if this change writes a copy. The change is skipped if the original has
+    /// changed.
     pub source: Option<Box<Source>>,
-    /// The copy that must exist, if this change destroys data as part of a move or its undo. Without that copy, the change is skipped.
+    /// The copy that must exist, if this change destroys data as part of a move or its undo.
+    /// Without that copy, the change is skipped.
     pub copy: Option<Box<MovedTo>>,
-    /// Whether this change deletes a left-over lock directory, and must be skipped if a client has created a child there since planning.
+    /// Whether this change deletes a left-over lock directory, and must be skipped if a client has
+    /// created a child there since planning.
     pub must_be_unused: bool,
 }
 
@@ -41,13 +48,15 @@ pub struct Source {
     pub with_acl: bool,
 }
 
-/// `expected` is the stat of the znode when the change was planned. The change is skipped if the znode has changed since.
+/// `expected` is the stat of the znode when the change was planned. The change is skipped if the
+/// znode has changed since.
 #[derive(Debug, Clone)]
 pub enum ChangeKind {
     Create {
         data: Data,
         acl: Acl,
-        /// If the new znode is a queue item, the path at which a consumer would claim it. No znode may exist at that path.
+        /// If the new znode is a queue item, the path at which a consumer would claim it. No znode
+        /// may exist at that path.
         claim: Option<ZnodePath>,
     },
     RaiseCounter {
@@ -63,7 +72,8 @@ pub enum ChangeKind {
     },
     Delete {
         expected: Stat,
-        /// The ACL of the deleted znode. It is filled in by the check of whether the deletion can be undone.
+        /// The ACL of the deleted znode. It is filled in by the check of whether the deletion can
+        /// be undone.
         acl: Option<Acl>,
     },
 }
@@ -73,17 +83,20 @@ pub enum ChangeKind {
 pub enum Data {
     /// The complete data, or `None` for null data.
     Known(Option<Arc<[u8]>>),
-    /// Data that is too long for the mirror to hold completely. Only its length is stored; the data is read from the source right before it is written.
+    /// Data that is too long for the mirror to hold completely. Only its length is stored; the data
+    /// is read from the source right before it is written.
     Long(usize),
 }
 
-/// The copy that a move makes of a znode. When a move is undone, this refers to the restored original instead.
+/// The copy that a move makes of a znode. When a move is undone, this refers to the restored
+/// original instead.
 #[derive(Debug, Clone)]
 pub struct MovedTo {
     pub path: ZnodePath,
     /// Whether the copy must equal the znode that is deleted. If not, the copy only has to exist.
     pub must_be_equal: bool,
-    /// If the deleted znode is a queue item, the path at which a consumer would claim it. No znode may exist at that path.
+    /// If the deleted znode is a queue item, the path at which a consumer would claim it. No znode
+    /// may exist at that path.
     pub claim: Option<ZnodePath>,
 }
 
@@ -94,7 +107,8 @@ pub struct Payloads {
     pub data: HashMap<ZnodePath, Option<Arc<[u8]>>>,
     /// The ACLs of the znodes that `Recreate` steps create.
     pub new_acls: HashMap<ZnodePath, Acl>,
-    /// The ACL and ACL version of each znode that a `Delete` step removes, as they were when the undo was checked.
+    /// The ACL and ACL version of each znode that a `Delete` step removes, as they were when the
+    /// undo was checked.
     pub old_acls: HashMap<ZnodePath, (Acl, i32)>,
     pub saving: Saving,
     /// The stat that the parent had when the plan was made. The guard `NoSiblingDeleted` needs it.
@@ -143,7 +157,8 @@ impl Change {
         Self::new(path, kind)
     }
 
-    /// Returns whether this change counts towards the progress of a job. Raising a counter does not.
+    /// Returns whether this change counts towards the progress of a job. Raising a counter does
+    /// not.
     pub fn is_item(&self) -> bool {
         !matches!(self.kind, ChangeKind::RaiseCounter { .. })
     }
@@ -177,7 +192,8 @@ impl Change {
         self.copy.as_deref()
     }
 
-    /// Returns the path at which a consumer would claim this queue item. The change requires that no znode exists there.
+    /// Returns the path at which a consumer would claim this queue item. The change requires that
+    /// no znode exists there.
     pub fn claim(&self) -> Option<&ZnodePath> {
         match &self.kind {
             ChangeKind::Create { claim, .. } => claim.as_ref(),
@@ -190,7 +206,8 @@ impl Change {
         self.new_data().is_some() && self.path == *path
     }
 
-    /// Returns whether this change deletes the znode whose copy `previous` writes. Two such changes must be in the same transaction.
+    /// Returns whether this change deletes the znode whose copy `previous` writes. Two such changes
+    /// must be in the same transaction.
     pub fn is_tied_to(&self, previous: &Self) -> bool {
         self.moved_to()
             .is_some_and(|copy| previous.writes(&copy.path))
@@ -231,7 +248,8 @@ impl Change {
         self.request_bytes(limit) + marker
     }
 
-    /// Returns the changes that raise the sequence counter of a directory, split so that each change fits into a batch.
+    /// Returns the changes that raise the sequence counter of a directory, split so that each
+    /// change fits into a batch.
     pub(crate) fn raises(path: &ZnodePath, by: u32, limit: RequestLimit) -> Vec<Self> {
         let raise = |by| Self::new(path.clone(), ChangeKind::RaiseCounter { by });
 
@@ -286,7 +304,9 @@ impl Data {
     }
 }
 
-/// Returns how many of the next changes form one batch, which is at least one unless `changes` is empty. A batch can exceed `max_changes` by one, to keep the copy and the deletion of a moved znode together.
+/// Returns how many of the next changes form one batch, which is at least one unless `changes` is
+/// empty. A batch can exceed `max_changes` by one, to keep the copy and the deletion of a moved
+/// znode together.
 pub fn batch_len<'a>(
     changes: impl Iterator<Item = &'a Change>,
     limit: RequestLimit,
@@ -399,12 +419,14 @@ pub(crate) fn data_length(stat: &Stat) -> usize {
     usize::try_from(stat.data_length).unwrap_or(0)
 }
 
-/// Hashes data, so that an undo can check whether a znode still has the data that an action wrote. Null data and empty data have different hashes.
+/// Hashes data, so that an undo can check whether a znode still has the data that an action wrote.
+/// Null data and empty data have different hashes.
 pub fn data_hash(data: Option<&[u8]>) -> [u8; 32] {
     data.map_or([0; 32], |data| Sha256::digest(data).into())
 }
 
-/// Hashes an ACL for the same purpose as [`data_hash`]. The hash ignores the order of the entries, which has no meaning, and duplicates, which ZooKeeper removes.
+/// Hashes an ACL for the same purpose as [`data_hash`]. The hash ignores the order of the entries,
+/// which has no meaning, and duplicates, which ZooKeeper removes.
 pub fn acl_hash(acl: &[AclEntry]) -> [u8; 32] {
     let mut entries: Vec<&AclEntry> = acl.iter().collect();
     entries.sort_by_key(|entry| (&entry.scheme, &entry.id, entry.permissions));

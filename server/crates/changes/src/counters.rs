@@ -1,5 +1,6 @@
-//! Sequence counters. ZooKeeper numbers a sequential child by how many children its parent has ever had. That count cannot be set,
-//! but creating and deleting a child raises it by one (`PrepRequestProcessor`).
+//! Sequence counters. ZooKeeper numbers a sequential child by how many children its parent has ever
+//! had. That count cannot be set, but creating and deleting a child raises it by one
+//! (`PrepRequestProcessor`).
 
 use std::collections::HashMap;
 
@@ -10,7 +11,8 @@ use zooscope_protocol::fact::protection::{DirectoryKind, RecipeDirectory};
 
 use crate::to_u32;
 
-/// The largest amount by which one directory's counter is raised. ZooKeeper 3.9.5 needs about two seconds for that.
+/// The largest amount by which one directory's counter is raised. ZooKeeper 3.9.5 needs about two
+/// seconds for that.
 const MAX_PER_DIRECTORY: u32 = 100_000;
 const MAX_PER_JOB: u32 = 1_000_000;
 const MAX_NAMED: usize = 10;
@@ -56,7 +58,8 @@ impl Counters {
         (count > 0).then_some(Effect::CountersRaised { count })
     }
 
-    /// Returns the warning about the counters that stay too low. It lists the locks and queues that `state` knows first, and then other directories.
+    /// Returns the warning about the counters that stay too low. It lists the locks and queues that
+    /// `state` knows first, and then other directories.
     pub(crate) fn warning(&self, state: &ClusterState) -> Option<Warning> {
         self.warning_with(|path| recipe_directory(state, path))
     }

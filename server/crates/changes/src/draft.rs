@@ -1,4 +1,5 @@
-//! The result of a planner: the changes, the znodes that are left out, and the statements for the reviewer.
+//! The result of a planner: the changes, the znodes that are left out, and the statements for the
+//! reviewer.
 
 use zooscope_model::size_warning;
 use zooscope_protocol::action::job::JobAction;
@@ -18,11 +19,15 @@ pub struct TreeDraft {
     pub scope: ZnodePath,
     pub job: TreeJob,
     pub excluded: Vec<ExcludedZnode>,
-    /// The paths in `excluded` that stand for a whole subtree, because the mirror or the file lacks the znodes below them.
+    /// The paths in `excluded` that stand for a whole subtree, because the mirror or the file lacks
+    /// the znodes below them.
     pub(crate) left_out_subtrees: Vec<ZnodePath>,
-    /// One entry for each znode that is left out because it would become a member of a lock: the path of that lock, and the refusal. The result of the job counts as complete without these znodes.
+    /// One entry for each znode that is left out because it would become a member of a lock: the
+    /// path of that lock, and the refusal. The result of the job counts as complete without these
+    /// znodes.
     pub(crate) lock_members: Vec<(ZnodePath, Refusal)>,
-    /// The protected znodes that the job changes. The server checks them all together, so that a single refusal can name all missing policy rules.
+    /// The protected znodes that the job changes. The server checks them all together, so that a
+    /// single refusal can name all missing policy rules.
     pub protected: Vec<ProtectedZnodes>,
     pub warnings: Vec<Warning>,
     pub effects: Vec<Effect>,
@@ -79,7 +84,8 @@ impl TreeDraft {
         excluded.chain(members).next()
     }
 
-    /// Adds the statements about znodes that are left out, and about large ones. Call it after all parts are planned.
+    /// Adds the statements about znodes that are left out, and about large ones. Call it after all
+    /// parts are planned.
     pub(crate) fn describe_exceptions(&mut self) {
         if let Some((first, others)) = self.left_out_subtrees.split_first() {
             self.warn([Warning::SubtreesLeftOut {
@@ -116,7 +122,8 @@ impl TreeDraft {
         }
     }
 
-    /// Adds the statements about whether the job can be undone. A "cannot be undone" warning goes before all other warnings.
+    /// Adds the statements about whether the job can be undone. A "cannot be undone" warning goes
+    /// before all other warnings.
     pub(crate) fn add_promise(&mut self, (warnings, effects): (Vec<Warning>, Vec<Effect>)) {
         self.warnings.splice(0..0, warnings);
 

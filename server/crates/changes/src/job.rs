@@ -25,9 +25,11 @@ pub struct Part {
     pub scope: ZnodePath,
     pub limit: RequestLimit,
     pub changes: Vec<Change>,
-    /// The cluster that holds the originals of the znodes that this part writes, and the copies of the znodes that it moves away.
+    /// The cluster that holds the originals of the znodes that this part writes, and the copies of
+    /// the znodes that it moves away.
     pub other_cluster: Option<String>,
-    /// Whether this part deletes the znodes that the previous part has copied. A job never stops between those two parts.
+    /// Whether this part deletes the znodes that the previous part has copied. A job never stops
+    /// between those two parts.
     pub completes_move: bool,
 }
 
@@ -47,7 +49,8 @@ impl TreeJob {
         items.map(|change| &change.path)
     }
 
-    /// Estimates the job's memory use. Each change counts as one unit, plus one for each KiB of its data and path.
+    /// Estimates the job's memory use. Each change counts as one unit, plus one for each KiB of its
+    /// data and path.
     pub fn size(&self) -> usize {
         let size = |change: &Change| {
             let data = change
@@ -82,7 +85,8 @@ impl TreeJob {
         hex::encode(hash.finalize())
     }
 
-    /// Returns one page of the planned changes. Nothing is redacted, so the caller must be allowed to see all paths of the job.
+    /// Returns one page of the planned changes. Nothing is redacted, so the caller must be allowed
+    /// to see all paths of the job.
     pub fn page(&self, after: usize, limit: usize) -> PlannedChanges {
         let planned = |(index, (part, change)): (usize, (&Part, &Change))| PlannedChange {
             index: to_u32(index),
@@ -144,7 +148,8 @@ impl Part {
         self.other_cluster.as_ref() == Some(&self.cluster)
     }
 
-    /// Builds the plan of one batch. The plan only goes to the audit log, so it has no texts for a reviewer.
+    /// Builds the plan of one batch. The plan only goes to the audit log, so it has no texts for a
+    /// reviewer.
     pub fn plan(&self, digest: String, steps: &mut Steps) -> Plan {
         let work = Transaction::new(
             self.action.clone(),
@@ -154,7 +159,8 @@ impl Part {
         Plan::unreviewed(digest, self.scope.clone(), work)
     }
 
-    /// Returns the paths of the changes that need this permission, except for changes that raise a counter.
+    /// Returns the paths of the changes that need this permission, except for changes that raise a
+    /// counter.
     pub fn item_paths_with(&self, permission: Permission) -> impl Iterator<Item = &ZnodePath> {
         let changes = self.changes.iter();
         changes

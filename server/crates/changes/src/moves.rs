@@ -1,6 +1,8 @@
-//! Orders the changes of a move, so that each znode exists in both places for the shortest possible time. During that time, a queue item could be consumed twice.
+//! Orders the changes of a move, so that each znode exists in both places for the shortest possible
+//! time. During that time, a queue item could be consumed twice.
 //!
-//! A leaf is deleted right after its copy is written: in the same transaction within one cluster, or in the next transaction between two clusters. Directories are deleted at the end.
+//! A leaf is deleted right after its copy is written: in the same transaction within one cluster,
+//! or in the next transaction between two clusters. Directories are deleted at the end.
 
 use std::collections::{HashMap, HashSet};
 
@@ -9,7 +11,8 @@ use zooscope_protocol::ZnodePath;
 use crate::change::{Change, batches};
 use crate::job::Part;
 
-/// Interleaves the writes in `target` with the deletions in `source`. The deletions must list children before their parents.
+/// Interleaves the writes in `target` with the deletions in `source`. The deletions must list
+/// children before their parents.
 pub(crate) fn interleave(mut target: Part, mut source: Part) -> Vec<Part> {
     let writes = std::mem::take(&mut target.changes);
     let (mut leaves, rest) = split_deletions(std::mem::take(&mut source.changes), &writes);
@@ -38,7 +41,8 @@ pub(crate) fn interleave(mut target: Part, mut source: Part) -> Vec<Part> {
     parts
 }
 
-/// Splits the deletions into two groups. The first has those that can directly follow the one write of their copy, keyed by the path of the copy. The second has the rest, in a valid order.
+/// Splits the deletions into two groups. The first has those that can directly follow the one write
+/// of their copy, keyed by the path of the copy. The second has the rest, in a valid order.
 fn split_deletions(
     deletions: Vec<Change>,
     writes: &[Change],
@@ -65,7 +69,8 @@ fn split_deletions(
         if is_leaf && written.contains(&copy.path) && !written_again.contains(&copy.path) {
             leaves.insert(copy.path.clone(), deletion);
         } else if is_leaf && copy.claim.is_some() {
-            // Queue items are deleted before the other znodes, which may include the directory of their claims.
+            // Queue items are deleted before the other znodes, which may include the directory of
+            // their claims.
             items.push(deletion);
         } else {
             others.push(deletion);

@@ -7,7 +7,8 @@ use zooscope_protocol::{AclEntry, Refusal, Stat, ZnodePath};
 
 use crate::acl::Acl;
 
-/// Answers the planner's questions for one plan in one cluster, with the console's own permissions. A probe changes nothing.
+/// Answers the planner's questions for one plan in one cluster, with the console's own permissions.
+/// A probe changes nothing.
 ///
 /// An error means that a request has failed, and ends the planning.
 pub trait Probe: Send {
@@ -19,10 +20,12 @@ pub trait Probe: Send {
         paths: Vec<ZnodePath>,
     ) -> impl Future<Output = Result<(), Refusal>> + Send;
 
-    /// Reads the ACL of a znode. The ACL lacks its password hashes unless the console has the ADMIN permission.
+    /// Reads the ACL of a znode. The ACL lacks its password hashes unless the console has the ADMIN
+    /// permission.
     fn acl(&mut self, path: &ZnodePath) -> impl Future<Output = Result<AclAnswer, Refusal>> + Send;
 
-    /// Reads the data of znodes, and returns its hashes. Each path comes with the expected size of its data, so that the reads can be split into responses of a bounded size.
+    /// Reads the data of znodes, and returns its hashes. Each path comes with the expected size of
+    /// its data, so that the reads can be split into responses of a bounded size.
     fn data_hashes(
         &mut self,
         znodes: &[(ZnodePath, i32)],
@@ -34,20 +37,23 @@ pub trait Probe: Send {
         path: &ZnodePath,
     ) -> impl Future<Output = Result<Vec<(ZnodePath, Stat)>, Refusal>> + Send;
 
-    /// Returns whether the console may create and delete children of a znode. Both are denied if the znode does not exist.
+    /// Returns whether the console may create and delete children of a znode. Both are denied if
+    /// the znode does not exist.
     fn directory_rights(
         &mut self,
         path: &ZnodePath,
     ) -> impl Future<Output = Result<DirectoryRights, Refusal>> + Send;
 
-    /// Whether a znode with this ACL would grant a permission to the console. `None` if there is no way to find out.
+    /// Whether a znode with this ACL would grant a permission to the console. `None` if there is no
+    /// way to find out.
     fn grants(
         &mut self,
         acl: &[AclEntry],
         permission: u32,
     ) -> impl Future<Output = Result<Option<bool>, Refusal>> + Send;
 
-    /// The first scheme of an ACL that the server refuses. A server knows only its built-in schemes and those that are configured.
+    /// The first scheme of an ACL that the server refuses. A server knows only its built-in schemes
+    /// and those that are configured.
     fn unknown_scheme(
         &mut self,
         acl: &[AclEntry],

@@ -1,5 +1,5 @@
-//! Checks whether changes can be undone: with the console's permissions, with complete ACLs, within quotas, and in requests that
-//! ZooKeeper accepts. No other code promises an undo.
+//! Checks whether changes can be undone: with the console's permissions, with complete ACLs, within
+//! quotas, and in requests that ZooKeeper accepts. No other code promises an undo.
 
 use std::collections::HashMap;
 
@@ -36,7 +36,9 @@ struct UndoCheck<'a, P> {
     promise: Promise,
 }
 
-/// Returns the kind of content that the audit log saves for a creation, a deletion, an edit or an ACL change. Returns `None` for other plans, and for plans that already say that they cannot be undone.
+/// Returns the kind of content that the audit log saves for a creation, a deletion, an edit or an
+/// ACL change. Returns `None` for other plans, and for plans that already say that they cannot be
+/// undone.
 pub fn saved_content(plan: &Plan) -> Option<SavedContent> {
     if matches!(plan.work.action, Action::Create(_)) {
         return Some(SavedContent::Creation);
@@ -77,7 +79,8 @@ pub async fn promise_steps(
     Ok(promise.statements(saved))
 }
 
-/// Returns whether a creation can be undone. If it cannot, no warning is needed, because a creation destroys nothing.
+/// Returns whether a creation can be undone. If it cannot, no warning is needed, because a creation
+/// destroys nothing.
 async fn can_undo_creation(
     probe: &mut impl Probe,
     revision: &Revision,
@@ -168,7 +171,8 @@ impl Promise {
         }
     }
 
-    /// Withdraws the promise of an undo if a hard quota could make that undo fail. `changes` must be all changes in one cluster, in the order of the job.
+    /// Withdraws the promise of an undo if a hard quota could make that undo fail. `changes` must
+    /// be all changes in one cluster, in the order of the job.
     pub(crate) async fn check_quotas<'a>(
         &mut self,
         probe: &mut impl Probe,
@@ -200,7 +204,8 @@ impl Promise {
     }
 }
 
-/// Returns whether these changes are small enough for the audit log to save their znodes. A moved znode counts only once.
+/// Returns whether these changes are small enough for the audit log to save their znodes. A moved
+/// znode counts only once.
 pub(crate) fn is_within_limit<'a>(changes: impl Iterator<Item = &'a Change>) -> bool {
     let mut znodes = 0;
     let mut bytes = 0;
@@ -213,7 +218,8 @@ pub(crate) fn is_within_limit<'a>(changes: impl Iterator<Item = &'a Change>) -> 
     znodes <= MAX_SAVED_ZNODES && bytes <= MAX_SAVED_MIB << 20
 }
 
-/// Checks whether changes in one cluster can be undone, if they run in the given order. Like [`check_znodes`], it stores the ACLs that it reads in the changes.
+/// Checks whether changes in one cluster can be undone, if they run in the given order. Like
+/// [`check_znodes`], it stores the ACLs that it reads in the changes.
 pub(crate) async fn check_undo(
     probe: &mut impl Probe,
     state: &ClusterState,
@@ -224,7 +230,8 @@ pub(crate) async fn check_undo(
     Ok(promise)
 }
 
-/// Runs the undo checks that do not depend on the order of the changes. It also stores the ACLs and ACL versions that it reads in the changes, because the mirror does not have them.
+/// Runs the undo checks that do not depend on the order of the changes. It also stores the ACLs and
+/// ACL versions that it reads in the changes, because the mirror does not have them.
 pub(crate) async fn check_znodes(
     probe: &mut impl Probe,
     state: &ClusterState,
@@ -271,7 +278,8 @@ pub(crate) async fn check_znodes(
     Ok(check.promise)
 }
 
-/// Returns the hard quotas that apply to the changed znodes, each with the amount by which its usage grows.
+/// Returns the hard quotas that apply to the changed znodes, each with the amount by which its
+/// usage grows.
 pub(crate) async fn quota_changes<'a>(
     probe: &mut impl Probe,
     changes: impl Iterator<Item = &'a Change> + Clone,
@@ -307,9 +315,9 @@ pub(crate) fn growth(change: &Change, quota: &HardQuota) -> i64 {
 
 /// Follows the usage of a quota through the undo, which reverts the last change first.
 ///
-/// ZooKeeper checks each new znode and all new data against the usage at the start of the transaction, so an earlier deletion in the
-/// same transaction makes no room. The batches of the undo are not known yet, so each write must fit on top of the highest usage
-/// before it.
+/// ZooKeeper checks each new znode and all new data against the usage at the start of the
+/// transaction, so an earlier deletion in the same transaction makes no room. The batches of the
+/// undo are not known yet, so each write must fit on top of the highest usage before it.
 fn has_room_for_undo<'a>(
     quota: &HardQuota,
     total_growth: i64,
@@ -387,7 +395,8 @@ impl<P: Probe> UndoCheck<'_, P> {
                 return Ok(None);
             }
             ChangeKind::SetData { expected, .. } => {
-                // The undo reads the data while the znode still has its new ACL, so that ACL must grant READ.
+                // The undo reads the data while the znode still has its new ACL, so that ACL must
+                // grant READ.
                 let is_granted = match self.new_acls.get(path) {
                     Some(acl) => self.probe.grants(acl, READ).await?,
                     None => Some(true),
@@ -397,7 +406,8 @@ impl<P: Probe> UndoCheck<'_, P> {
                 return Ok(lacks(is_granted, path, READ).or_else(too_large));
             }
             ChangeKind::SetAcl { acl, .. } => {
-                // To try an ACL, the probe must know a directory in which the console may create znodes.
+                // To try an ACL, the probe must know a directory in which the console may create
+                // znodes.
                 self.probe.directory_rights(path).await?;
                 let is_granted = self.probe.grants(acl, ADMIN).await?;
                 return Ok(lacks(is_granted, path, ADMIN));
@@ -411,7 +421,8 @@ impl<P: Probe> UndoCheck<'_, P> {
                 None => (parent(), CREATE),
             },
             ChangeKind::Create { acl, .. } => {
-                // The undo needs READ, because it deletes a znode only after checking that the data is unchanged.
+                // The undo needs READ, because it deletes a znode only after checking that the data
+                // is unchanged.
                 let is_granted = self.probe.grants(acl, READ).await?;
                 match lacks(is_granted, path, READ) {
                     Some(obstacle) => return Ok(Some(obstacle)),
@@ -431,13 +442,15 @@ impl<P: Probe> UndoCheck<'_, P> {
             claim: None,
         };
 
-        // The default request limit applies here, because even on a server with a raised limit, the znode may have left no room to spare.
+        // The default request limit applies here, because even on a server with a raised limit, the
+        // znode may have left no room to spare.
         let limit = self.probe.limit();
         let fits = Change::new(path.clone(), kind).transaction_bytes(limit) <= limit.default_bytes;
         (!fits).then(|| IrreversibleChange::ZnodeTooLarge { path: path.into() })
     }
 
-    /// Returns whether the undo will have a permission in a directory. `permission` must be CREATE or DELETE.
+    /// Returns whether the undo will have a permission in a directory. `permission` must be CREATE
+    /// or DELETE.
     async fn grants_in(
         &mut self,
         directory: &ZnodePath,
@@ -449,7 +462,8 @@ impl<P: Probe> UndoCheck<'_, P> {
             return Ok(Some(is_granted));
         }
 
-        // Both ACLs of the directory must allow the write. The undo is planned while the new ACL is in effect, but it restores the old ACL before it writes.
+        // Both ACLs of the directory must allow the write. The undo is planned while the new ACL is
+        // in effect, but it restores the old ACL before it writes.
         if let Some(acl) = self.new_acls.get(directory)
             && self.probe.grants(acl, permission).await? == Some(false)
         {

@@ -11,11 +11,13 @@ use crate::acl::Acl;
 pub struct SavedTransaction {
     pub audit_id: String,
     pub cluster: String,
-    /// The saved znodes in the order in which they are undone, without landmarks and ephemeral znodes.
+    /// The saved znodes in the order in which they are undone, without landmarks and ephemeral
+    /// znodes.
     pub znodes: Vec<ZnodeSnapshot>,
     /// The znodes that an earlier undo has written.
     pub undone: HashSet<ZnodePath>,
-    /// Whether the cluster is known to still point to the ensemble and chroot on which the transaction ran.
+    /// Whether the cluster is known to still point to the ensemble and chroot on which the
+    /// transaction ran.
     pub ran_here: bool,
     /// The number of ephemeral znodes that the transaction deleted.
     pub ephemerals: u32,
@@ -32,13 +34,16 @@ pub struct ZnodeSnapshot {
     pub change: SavedChange,
 }
 
-/// The change that an action made to a saved znode. `written` is a hash of the value that the action wrote. The hash could reveal masked data, so it never leaves the server.
+/// The change that an action made to a saved znode. `written` is a hash of the value that the
+/// action wrote. The hash could reveal masked data, so it never leaves the server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SavedChange {
     Deleted,
-    /// An ephemeral znode was deleted. Such znodes are only counted, so neither data nor an ACL is saved.
+    /// An ephemeral znode was deleted. Such znodes are only counted, so neither data nor an ACL is
+    /// saved.
     DeletedEphemeral,
-    /// The action did not change this znode. It is saved only to identify the ensemble on which the action ran. `chroot` is a hash of the chroot path.
+    /// The action did not change this znode. It is saved only to identify the ensemble on which the
+    /// action ran. `chroot` is a hash of the chroot path.
     Landmark {
         chroot: [u8; 32],
     },
@@ -72,7 +77,8 @@ impl ZnodeSnapshot {
         self.data.as_deref().unwrap_or_default()
     }
 
-    /// Returns whether the action itself deleted this znode, or replaced its data or ACL. All other snapshots are saved only because the undo needs them.
+    /// Returns whether the action itself deleted this znode, or replaced its data or ACL. All other
+    /// snapshots are saved only because the undo needs them.
     pub fn is_listed(&self) -> bool {
         matches!(
             self.change,

@@ -1,4 +1,5 @@
-//! Plans the jobs that delete several subtrees: selected znodes, or the directories of unused locks.
+//! Plans the jobs that delete several subtrees: selected znodes, or the directories of unused
+//! locks.
 
 use std::collections::HashSet;
 
@@ -44,7 +45,8 @@ pub async fn plan_selection<'a, P: Probe>(
     Ok(draft)
 }
 
-/// Marks a deletion of left-over lock directories, so that it skips any directory that a client has used since planning.
+/// Marks a deletion of left-over lock directories, so that it skips any directory that a client has
+/// used since planning.
 pub fn require_unused(draft: &mut TreeDraft) {
     draft.warn([Warning::LockMayBeReused]);
 
@@ -55,7 +57,9 @@ pub fn require_unused(draft: &mut TreeDraft) {
     }
 }
 
-/// Splits the deletions into parts by the parent of each subtree. Each part needs the permission for its scope, and the caller may lack that permission for the common ancestor of the whole selection.
+/// Splits the deletions into parts by the parent of each subtree. Each part needs the permission
+/// for its scope, and the caller may lack that permission for the common ancestor of the whole
+/// selection.
 fn split_by_parent(mut whole: Part, tops: &HashSet<ZnodePath>) -> Vec<Part> {
     let mut parts = Vec::<Part>::new();
     let mut subtree = Vec::new();

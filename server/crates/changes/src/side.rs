@@ -17,18 +17,21 @@ pub struct Side<'a, P> {
     pub probe: P,
 }
 
-/// The rules of the policy that decide which znodes a plan leaves out, for one caller in one cluster. The server checks the
-/// permissions for the finished plan itself.
+/// The rules of the policy that decide which znodes a plan leaves out, for one caller in one
+/// cluster. The server checks the permissions for the finished plan itself.
 pub trait Access: Debug + Sync {
     fn can_see(&self, path: &ZnodePath) -> bool;
 
-    /// Fails if the subtree contains znodes that are hidden from the caller. The caller must be allowed to change `top`.
+    /// Fails if the subtree contains znodes that are hidden from the caller. The caller must be
+    /// allowed to change `top`.
     fn check_all_visible(&self, top: &ZnodePath) -> Result<(), Refusal>;
 
-    /// Counts the entries of a caller-supplied ACL that could be guesses of the console's password. Fails if the caller has made too many guesses.
+    /// Counts the entries of a caller-supplied ACL that could be guesses of the console's password.
+    /// Fails if the caller has made too many guesses.
     fn count_guesses(&self, acl: &[AclEntry]) -> Result<(), Refusal>;
 
-    /// Fails unless policy rules allow the changes to these protected znodes. The refusal names the missing rules.
+    /// Fails unless policy rules allow the changes to these protected znodes. The refusal names the
+    /// missing rules.
     fn check_protected(&self, protected: &[ProtectedZnodes]) -> Result<(), Refusal>;
 }
 
@@ -42,7 +45,8 @@ pub struct ProtectedZnodes {
 }
 
 impl ProtectedZnodes {
-    /// Returns the paths as protected znodes if one of the warnings is about a protection, and `None` otherwise.
+    /// Returns the paths as protected znodes if one of the warnings is about a protection, and
+    /// `None` otherwise.
     pub fn find<'a>(
         cluster: &str,
         permission: Permission,

@@ -15,7 +15,8 @@ use crate::promise::{Promise, check_undo, is_within_limit};
 use crate::side::Side;
 use crate::to_u32;
 
-/// Returns whether deleting a subtree needs a job, because it takes more than one transaction, or includes znodes that are too deep for the mirror.
+/// Returns whether deleting a subtree needs a job, because it takes more than one transaction, or
+/// includes znodes that are too deep for the mirror.
 pub fn needs_job(tree: &Tree, top: &ZnodePath, limit: RequestLimit) -> bool {
     let znodes = tree.subtree(top);
     let znodes: Vec<_> = znodes.take(TreeLimit::TRANSACTION.znodes + 1).collect();
@@ -59,7 +60,8 @@ pub async fn plan_deletion<P: Probe>(
     finish(side, draft, changes, SavedContent::Znodes).await
 }
 
-/// Gives `acl` to the znodes of `tree`. Children come first, because the new ACL may take permissions away from the console.
+/// Gives `acl` to the znodes of `tree`. Children come first, because the new ACL may take
+/// permissions away from the console.
 ///
 /// # Errors
 /// If the probe fails.
@@ -100,7 +102,8 @@ async fn finish<P: Probe>(
         draft.add_promise(promise.statements(saved));
     }
 
-    // The batch can be empty, because the steps of each transaction already name the affected znodes.
+    // The batch can be empty, because the steps of each transaction already name the affected
+    // znodes.
     let action = Action::Batch(Batch {
         actions: Vec::new(),
     });

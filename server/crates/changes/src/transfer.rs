@@ -40,7 +40,8 @@ use crate::to_u32;
 #[derive(Debug)]
 pub struct TransferDraft {
     pub draft: TreeDraft,
-    /// The new znodes whose ACL differs from that of their parent. The caller needs the permission to set ACLs there.
+    /// The new znodes whose ACL differs from that of their parent. The caller needs the permission
+    /// to set ACLs there.
     pub own_acls: BTreeSet<ZnodePath>,
 }
 
@@ -55,7 +56,8 @@ struct TransferPlanner<'a, P> {
     draft: TreeDraft,
     /// The changes that create znodes or replace their data, with parents before children.
     writes: Vec<Change>,
-    /// The changes that replace ACLs. They run last, and children first, because a new ACL may take permissions away from the console.
+    /// The changes that replace ACLs. They run last, and children first, because a new ACL may take
+    /// permissions away from the console.
     acl_changes: Vec<Change>,
     surplus: Vec<Change>,
     own_acls: BTreeSet<ZnodePath>,
@@ -63,10 +65,12 @@ struct TransferPlanner<'a, P> {
     unequal: HashSet<&'a ZnodePath>,
 }
 
-/// Plans an import, a copy or a move. Znodes that cannot be written are left out, and a move keeps them at the source.
+/// Plans an import, a copy or a move. Znodes that cannot be written are left out, and a move keeps
+/// them at the source.
 ///
 /// # Errors
-/// If nothing is left to write, if the probe fails, or if the transfer as a whole is not possible or not allowed.
+/// If nothing is left to write, if the probe fails, or if the transfer as a whole is not possible
+/// or not allowed.
 pub async fn plan_transfer<'a, P: Probe>(
     input: TransferInput<'a>,
     source: TransferSource<'a, P>,
@@ -178,7 +182,8 @@ impl<'a, P: Probe> TransferPlanner<'a, P> {
             let data = Data::Known(Some(Arc::default()));
             match self.target.create(&path, data, acl).await? {
                 Decision::Write(change) => self.writes.push(change),
-                // If an ancestor of the target cannot be created, nothing else can be written either.
+                // If an ancestor of the target cannot be created, nothing else can be written
+                // either.
                 Decision::LeaveOut(refusal) => return Err(refusal),
             }
         }
@@ -219,7 +224,8 @@ impl<'a, P: Probe> TransferPlanner<'a, P> {
         self.draft.leave_out(path, reason.into());
     }
 
-    /// Lists a subtree that was not compared as left out. If its root exists only in the target, it is treated as surplus instead, and is not listed here.
+    /// Lists a subtree that was not compared as left out. If its root exists only in the target, it
+    /// is treated as surplus instead, and is not listed here.
     fn leave_out_subtree(&mut self, top: &ZnodePath) {
         if self.source_znode(top).is_some() {
             let refusal = TreeRefusal::SubtreeLeftOut { path: top.into() };
@@ -288,7 +294,8 @@ impl<'a, P: Probe> TransferPlanner<'a, P> {
         Ok(decision)
     }
 
-    /// Decides how to overwrite a znode that differs from its source. If both the data and the ACL differ, either both are written or neither.
+    /// Decides how to overwrite a znode that differs from its source. If both the data and the ACL
+    /// differ, either both are written or neither.
     async fn decide_replacement(
         &mut self,
         difference: &ZnodeDifference,
@@ -347,7 +354,8 @@ impl<'a, P: Probe> TransferPlanner<'a, P> {
         Some((source_path, znode))
     }
 
-    /// Returns the source znode, which must still be unchanged when `path` is written. Returns `None` for an import.
+    /// Returns the source znode, which must still be unchanged when `path` is written. Returns
+    /// `None` for an import.
     async fn source_of(
         &mut self,
         path: &ZnodePath,
@@ -406,7 +414,8 @@ impl<'a, P: Probe> TransferPlanner<'a, P> {
         })
     }
 
-    /// Returns the ACL of the source znode. Returns `None` if the source has no ACL, if the ACL cannot be read, or if the znode was replaced since the comparison.
+    /// Returns the ACL of the source znode. Returns `None` if the source has no ACL, if the ACL
+    /// cannot be read, or if the znode was replaced since the comparison.
     async fn source_acl(&mut self, path: &ZnodePath) -> Result<Option<Acl>, Refusal> {
         let Some((source_path, znode)) = self.source_znode(path) else {
             return Ok(None);
@@ -450,7 +459,9 @@ impl<'a, P: Probe> TransferPlanner<'a, P> {
         for top in surplus.into_iter().filter(is_top) {
             let side = &self.target.side;
             let checked = deletions(side, top, deletable_tree, delete).and_then(|subtree| {
-                // A surplus subtree that contains a protected application is left out, unless a policy rule allows its deletion. If the subtree is inside an application, the whole job needs such a rule instead.
+                // A surplus subtree that contains a protected application is left out, unless a
+                // policy rule allows its deletion. If the subtree is inside an application, the
+                // whole job needs such a rule instead.
                 let parent = top.parent().unwrap_or_default();
                 if self.target.application_warning(&parent).is_none() {
                     side.access.check_protected(subtree.protected.as_slice())?;
@@ -511,7 +522,8 @@ impl<'a, P: Probe> TransferPlanner<'a, P> {
             return Ok(());
         }
 
-        // The target does not have the locks and queues yet, so they are recognized in the source, which may be a file.
+        // The target does not have the locks and queues yet, so they are recognized in the source,
+        // which may be a file.
         let never = Timestamp::default();
         let first = Revision::first(ClusterInfo::default(), never);
         let tree = self.compared.source.tree.clone();
@@ -525,7 +537,8 @@ impl<'a, P: Probe> TransferPlanner<'a, P> {
         Ok(())
     }
 
-    /// Adds the statements about ephemeral znodes, which are never copied. In a file from another tool, some of these znodes are lock members, and are reported as such.
+    /// Adds the statements about ephemeral znodes, which are never copied. In a file from another
+    /// tool, some of these znodes are lock members, and are reported as such.
     fn describe_ephemerals(&mut self, mut count: u32) {
         if let Some(members) = self.source.file().and_then(|file| file.lock_members) {
             count -= members.count;
@@ -553,7 +566,8 @@ impl<'a, P: Probe> TransferPlanner<'a, P> {
 
         let top = self.compared.source.top;
         let delete = |path: &ZnodePath, _: &Znode| {
-            // The deletion expects the stat from the compared tree, because that is the data that gets copied. The revision may be newer.
+            // The deletion expects the stat from the compared tree, because that is the data that
+            // gets copied. The revision may be newer.
             let copied = self.compared.source.tree.get(path)?;
             let copy = path.rebased(top, &self.request.to)?;
             if self.unequal.contains(&copy) || self.compared.target.left_out_above(&copy).is_some()
@@ -643,7 +657,8 @@ impl<'a, P: Probe> TransferPlanner<'a, P> {
         }
     }
 
-    /// Checks the changes as a whole, and puts them in the order of execution. `moved` contains the deletions at the source of a move.
+    /// Checks the changes as a whole, and puts them in the order of execution. `moved` contains the
+    /// deletions at the source of a move.
     async fn finish(mut self, mut moved: Vec<Change>) -> Result<TransferDraft, Refusal> {
         let mut changes = std::mem::take(&mut self.writes);
         changes.append(&mut self.surplus);
@@ -671,7 +686,8 @@ impl<'a, P: Probe> TransferPlanner<'a, P> {
         })
     }
 
-    /// Records each created or overwritten znode that belongs to a protected application. Protected deletions were already recorded for each subtree.
+    /// Records each created or overwritten znode that belongs to a protected application. Protected
+    /// deletions were already recorded for each subtree.
     fn note_protected(&mut self, changes: &[Change]) -> Result<(), Refusal> {
         for change in changes {
             let path = &change.path;
@@ -695,11 +711,13 @@ impl<'a, P: Probe> TransferPlanner<'a, P> {
         Ok(())
     }
 
-    /// Returns the protection warning for a znode that is written in an existing directory, if it is protected.
+    /// Returns the protection warning for a znode that is written in an existing directory, if it
+    /// is protected.
     fn protection_in(&self, directory: &ZnodePath, path: &ZnodePath) -> Option<Warning> {
         let directory = self.target.directories.get(directory)?;
 
-        // If an application shares its root directory with others, only certain names in that directory are protected.
+        // If an application shares its root directory with others, only certain names in that
+        // directory are protected.
         let by_name = || self.target.application_warning(path);
         directory.protection.clone().or_else(by_name)
     }
@@ -727,7 +745,8 @@ impl<'a, P: Probe> TransferPlanner<'a, P> {
         })
     }
 
-    /// Warns if the job exceeds a hard quota. If the undo could exceed one, the plan no longer promises an undo.
+    /// Warns if the job exceeds a hard quota. If the undo could exceed one, the plan no longer
+    /// promises an undo.
     async fn check_quotas(&mut self, promise: &mut Promise) -> Result<(), Refusal> {
         let target = &mut self.target.side;
         if let TransferSource::Cluster(source) = &mut self.source
@@ -799,7 +818,8 @@ impl<'a, P: Probe> TransferPlanner<'a, P> {
     }
 }
 
-/// Returns a warning if the changes would exceed a hard quota. A move within the quota's subtree adds nothing in total, but still needs room for its first copy.
+/// Returns a warning if the changes would exceed a hard quota. A move within the quota's subtree
+/// adds nothing in total, but still needs room for its first copy.
 fn quota_warning(quota: &HardQuota, total_growth: i64, changes: &[&Change]) -> Option<Warning> {
     let mut growths = changes.iter().map(|change| growth(change, quota));
     let first_growth = growths.find(|growth| *growth != 0).unwrap_or(0);

@@ -1,7 +1,8 @@
 //! Plans the undo of an action or a job from the znodes that the audit log has saved.
 //!
-//! Each znode is undone once, and only if it is still as the action left it. That is decided by its content, not by its version, so
-//! that several actions on one znode can be undone in reverse order.
+//! Each znode is undone once, and only if it is still as the action left it. That is decided by its
+//! content, not by its version, so that several actions on one znode can be undone in reverse
+//! order.
 
 mod cluster;
 mod last_copies;
@@ -36,7 +37,8 @@ pub struct UndoInput<'a> {
     pub transfer: Option<UndoneTransfer<'a>>,
 }
 
-/// Returns the closest common ancestor of the changed znodes in each cluster. Clusters without saved znodes have no entry.
+/// Returns the closest common ancestor of the changed znodes in each cluster. Clusters without
+/// saved znodes have no entry.
 pub fn undo_scopes(transactions: &[SavedTransaction]) -> BTreeMap<String, ZnodePath> {
     let clusters: BTreeSet<&String> = transactions.iter().map(|saved| &saved.cluster).collect();
 
@@ -49,10 +51,12 @@ pub fn undo_scopes(transactions: &[SavedTransaction]) -> BTreeMap<String, ZnodeP
     clusters.into_iter().filter_map(with_scope).collect()
 }
 
-/// Plans an undo, leaving out the znodes that have changed again since the action. `sides` must have each cluster that [`undo_scopes`] returns, together with its scope.
+/// Plans an undo, leaving out the znodes that have changed again since the action. `sides` must
+/// have each cluster that [`undo_scopes`] returns, together with its scope.
 ///
 /// # Errors
-/// If nothing is left to undo, if a probe fails, or if clients use a lock or a queue that the undo would delete.
+/// If nothing is left to undo, if a probe fails, or if clients use a lock or a queue that the undo
+/// would delete.
 pub async fn plan_undo<P: Probe>(
     input: UndoInput<'_>,
     sides: Vec<(Side<'_, P>, &ZnodePath)>,
@@ -121,7 +125,9 @@ fn saved_in<'a>(
     own.flat_map(|saved| &saved.znodes)
 }
 
-/// Applies the checks of an ordinary deletion to each imported or copied subtree that clients may be using, and returns the warnings. A subtree counts as used if it has ephemeral znodes, or children that the mirror leaves out, because the console creates neither.
+/// Applies the checks of an ordinary deletion to each imported or copied subtree that clients may
+/// be using, and returns the warnings. A subtree counts as used if it has ephemeral znodes, or
+/// children that the mirror leaves out, because the console creates neither.
 fn check_created_trees(
     revision: &Revision,
     transactions: &[SavedTransaction],

@@ -1,6 +1,9 @@
-//! Detects subtrees that the console has imported and that no client has used yet. An import can make a subtree look like a protected application, such as Kafka. Until a client uses the subtree, that protection must not prevent the import from being continued or undone.
+//! Detects subtrees that the console has imported and that no client has used yet. An import can
+//! make a subtree look like a protected application, such as Kafka. Until a client uses the
+//! subtree, that protection must not prevent the import from being continued or undone.
 //!
-//! Each transaction of the console creates a commit marker, so a znode that the console wrote has the czxid of a marker.
+//! Each transaction of the console creates a commit marker, so a znode that the console wrote has
+//! the czxid of a marker.
 
 use std::collections::HashSet;
 
@@ -9,8 +12,8 @@ use zooscope_protocol::{ZnodePath, Zxid};
 
 use crate::marker_directory;
 
-/// The revision without the znodes at or below `top` that the console has created. `None` if a client has changed one of them, or
-/// their children.
+/// The revision without the znodes at or below `top` that the console has created. `None` if a
+/// client has changed one of them, or their children.
 pub(crate) fn without_imports(revision: &Revision, top: &ZnodePath) -> Option<Revision> {
     let markers = revision.tree.get(&marker_directory())?.children();
     let own: HashSet<Zxid> = markers.map(|(_, marker)| marker.stat().czxid).collect();
@@ -36,13 +39,15 @@ pub(crate) fn without_imports(revision: &Revision, top: &ZnodePath) -> Option<Re
     Some(revision.next(tree, revision.info.clone(), revision.at))
 }
 
-/// Returns whether the application that owns a path was imported and never used. The import may have taken several jobs, so this checks the whole application rather than the scope of one job.
+/// Returns whether the application that owns a path was imported and never used. The import may
+/// have taken several jobs, so this checks the whole application rather than the scope of one job.
 pub(crate) fn is_in_unused_import(revision: &Revision, path: &ZnodePath) -> bool {
     let Some(top) = revision.application_top(path) else {
         return false;
     };
 
-    // An application that is installed at `/` has several top-level znodes, so the root is checked too.
+    // An application that is installed at `/` has several top-level znodes, so the root is checked
+    // too.
     let root = top.parent().filter(ZnodePath::is_root);
     let scopes = [top].into_iter().chain(root);
     let mut earlier = scopes.filter_map(|scope| without_imports(revision, &scope));

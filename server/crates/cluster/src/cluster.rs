@@ -42,16 +42,20 @@ pub struct Services {
     pub memory: Arc<MemoryBudget>,
     /// The listener that delivers alerts, or `None` if no receivers are configured.
     pub alert_listener: Option<Arc<dyn AlertListener>>,
-    /// The status of the audit log. It is `None` if the data folder is temporary, in which case the disk is not monitored either.
+    /// The status of the audit log. It is `None` if the data folder is temporary, in which case the
+    /// disk is not monitored either.
     pub audit: Option<Arc<dyn AuditStatus>>,
     pub session_queries: Arc<QueryCounts>,
-    /// Runs the tasks of the cluster. After cancelling `stop`, wait for these tasks so that the recording is complete. If a task fails, the cluster never becomes live again, and must be stopped and replaced by a new one.
+    /// Runs the tasks of the cluster. After cancelling `stop`, wait for these tasks so that the
+    /// recording is complete. If a task fails, the cluster never becomes live again, and must be
+    /// stopped and replaced by a new one.
     pub tasks: Tasks,
     /// Cancel this token to end the tasks. Dropping a [`Cluster`] does not end them.
     pub stop: CancellationToken,
 }
 
-/// One ZooKeeper ensemble that the console mirrors and records. Clones refer to the same cluster. Nothing that it returns is redacted.
+/// One ZooKeeper ensemble that the console mirrors and records. Clones refer to the same cluster.
+/// Nothing that it returns is redacted.
 #[derive(Debug, Clone)]
 pub struct Cluster {
     mirror: Mirror,
@@ -65,10 +69,12 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    /// Starts the cluster's tasks and returns at once, before ZooKeeper has answered. The status in the revisions shows the progress and any failure to connect.
+    /// Starts the cluster's tasks and returns at once, before ZooKeeper has answered. The status in
+    /// the revisions shows the progress and any failure to connect.
     ///
     /// # Errors
-    /// Fails only if SQLite cannot even keep incidents in memory. A full or damaged disk is logged, but is not an error.
+    /// Fails only if SQLite cannot even keep incidents in memory. A full or damaged disk is logged,
+    /// but is not an error.
     ///
     /// # Panics
     /// Panics if called outside a Tokio runtime.
@@ -138,7 +144,8 @@ impl Cluster {
         );
         tasks.spawn_until_stop("ensemble", watching);
 
-        // The mirror starts after the summary has restored the lessons of earlier runs, so that they already apply to the first tree.
+        // The mirror starts after the summary has restored the lessons of earlier runs, so that
+        // they already apply to the first tree.
         let stop_mirror = stop.child_token();
         tasks.spawn_lasting(
             "mirror",
@@ -168,7 +175,8 @@ impl Cluster {
         Ok(cluster)
     }
 
-    /// Records the deletions that actions of other consoles make. They are treated like this console's own, except that the user is unknown.
+    /// Records the deletions that actions of other consoles make. They are treated like this
+    /// console's own, except that the user is unknown.
     async fn follow_removals(self) {
         let (sender, mut removals) = mpsc::channel(MAX_QUEUED_REMOVALS);
         self.mirror.send_removals_to(sender);
@@ -210,14 +218,16 @@ impl Cluster {
             .recordings
             .must_give_way(&options.name, &options.access)
         {
-            // The new recording numbers its incidents from 1 again, so receivers must first be told that the old incidents have ended.
+            // The new recording numbers its incidents from 1 again, so receivers must first be told
+            // that the old incidents have ended.
             Self::close_recorded_incidents(options, services)?;
             services.recordings.set_aside(&options.name);
         }
         Ok(Arc::new(services.recordings.open(options)))
     }
 
-    /// Ends the open incidents in the recording of a cluster that is not running, and notifies the alert listener. This call blocks.
+    /// Ends the open incidents in the recording of a cluster that is not running, and notifies the
+    /// alert listener. This call blocks.
     ///
     /// # Errors
     /// Fails in the same case as [`Self::start`].
@@ -236,19 +246,23 @@ impl Cluster {
         Ok(())
     }
 
-    /// Returns whether the servers belong to a different ensemble than the one that was recorded. If so, the mirror has stopped updating: stop the cluster, call [`Self::change_recording`], and start it again.
+    /// Returns whether the servers belong to a different ensemble than the one that was recorded.
+    /// If so, the mirror has stopped updating: stop the cluster, call [`Self::change_recording`],
+    /// and start it again.
     pub fn needs_other_recording(&self) -> bool {
         self.recording
             .as_ref()
             .is_some_and(|recording| recording.has_successor())
     }
 
-    /// Returns whether the cluster started without its `summary.db`, for example on a full disk, and could open it now. If so, stop the cluster, close its incidents, and start it again.
+    /// Returns whether the cluster started without its `summary.db`, for example on a full disk,
+    /// and could open it now. If so, stop the cluster, close its incidents, and start it again.
     pub fn needs_reopening(&self) -> bool {
         self.summary.database.needs_reopening()
     }
 
-    /// Ends the incidents of a stopped cluster, and switches it to the recording of the ensemble that it has actually found. This call blocks.
+    /// Ends the incidents of a stopped cluster, and switches it to the recording of the ensemble
+    /// that it has actually found. This call blocks.
     pub fn change_recording(&self) {
         self.monitor.close_incidents();
         if let Some(recording) = &self.recording {
@@ -257,7 +271,8 @@ impl Cluster {
         }
     }
 
-    /// Waits for the first tree, and returns the time since which the cluster's name has referred to this ensemble.
+    /// Waits for the first tree, and returns the time since which the cluster's name has referred
+    /// to this ensemble.
     pub async fn same_ensemble_since(&self) -> Timestamp {
         let mut changes = self.mirror.changes();
         while self.mirror.stats().stale_ms.is_none() {
@@ -269,9 +284,13 @@ impl Cluster {
             .unwrap_or_default()
     }
 
-    /// Opens a data directory as a cluster. It replays all transactions through the model, the recorder and the monitor, and the cluster then shows the final state. This call blocks until the replay ends, starts no task, and sends no alerts. `progress` is called with the number of replayed transactions and their total.
+    /// Opens a data directory as a cluster. It replays all transactions through the model, the
+    /// recorder and the monitor, and the cluster then shows the final state. This call blocks until
+    /// the replay ends, starts no task, and sends no alerts. `progress` is called with the number
+    /// of replayed transactions and their total.
     ///
-    /// `options.data_dir` must be a new folder, because any recording in it is replaced. `options.history` is ignored.
+    /// `options.data_dir` must be a new folder, because any recording in it is replaced.
+    /// `options.history` is ignored.
     ///
     /// # Errors
     /// Fails if the recording cannot be written, or if `services.stop` is cancelled.
@@ -316,7 +335,8 @@ impl Cluster {
         Ok(cluster)
     }
 
-    /// Creates a placeholder cluster with the status `Scanning`, to show until the first tree of a data directory has been read.
+    /// Creates a placeholder cluster with the status `Scanning`, to show until the first tree of a
+    /// data directory has been read.
     ///
     /// # Errors
     /// Fails if SQLite cannot even keep incidents in memory.
@@ -369,17 +389,20 @@ impl Cluster {
         self.mirror.files()
     }
 
-    /// Returns the cluster's current time: the wall clock for a live cluster, or the time at which the replay of a data directory ended.
+    /// Returns the cluster's current time: the wall clock for a live cluster, or the time at which
+    /// the replay of a data directory ended.
     pub fn now(&self) -> Timestamp {
         self.mirror.clock().now()
     }
 
-    /// Returns the mirror, which has the newest revision, the recent events and earlier values of znodes.
+    /// Returns the mirror, which has the newest revision, the recent events and earlier values of
+    /// znodes.
     pub fn mirror(&self) -> &Mirror {
         &self.mirror
     }
 
-    /// Returns the handle for requesting client addresses, session expiry and watches. These details are queried only on request, and arrive in a later revision.
+    /// Returns the handle for requesting client addresses, session expiry and watches. These
+    /// details are queried only on request, and arrive in a later revision.
     pub fn demand(&self) -> &Demand {
         &self.demand
     }
@@ -394,7 +417,8 @@ impl Cluster {
         &self.recorder
     }
 
-    /// Returns the summary, which has the history of contention, of lock families and of the servers.
+    /// Returns the summary, which has the history of contention, of lock families and of the
+    /// servers.
     pub fn summary(&self) -> &Summary {
         &self.summary
     }
@@ -404,7 +428,8 @@ impl Cluster {
         &self.monitor
     }
 
-    /// Requests the details of all sessions, and waits up to 1.5 s for a revision in which they are at most 5 s old.
+    /// Requests the details of all sessions, and waits up to 1.5 s for a revision in which they are
+    /// at most 5 s old.
     pub async fn refresh_sessions(&self) {
         self.demand.request_sessions();
         self.wait_for_report(|report| Some(report.at)).await;
@@ -417,7 +442,8 @@ impl Cluster {
             .await;
     }
 
-    /// Waits for a revision with recent session details. `reported_at` returns the time of the oldest detail that the caller needs, or `None` if a detail is missing.
+    /// Waits for a revision with recent session details. `reported_at` returns the time of the
+    /// oldest detail that the caller needs, or `None` if a detail is missing.
     async fn wait_for_report(&self, reported_at: impl Fn(&SessionReport) -> Option<Timestamp>) {
         // Session details are published only while the cluster is connected.
         if !self.capabilities().servers || !self.mirror.current().info.status.allows_actions() {

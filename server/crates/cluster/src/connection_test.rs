@@ -1,4 +1,5 @@
-//! Tests the connection settings of a cluster by opening a session on each server and mirroring the tree for a few seconds. The test never writes.
+//! Tests the connection settings of a cluster by opening a session on each server and mirroring the
+//! tree for a few seconds. The test never writes.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -26,7 +27,8 @@ use crate::zookeeper::{
 };
 
 const SESSION_TIMEOUT: Duration = Duration::from_secs(10);
-/// The time limit for each reading step of the test: the first request, the search for an ACL, and the scan.
+/// The time limit for each reading step of the test: the first request, the search for an ACL, and
+/// the scan.
 const READ_TIMEOUT: Duration = Duration::from_secs(5);
 const MAX_SAMPLED_ACLS: usize = 200;
 const MAX_APPLICATIONS: usize = 20;
@@ -42,7 +44,8 @@ struct Probe {
     root_failure: Option<ConnectionCheck>,
 }
 
-/// Tests the connection settings, which takes at most 25 s. `digest_id` is the id under which the digest password appears in ACLs.
+/// Tests the connection settings, which takes at most 25 s. `digest_id` is the id under which the
+/// digest password appears in ACLs.
 pub async fn test_connection(
     mut options: Options,
     digest_id: Option<&str>,
@@ -94,7 +97,8 @@ pub async fn test_connection(
     checks
 }
 
-/// Tries to open a session on each server. The returned probes are sorted with the nearest server first.
+/// Tries to open a session on each server. The returned probes are sorted with the nearest server
+/// first.
 async fn probe_servers(access: &ConnectOptions) -> (Vec<Probe>, Vec<ConnectionCheck>) {
     let results = join_all(access.connect.servers().map(|server| probe(access, server))).await;
 
@@ -193,7 +197,8 @@ async fn check_login(
     }
 }
 
-/// Searches the tree breadth-first for an ACL that confirms the digest password. ZooKeeper accepts any digest password at login, so only an ACL can show that it is right.
+/// Searches the tree breadth-first for an ACL that confirms the digest password. ZooKeeper accepts
+/// any digest password at login, so only an ACL can show that it is right.
 async fn find_matching_acl(session: &SessionHandle, digest_id: &str) -> bool {
     let mut pending = VecDeque::from([ZnodePath::root()]);
     let mut budget = MAX_SAMPLED_ACLS;
@@ -207,7 +212,8 @@ async fn find_matching_acl(session: &SessionHandle, digest_id: &str) -> bool {
         }
 
         if budget > 0 && stat.num_children > 0 {
-            // Take only some of the children, so that one large directory does not use up the whole search.
+            // Take only some of the children, so that one large directory does not use up the whole
+            // search.
             let mut names = session.children(&path).await.unwrap_or_default();
             names.truncate(budget.div_ceil(2));
             budget -= names.len();
@@ -219,7 +225,9 @@ async fn find_matching_acl(session: &SessionHandle, digest_id: &str) -> bool {
 
 /// Returns whether the ACL of a readable znode proves that the digest password is right.
 ///
-/// Normally the ACL must contain `digest_id`. But a session without ADMIN permission sees `x` in place of each hash. In that case it is enough that only digest entries grant READ, and that one of them names this user.
+/// Normally the ACL must contain `digest_id`. But a session without ADMIN permission sees `x` in
+/// place of each hash. In that case it is enough that only digest entries grant READ, and that one
+/// of them names this user.
 fn proves_password(acl: &[AclEntry], digest_id: &str) -> bool {
     let is_digest = |entry: &AclEntry| entry.scheme == "digest";
     if acl

@@ -1,4 +1,5 @@
-//! Tracks which session details are currently needed, so that the servers are queried only for those.
+//! Tracks which session details are currently needed, so that the servers are queried only for
+//! those.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,12 +11,14 @@ use zooscope_protocol::{Timestamp, ZnodePath};
 
 /// How long a request is valid. Open pages renew theirs with each heartbeat.
 const REQUEST_LIFETIME: Duration = Duration::from_secs(15);
-/// How long a brief request is valid. Sessions are queried every five seconds, so this is enough for two queries.
+/// How long a brief request is valid. Sessions are queried every five seconds, so this is enough
+/// for two queries.
 const BRIEF_LIFETIME: Duration = Duration::from_secs(8);
 /// The maximum number of locks, and of single znodes, whose watches are queried at once.
 const MAX_PATHS: usize = 64;
 
-/// Requests session details. A request is valid for 15 s, and the answers arrive in a later revision.
+/// Requests session details. A request is valid for 15 s, and the answers arrive in a later
+/// revision.
 #[derive(Debug, Clone, Default)]
 pub struct Demand(Arc<DemandState>);
 
@@ -61,7 +64,8 @@ impl Demand {
         self.request_watches([lock], Timestamp::default(), Instant::now());
     }
 
-    /// Requests the details of all sessions, and the watchers of one znode. The watchers of a znode are queried less often than the watches of a lock.
+    /// Requests the details of all sessions, and the watchers of one znode. The watchers of a znode
+    /// are queried less often than the watches of a lock.
     pub fn request_watchers(&self, znode: &ZnodePath) {
         self.0.requests.lock().znodes.insert(znode, Instant::now());
         self.request_sessions();
@@ -72,13 +76,15 @@ impl Demand {
         self.request_watches(None, Timestamp::default(), Instant::now());
     }
 
-    /// Requests just two reports about all sessions, so that the second can confirm the first. Reports are expensive: with 3,000 sessions, each is over 1 MB.
+    /// Requests just two reports about all sessions, so that the second can confirm the first.
+    /// Reports are expensive: with 3,000 sessions, each is over 1 MB.
     pub(crate) fn request_sessions_briefly(&self, now: Instant) {
         self.0.requests.lock().brief_sessions = Some(now);
         self.0.changed.notify_one();
     }
 
-    /// Sets an interval at which the sessions, but not their watches, are queried even without a request. It applies until the next call, and cannot be shorter than the usual interval.
+    /// Sets an interval at which the sessions, but not their watches, are queried even without a
+    /// request. It applies until the next call, and cannot be shorter than the usual interval.
     pub(crate) fn set_session_interval(&self, interval: Option<Duration>) {
         let old = std::mem::replace(&mut self.0.requests.lock().session_interval, interval);
         if old != interval {
@@ -86,14 +92,15 @@ impl Demand {
         }
     }
 
-    /// Requests the owners of the unreadable znodes in the newest published revision. The request waits until session details are
-    /// needed.
+    /// Requests the owners of the unreadable znodes in the newest published revision. The request
+    /// waits until session details are needed.
     pub(crate) fn request_owners(&self) {
         self.0.requests.lock().owners = true;
         self.0.changed.notify_one();
     }
 
-    /// Clears the request for owners. Call this before reading the mirror to prepare the query, so that a request made in between is not lost.
+    /// Clears the request for owners. Call this before reading the mirror to prepare the query, so
+    /// that a request made in between is not lost.
     pub(crate) fn clear_owners_request(&self) {
         self.0.requests.lock().owners = false;
     }

@@ -1,4 +1,5 @@
-//! Watches the health of the ZooKeeper servers. They are asked directly, so this also works while the mirror has no session.
+//! Watches the health of the ZooKeeper servers. They are asked directly, so this also works while
+//! the mirror has no session.
 
 mod census;
 mod checks;
@@ -57,15 +58,18 @@ pub use quotas::hard_quotas;
 
 const INTERVAL: Duration = Duration::from_secs(2);
 const CONFIG_TIMEOUT: Duration = Duration::from_millis(500);
-/// The pause between two reads of the quotas grows by this much for each request that the last read needed.
+/// The pause between two reads of the quotas grows by this much for each request that the last read
+/// needed.
 const PAUSE_PER_QUOTA_REQUEST: Duration = Duration::from_millis(50);
 const MAX_UNSAVED: usize = 1_000;
 const DISK_INTERVAL: Duration = Duration::from_secs(60);
-/// How long the servers keep being queried for their client hosts after a caller has requested them.
+/// How long the servers keep being queried for their client hosts after a caller has requested
+/// them.
 const HOSTS_LIFETIME: Duration = Duration::from_secs(15);
 const HOSTS_TIMEOUT: Duration = Duration::from_secs(6);
 
-/// Tracks the health of one ensemble's servers, and updates it every two seconds. Clones share the same state. Nothing that it returns is redacted.
+/// Tracks the health of one ensemble's servers, and updates it every two seconds. Clones share the
+/// same state. Nothing that it returns is redacted.
 #[derive(Debug, Clone, Default)]
 pub struct EnsembleWatcher(Arc<Mutex<State>>);
 
@@ -94,7 +98,8 @@ pub(crate) struct EarlierRun {
 }
 
 impl EnsembleWatcher {
-    /// Returns the latest state of the ensemble. Its list of servers is empty until the first answers arrive.
+    /// Returns the latest state of the ensemble. Its list of servers is empty until the first
+    /// answers arrive.
     pub fn current(&self) -> Arc<Ensemble> {
         self.0.lock().current.clone()
     }
@@ -104,12 +109,15 @@ impl EnsembleWatcher {
         self.0.lock().sample_count
     }
 
-    /// Returns the current findings. An outage is reported within six seconds if too few servers run, and at the latest after 30 s without a session. It lasts until the console has a session again.
+    /// Returns the current findings. An outage is reported within six seconds if too few servers
+    /// run, and at the latest after 30 s without a session. It lasts until the console has a
+    /// session again.
     pub fn findings(&self) -> Vec<Finding> {
         self.current().findings.clone()
     }
 
-    /// Resets the health to unknown but keeps the findings. Another round of queries may never come, so the old health must not stay on display.
+    /// Resets the health to unknown but keeps the findings. Another round of queries may never
+    /// come, so the old health must not stay on display.
     pub(crate) fn forget_health(&self) {
         let mut state = self.0.lock();
         let findings = state.current.findings.clone();
@@ -120,7 +128,8 @@ impl EnsembleWatcher {
         state.sample_count += 1;
     }
 
-    /// Returns the marks (events such as elections and outages) that began or were extended since the last call, the oldest first.
+    /// Returns the marks (events such as elections and outages) that began or were extended since
+    /// the last call, the oldest first.
     pub(crate) fn take_marks(&self) -> Vec<EnsembleMark> {
         std::mem::take(&mut self.0.lock().unsaved_marks)
     }
@@ -132,7 +141,10 @@ impl EnsembleWatcher {
 
     /// Returns the clients grouped by host, with the latest watch counts.
     ///
-    /// Unless the hosts are already being queried, this waits up to six seconds for the next round, and up to six more for a new count of watches. No count is started if `watch_limit` is `None`. Regardless of the number of callers, a server lists its connections at most every five seconds, and its watches at most every thirty.
+    /// Unless the hosts are already being queried, this waits up to six seconds for the next round,
+    /// and up to six more for a new count of watches. No count is started if `watch_limit` is
+    /// `None`. Regardless of the number of callers, a server lists its connections at most every
+    /// five seconds, and its watches at most every thirty.
     pub async fn client_hosts(&self, watch_limit: Option<WatchLimit>) -> HostReport {
         let (mut rounds, watches) = {
             let mut state = self.0.lock();
@@ -250,7 +262,10 @@ impl EnsembleWatcher {
         }
     }
 
-    /// Looks for ephemeral znodes that their directory does not list, using the `dump` that the recorder requests once a minute. A server restart causes this fault, so a `dump` is requested right after a reconnect. One is also requested if an operator opens the page before the first result.
+    /// Looks for ephemeral znodes that their directory does not list, using the `dump` that the
+    /// recorder requests once a minute. A server restart causes this fault, so a `dump` is
+    /// requested right after a reconnect. One is also requested if an operator opens the page
+    /// before the first result.
     async fn watch_listings(&self, mirror: &Mirror, demand: &Demand) {
         let mut unlisted = UnlistedZnodes::new();
         mirror
@@ -310,7 +325,9 @@ impl EnsembleWatcher {
     }
 }
 
-/// Reads the list of members from the ensemble's configuration. This is skipped while the mirror is stale, because waiting for the mirror's server would delay the status queries that explain the problem.
+/// Reads the list of members from the ensemble's configuration. This is skipped while the mirror is
+/// stale, because waiting for the mirror's server would delay the status queries that explain the
+/// problem.
 async fn refresh_members(sampler: &mut Sampler, mirror: &Mirror) {
     if mirror.current().info.status == ClusterStatus::Stale {
         return;

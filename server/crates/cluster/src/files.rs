@@ -1,6 +1,7 @@
 //! Builds the revisions of a cluster from the snapshots and transaction logs of a data directory.
 //!
-//! A first replay of all transactions fills the recording and saves checkpoints. To show an earlier moment, the transactions are replayed again from the last checkpoint before it.
+//! A first replay of all transactions fills the recording and saves checkpoints. To show an earlier
+//! moment, the transactions are replayed again from the last checkpoint before it.
 
 mod checkpoints;
 mod replay;
@@ -30,7 +31,8 @@ use self::timeline::{Timeline, time_of, to_record};
 pub(crate) use replay::{Ends, ReplayEvent};
 pub use timeline::Files;
 
-/// The error of [`Cluster::open_files`](crate::Cluster::open_files). Damaged snapshots and logs don't cause an error.
+/// The error of [`Cluster::open_files`](crate::Cluster::open_files). Damaged snapshots and logs
+/// don't cause an error.
 #[derive(Debug, thiserror::Error)]
 pub enum OpenFilesError {
     #[error("cannot write the timelines to the temporary folder")]
@@ -47,7 +49,8 @@ pub struct FilesReader {
     timeline: Timeline,
     /// The checkpoints, which become available when the first replay has ended.
     checkpoints: OnceLock<Checkpoints>,
-    /// The last revision that was requested. It is cached because a page asks for the same moment several times.
+    /// The last revision that was requested. It is cached because a page asks for the same moment
+    /// several times.
     last_shown: Mutex<Option<(Position, Arc<Revision>)>>,
     activity: OnceLock<FilesActivity>,
 }
@@ -87,7 +90,8 @@ impl FilesReader {
         }
     }
 
-    /// Returns the whole data directory, including the transactions before [`Self::first`] and after [`Self::until`].
+    /// Returns the whole data directory, including the transactions before [`Self::first`] and
+    /// after [`Self::until`].
     pub fn directory(&self) -> &Arc<DataDirectory> {
         &self.timeline.directory
     }
@@ -97,7 +101,8 @@ impl FilesReader {
         self.timeline.first
     }
 
-    /// Returns the position at which the cluster's timelines begin. Earlier moments take longer to show.
+    /// Returns the position at which the cluster's timelines begin. Earlier moments take longer to
+    /// show.
     pub fn computed_from(&self) -> Position {
         self.timeline.from
     }
@@ -126,7 +131,8 @@ impl FilesReader {
         self.timeline.next_stage == Some(OpeningStage::OlderFiles)
     }
 
-    /// Checks that the earlier reads were valid. Call this after reading and before using the result.
+    /// Checks that the earlier reads were valid. Call this after reading and before using the
+    /// result.
     ///
     /// # Errors
     /// Fails if the index in the temporary folder has become unreadable.
@@ -137,7 +143,8 @@ impl FilesReader {
         })
     }
 
-    /// Returns the period whose timelines are still missing, and will be computed by a later stage of opening the directory.
+    /// Returns the period whose timelines are still missing, and will be computed by a later stage
+    /// of opening the directory.
     pub(crate) fn pending_period(&self) -> Option<RecordingGap> {
         self.timeline.next_stage.map(|_| RecordingGap {
             since: self.timeline.start,
@@ -158,7 +165,8 @@ impl FilesReader {
         self.timeline.end
     }
 
-    /// Returns the position of the last transaction at or before a time. `None` stands for the cluster's present.
+    /// Returns the position of the last transaction at or before a time. `None` stands for the
+    /// cluster's present.
     ///
     /// # Errors
     /// Fails if the time is after the present or before [`Self::first`].
@@ -181,7 +189,9 @@ impl FilesReader {
         }
     }
 
-    /// Returns the revision after a transaction, with the whole tree. Its status is `Stale` if transactions are missing there, or if the tree comes from a fuzzy snapshot. This replays a few thousand revisions, so call it outside the async runtime.
+    /// Returns the revision after a transaction, with the whole tree. Its status is `Stale` if
+    /// transactions are missing there, or if the tree comes from a fuzzy snapshot. This replays a
+    /// few thousand revisions, so call it outside the async runtime.
     pub fn revision(&self, position: Position) -> Arc<Revision> {
         let mut last_shown = self.last_shown.lock();
         last_shown.take_if(|(shown, _)| *shown != position);
@@ -192,7 +202,8 @@ impl FilesReader {
         revision.clone()
     }
 
-    /// Returns the revision at the time `at`, which must be between the transaction at `position` and the next one. `gap` is the gap in the recording at that time, if there is one.
+    /// Returns the revision at the time `at`, which must be between the transaction at `position`
+    /// and the next one. `gap` is the gap in the recording at that time, if there is one.
     pub(crate) fn revision_at(
         &self,
         position: Position,
@@ -222,7 +233,8 @@ impl FilesReader {
         Arc::new(replay.into_revision())
     }
 
-    /// Returns a znode as it was after a transaction, or `None` if it did not exist then. The result has the whole data and the ACL, but no recipe.
+    /// Returns a znode as it was after a transaction, or `None` if it did not exist then. The
+    /// result has the whole data and the ACL, but no recipe.
     pub fn node(&self, path: &ZnodePath, position: Position) -> Option<Node> {
         let znode = self.directory().state_at(position).get(path)?;
 
@@ -253,7 +265,8 @@ impl FilesReader {
             .collect()
     }
 
-    /// Replays all transactions for the recorder, and returns the final revision. `empty` is a revision without a tree that provides the cluster's settings.
+    /// Replays all transactions for the recorder, and returns the final revision. `empty` is a
+    /// revision without a tree that provides the cluster's settings.
     pub(crate) fn replay(
         &self,
         empty: &Arc<Revision>,
@@ -282,7 +295,8 @@ impl FilesReader {
         self.checkpoints.set(checkpoints).ok();
         self.directory().check()?;
 
-        // The final revision is always live, because readers would otherwise wait for a revision that never comes. `ClusterInfo::files` says whether its tree is uncertain.
+        // The final revision is always live, because readers would otherwise wait for a revision
+        // that never comes. `ClusterInfo::files` says whether its tree is uncertain.
         replay.set_status(ClusterStatus::Live);
         Ok(replay.into_revision())
     }

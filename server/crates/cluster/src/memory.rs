@@ -1,6 +1,7 @@
 //! Shares the console's memory limit among the mirrors of all clusters.
 //!
-//! Whether memory is short depends on the resident set of the process. Size estimates are used only to choose which mirror must drop its tree, and to tell how much of that tree would fit.
+//! Whether memory is short depends on the resident set of the process. Size estimates are used only
+//! to choose which mirror must drop its tree, and to tell how much of that tree would fit.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,14 +11,18 @@ use parking_lot::Mutex;
 use zooscope_host::resources::{container_memory, machine_memory, resident_memory};
 use zooscope_protocol::cluster::memory::{LimitSource, MemoryLimit, MemoryUse};
 
-/// The percentage of the limit that may be in use during a first scan. The rest is left for the journal, the earlier values and the browsers' views, which grow later.
+/// The percentage of the limit that may be in use during a first scan. The rest is left for the
+/// journal, the earlier values and the browsers' views, which grow later.
 const SCAN_PERCENT: u64 = 75;
 const LIVE_PERCENT: u64 = 85;
-/// Above this percentage of the limit, the mirror that was chosen to give way drops its tree at once, and the other mirrors stop reading.
+/// Above this percentage of the limit, the mirror that was chosen to give way drops its tree at
+/// once, and the other mirrors stop reading.
 const EMERGENCY_PERCENT: u64 = 92;
-/// If all mirrors together use less than this percentage of the limit, they are not the cause of a shortage.
+/// If all mirrors together use less than this percentage of the limit, they are not the cause of a
+/// shortage.
 const NEGLIGIBLE_PERCENT: u64 = 2;
-/// How long memory must be short before a mirror drops its tree. A brief shortage may come from a large response, or from memory that the allocator has not returned yet.
+/// How long memory must be short before a mirror drops its tree. A brief shortage may come from a
+/// large response, or from memory that the allocator has not returned yet.
 const SHORTAGE_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long it may take until the memory of a dropped tree is returned to the operating system.
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -72,7 +77,8 @@ pub(crate) enum Verdict {
 }
 
 impl MemoryBudget {
-    /// Creates a budget whose limit is the lowest of `setting_bytes`, the limit of the control group, and the memory of the machine.
+    /// Creates a budget whose limit is the lowest of `setting_bytes`, the limit of the control
+    /// group, and the memory of the machine.
     pub fn new(setting_bytes: Option<u64>) -> Self {
         let limits = [
             (setting_bytes, LimitSource::Setting),
@@ -89,7 +95,8 @@ impl MemoryBudget {
         }
     }
 
-    /// Returns the memory use of the process and its limit. This asks the operating system, which is cheap.
+    /// Returns the memory use of the process and its limit. This asks the operating system, which
+    /// is cheap.
     pub fn usage(&self) -> MemoryUse {
         MemoryUse {
             used_bytes: resident_memory(),
@@ -128,7 +135,10 @@ impl State {
 
     /// Chooses the mirror that must give way when memory is short.
     ///
-    /// A mirror in its first scan is chosen first, so that a new cluster does not push out a working one. Otherwise it is the mirror that has grown most since its scan. Small mirrors are skipped, because they would free too little. `upcoming_bytes` is added to the size of the mirror `asking`.
+    /// A mirror in its first scan is chosen first, so that a new cluster does not push out a
+    /// working one. Otherwise it is the mirror that has grown most since its scan. Small mirrors
+    /// are skipped, because they would free too little. `upcoming_bytes` is added to the size of
+    /// the mirror `asking`.
     fn first_to_stop(&self, asking: u64, upcoming_bytes: u64) -> Option<u64> {
         let sizes = self.mirrors.iter().map(|(&id, mirror)| {
             let bytes = mirror.bytes + if id == asking { upcoming_bytes } else { 0 };
@@ -170,7 +180,8 @@ impl MemoryShare {
             && state.total_bytes() + need.upcoming_bytes > negligible
             && state.first_to_stop(self.id, need.upcoming_bytes) == Some(self.id);
 
-        // In an emergency, every large mirror gives way. The chosen mirror may be disconnected, and would then never run this check.
+        // In an emergency, every large mirror gives way. The chosen mirror may be disconnected, and
+        // would then never run this check.
         let is_emergency = used > budget.percent(EMERGENCY_PERCENT);
         let must_give_way = is_first || (is_emergency && need.bytes > negligible);
         let is_releasing = state
@@ -199,9 +210,11 @@ impl MemoryShare {
         own.scanned_bytes = bytes;
     }
 
-    /// Returns the largest estimated size of all mirrors' trees together with which a scan would still succeed.
+    /// Returns the largest estimated size of all mirrors' trees together with which a scan would
+    /// still succeed.
     ///
-    /// Call this while the mirror still holds the znodes that `own_bytes` estimates. Comparing the estimate with the resident set then corrects most of its error.
+    /// Call this while the mirror still holds the znodes that `own_bytes` estimates. Comparing the
+    /// estimate with the resident set then corrects most of its error.
     pub(crate) fn measure_capacity(&self, own_bytes: u64) -> u64 {
         let ceiling = self.budget.percent(SCAN_PERCENT);
         let used = resident_memory().unwrap_or_default();
@@ -210,7 +223,8 @@ impl MemoryShare {
         ceiling.saturating_sub(used.saturating_sub(estimated))
     }
 
-    /// Returns this mirror's part of a [capacity](Self::measure_capacity). The memory that the other mirrors don't use is divided equally among the stopped mirrors.
+    /// Returns this mirror's part of a [capacity](Self::measure_capacity). The memory that the
+    /// other mirrors don't use is divided equally among the stopped mirrors.
     pub(crate) fn room(&self, capacity: u64) -> u64 {
         let free = capacity.saturating_sub(self.others_bytes());
         let state = self.budget.state.lock();
@@ -224,7 +238,8 @@ impl MemoryShare {
         bytes / SCAN_PERCENT * 100
     }
 
-    /// Notes that the tree was dropped. `is_stopped` says whether the mirror now waits for room, instead of scanning again.
+    /// Notes that the tree was dropped. `is_stopped` says whether the mirror now waits for room,
+    /// instead of scanning again.
     pub(crate) fn release(&self, is_stopped: bool) {
         let mut state = self.budget.state.lock();
         let empty = MirrorSize {
@@ -238,7 +253,8 @@ impl MemoryShare {
         }
     }
 
-    /// Waits until the memory of a dropped tree has been returned to the operating system, or until [`RELEASE_TIMEOUT`] has passed.
+    /// Waits until the memory of a dropped tree has been returned to the operating system, or until
+    /// [`RELEASE_TIMEOUT`] has passed.
     pub(crate) async fn wait_for_release(&self) {
         let started = Instant::now();
         let is_full = |used| used > self.budget.percent(SCAN_PERCENT * 2 / 3);

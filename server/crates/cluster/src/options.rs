@@ -15,17 +15,20 @@ use crate::zookeeper::{ConnectOptions, Server, TlsOptions};
 /// How to reach one ensemble, and how much of it to remember.
 #[derive(Debug, Clone)]
 pub struct Options {
-    /// The cluster's name, which appears in revisions and logs. It must be a valid file name, because it also names the folder of the recording.
+    /// The cluster's name, which appears in revisions and logs. It must be a valid file name,
+    /// because it also names the folder of the recording.
     pub name: String,
     /// The cluster's environment, which is copied into each revision.
     pub environment: Environment,
     /// How the mirror connects to ZooKeeper. Its credentials need only the READ permission.
     pub access: ConnectOptions,
-    /// Whether a password, including the one for actions, is sent unencrypted. The flag is copied into each revision.
+    /// Whether a password, including the one for actions, is sent unencrypted. The flag is copied
+    /// into each revision.
     pub has_unencrypted_password: bool,
     /// Whether the cluster is read-only. The flag is copied into each revision.
     pub read_only: bool,
-    /// The session timeout to request. ZooKeeper grants a value between `minSessionTimeout` and `maxSessionTimeout`.
+    /// The session timeout to request. ZooKeeper grants a value between `minSessionTimeout` and
+    /// `maxSessionTimeout`.
     pub session_timeout: Duration,
     pub read_rate: ReadRate,
     /// The subtrees that are not mirrored.
@@ -34,11 +37,13 @@ pub struct Options {
     pub admin: Option<AdminUrl>,
     /// Whether session details may be queried with `cons`, `dump` and, for few watches, `wchp`.
     pub four_letter_words: bool,
-    /// Whether the ensemble's servers are also queried at the addresses in `/zookeeper/config`, in addition to those in the connect string.
+    /// Whether the ensemble's servers are also queried at the addresses in `/zookeeper/config`, in
+    /// addition to those in the connect string.
     pub learn_addresses: bool,
     /// The durations of waits and holds from which they are reported as findings.
     pub thresholds: Thresholds,
-    /// The declared recipes at the start. [`Mirror::declare`](crate::Mirror::declare) replaces them.
+    /// The declared recipes at the start. [`Mirror::declare`](crate::Mirror::declare) replaces
+    /// them.
     pub declarations: Arc<Declarations>,
     /// How many events the journal keeps.
     pub journal_events: usize,
@@ -69,12 +74,14 @@ pub struct ReadRate {
 /// The oldest files of the recording are deleted when it exceeds either limit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct HistoryLimits {
-    /// How many days of history to keep. With 0, nothing is recorded and earlier records are deleted.
+    /// How many days of history to keep. With 0, nothing is recorded and earlier records are
+    /// deleted.
     pub keep_days: u32,
     pub max_mib: u32,
 }
 
-/// The HTTP or HTTPS address of the AdminServer, in which `{host}` stands for the host of each server.
+/// The HTTP or HTTPS address of the AdminServer, in which `{host}` stands for the host of each
+/// server.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AdminUrl {
     template: String,
@@ -91,7 +98,8 @@ impl AdminUrl {
         self.template.replace(Self::HOST, &server.bracketed())
     }
 
-    /// Returns whether the address contains `{host}`. If not, it is valid only for the single server of the connect string.
+    /// Returns whether the address contains `{host}`. If not, it is valid only for the single
+    /// server of the connect string.
     pub(crate) fn fits_any_server(&self) -> bool {
         self.template.contains(Self::HOST)
     }
@@ -100,12 +108,14 @@ impl AdminUrl {
         self.template == Self::DEFAULT
     }
 
-    /// Returns whether the address starts with `https://`. Such an address needs certificates from [`Self::with_tls`].
+    /// Returns whether the address starts with `https://`. Such an address needs certificates from
+    /// [`Self::with_tls`].
     pub fn is_encrypted(&self) -> bool {
         self.template.starts_with("https://")
     }
 
-    /// Sets the TLS options for the AdminServer. It uses the certificates of `ssl.quorum.keyStore`, which may differ from those of the client port.
+    /// Sets the TLS options for the AdminServer. It uses the certificates of `ssl.quorum.keyStore`,
+    /// which may differ from those of the client port.
     #[must_use]
     pub fn with_tls(self, tls: TlsOptions) -> Self {
         Self {
@@ -118,10 +128,12 @@ impl AdminUrl {
         self.tls.as_ref()
     }
 
-    /// Parses the address of the AdminServer, and returns `None` for `off`. `servers` is the number of servers in the connect string.
+    /// Parses the address of the AdminServer, and returns `None` for `off`. `servers` is the number
+    /// of servers in the connect string.
     ///
     /// # Errors
-    /// Returns advice for the operator if the text is not an `http://` or `https://` address, contains credentials, or cannot address each server.
+    /// Returns advice for the operator if the text is not an `http://` or `https://` address,
+    /// contains credentials, or cannot address each server.
     pub fn parse(text: &str, servers: usize) -> Result<Option<Self>, String> {
         if text == "off" {
             return Ok(None);

@@ -1,4 +1,5 @@
-//! Tracks the problems of a cluster over time. Causes from the revisions and from the ensemble's health become incidents and alerts.
+//! Tracks the problems of a cluster over time. Causes from the revisions and from the ensemble's
+//! health become incidents and alerts.
 
 mod alerts;
 mod incident_record;

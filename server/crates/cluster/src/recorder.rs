@@ -1,7 +1,9 @@
-//! Records the holders and waiters of each lock, so that the console can show any moment of the last days.
+//! Records the holders and waiters of each lock, so that the console can show any moment of the
+//! last days.
 //!
-//! One thread for each cluster writes the differences between successive revisions to SQLite files in `history/CLUSTER`. Each file
-//! describes its whole period, because it begins with a copy of everything that existed. So old files can be thinned out or deleted.
+//! One thread for each cluster writes the differences between successive revisions to SQLite files
+//! in `history/CLUSTER`. Each file describes its whole period, because it begins with a copy of
+//! everything that existed. So old files can be thinned out or deleted.
 
 mod block;
 mod budget;
@@ -79,7 +81,8 @@ pub use summed_range::SummedRange;
 pub use timeline::LockRecords;
 pub(crate) use writer::RecordingThread;
 
-/// The maximum number of revisions that wait to be recorded. Further revisions are dropped, which leaves a gap in the recording.
+/// The maximum number of revisions that wait to be recorded. Further revisions are dropped, which
+/// leaves a gap in the recording.
 const MAX_QUEUED_REVISIONS: usize = 1_024;
 const MAX_READERS: usize = 2;
 
@@ -95,19 +98,22 @@ pub struct Recorder {
     readers: Arc<Semaphore>,
     /// The contention statistics. The recording thread adds to them, and the summary saves them.
     pub(crate) sums: Mutex<Collector>,
-    /// The recording thread adds the holds whose session expired, and the monitor takes them for its incidents.
+    /// The recording thread adds the holds whose session expired, and the monitor takes them for
+    /// its incidents.
     pub(crate) expired: Mutex<Vec<EndedHold>>,
     removed: Mutex<Removals>,
     /// Times each step of the recording thread.
     pub(crate) writes: WriteTimer,
     /// The most recently read revisions.
     cache: Mutex<VecDeque<Arc<Revision>>>,
-    /// The reader of the data directory, if the cluster shows files instead of a live ensemble. Earlier revisions then come from this reader.
+    /// The reader of the data directory, if the cluster shows files instead of a live ensemble.
+    /// Earlier revisions then come from this reader.
     files: Option<Arc<FilesReader>>,
 }
 
 impl Recorder {
-    /// Records the revisions of a mirror from now on. If `keep_days` is 0, it only adds up the waits.
+    /// Records the revisions of a mirror from now on. If `keep_days` is 0, it only adds up the
+    /// waits.
     pub(crate) fn start(
         options: &Options,
         mirror: &Mirror,
@@ -138,7 +144,8 @@ impl Recorder {
         recorder
     }
 
-    /// Creates a recorder without starting its thread. If `files` is set, the recorder begins with an empty recording.
+    /// Creates a recorder without starting its thread. If `files` is set, the recorder begins with
+    /// an empty recording.
     pub(crate) fn open(
         options: &Options,
         mirror: &Mirror,
@@ -178,7 +185,8 @@ impl Recorder {
         self.removed.lock().add(znode, czxid, action);
     }
 
-    /// Like [`Self::record_removal`], for a deletion that is known from a removal marker, which names no user. Returns `false` if this console has already recorded the deletion.
+    /// Like [`Self::record_removal`], for a deletion that is known from a removal marker, which
+    /// names no user. Returns `false` if this console has already recorded the deletion.
     pub(crate) fn record_marked_removal(
         &self,
         znode: &ZnodePath,
@@ -193,12 +201,14 @@ impl Recorder {
         is_new
     }
 
-    /// Returns the contention counters since the cluster was started. They are up to a second old, and are not redacted.
+    /// Returns the contention counters since the cluster was started. They are up to a second old,
+    /// and are not redacted.
     pub fn counters(&self) -> ContentionCounters {
         self.sums.lock().counters()
     }
 
-    /// The time range of the recording, which may have gaps. It reads the disk, so call it outside the async runtime.
+    /// The time range of the recording, which may have gaps. It reads the disk, so call it outside
+    /// the async runtime.
     pub fn period(&self) -> RecordedPeriod {
         let gaps = self.all_gaps();
         let pending = self.pending_period().map(|gap| gap.since);
@@ -226,7 +236,8 @@ impl Recorder {
     /// Returns the revision at a past time, with the thresholds of the newest revision.
     ///
     /// # Errors
-    /// If `at` is in the future, before the recording, not written yet, or in a file that cannot be read.
+    /// If `at` is in the future, before the recording, not written yet, or in a file that cannot be
+    /// read.
     pub async fn revision_at(
         &self,
         at: Timestamp,
@@ -258,7 +269,8 @@ impl Recorder {
             return Ok(cached);
         }
 
-        // The tree at a given time is available before the timelines for that time are recorded, so the missing recording does not count as a gap.
+        // The tree at a given time is available before the timelines for that time are recorded, so
+        // the missing recording does not count as a gap.
         let gap = if at >= files.recorded_since() {
             self.gap_at(at)
         } else {
@@ -287,7 +299,8 @@ impl Recorder {
         cache.push_front(revision);
     }
 
-    /// Reads the revision at a past time. Returns `None` if the file for that time turns out to be damaged.
+    /// Reads the revision at a past time. Returns `None` if the file for that time turns out to be
+    /// damaged.
     async fn read_revision(
         &self,
         at: Timestamp,
@@ -344,7 +357,8 @@ impl Recorder {
         Ok(Some(revision))
     }
 
-    /// Returns the time of the next or previous change of `lock`, or of any lock if it is `None`. Znodes that `is_visible` rejects are skipped.
+    /// Returns the time of the next or previous change of `lock`, or of any lock if it is `None`.
+    /// Znodes that `is_visible` rejects are skipped.
     ///
     /// # Errors
     /// If a file cannot be read. A damaged file is set aside, and causes no error.
@@ -375,7 +389,8 @@ impl Recorder {
                 }
             }
 
-            // The start of the recording counts as a change, so that the user can step back to the state before the first real change.
+            // The start of the recording counts as a change, so that the user can step back to the
+            // state before the first real change.
             if direction == Direction::Previous {
                 return Ok(files.last().map(|oldest| oldest.since));
             }
@@ -384,7 +399,8 @@ impl Recorder {
         .await
     }
 
-    /// The records of a lock in a range of time. `None` if the range has more than 100,000 contenders.
+    /// The records of a lock in a range of time. `None` if the range has more than 100,000
+    /// contenders.
     ///
     /// # Errors
     /// If a file cannot be read.
@@ -428,7 +444,8 @@ impl Recorder {
             return Ok(None);
         };
 
-        // The gaps are determined after the read, which may have found a damaged file and so added a gap.
+        // The gaps are determined after the read, which may have found a damaged file and so added
+        // a gap.
         records.gaps = self.gaps_of(&directory, from, to);
         records.all_gaps = self.gaps_of(&directory, Timestamp(i64::MIN), Timestamp(i64::MAX));
         records.thinned = self.thinned(from, to);
@@ -437,7 +454,8 @@ impl Recorder {
         Ok(Some(records))
     }
 
-    /// Returns the gaps in the recording of one lock or queue, including the periods in which its subtree was left out of the mirror.
+    /// Returns the gaps in the recording of one lock or queue, including the periods in which its
+    /// subtree was left out of the mirror.
     pub fn gaps_of(
         &self,
         directory: &ZnodePath,
@@ -459,7 +477,8 @@ impl Recorder {
         without_overlaps(gaps)
     }
 
-    /// Waits up to a few seconds for the writer, which commits once a second. Returns whether the recording has been written up to the time `at`.
+    /// Waits up to a few seconds for the writer, which commits once a second. Returns whether the
+    /// recording has been written up to the time `at`.
     pub async fn wait_until_written(&self, at: Timestamp) -> bool {
         const POLL_INTERVAL: Duration = Duration::from_millis(50);
         const MAX_POLLS: usize = 60;
@@ -503,7 +522,8 @@ impl Recorder {
         })
     }
 
-    /// Deletes expired files. Returns whether the disk has room for new ones. The recording of a data directory is kept whole.
+    /// Deletes expired files. Returns whether the disk has room for new ones. The recording of a
+    /// data directory is kept whole.
     fn make_room(&self) -> bool {
         self.files.is_some()
             || self.periods.lock().make_room(
@@ -513,7 +533,8 @@ impl Recorder {
             )
     }
 
-    /// Returns the current time for the purpose of expiring saved data. For a data directory, it returns the earliest time, so that nothing expires.
+    /// Returns the current time for the purpose of expiring saved data. For a data directory, it
+    /// returns the earliest time, so that nothing expires.
     pub(crate) fn retention_time(&self) -> Timestamp {
         match self.files {
             Some(_) => Timestamp::default(),
@@ -526,12 +547,14 @@ impl Recorder {
         self.periods.lock().open_gap.as_ref()?.cause.fact().cloned()
     }
 
-    /// Why nothing was recorded at this time. `None` if it was recorded, or is before the recording.
+    /// Why nothing was recorded at this time. `None` if it was recorded, or is before the
+    /// recording.
     pub fn gap_at(&self, at: Timestamp) -> Option<RecordingGap> {
         self.all_gaps().into_iter().rfind(|gap| gap.contains(at))
     }
 
-    /// Returns the root of the left-out subtree that contained the children of `directory` at the time `at`, if there was one.
+    /// Returns the root of the left-out subtree that contained the children of `directory` at the
+    /// time `at`, if there was one.
     pub fn left_out_top(&self, directory: &ZnodePath, at: Timestamp) -> Option<ZnodePath> {
         self.periods.lock().file_at(at)?.leave_out.top_of(directory)
     }
@@ -553,7 +576,8 @@ impl Recorder {
         files.find_map(|file| file.leave_out.top_of(directory))
     }
 
-    /// Returns which holds were kept when the recording of this time was thinned out, or `None` if it has full detail.
+    /// Returns which holds were kept when the recording of this time was thinned out, or `None` if
+    /// it has full detail.
     pub fn kept_at(&self, at: Timestamp) -> Option<KeptHolds> {
         self.periods.lock().file_at(at)?.kept
     }

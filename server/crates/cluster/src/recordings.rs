@@ -1,6 +1,10 @@
 //! Keeps each recording with its ensemble, even when the names and addresses of clusters change.
 //!
-//! A cluster records in `history/NAME`. A label in that folder has the ensemble's address and the landmarks of its tree. A recording that may belong to another ensemble is renamed to `NAME~TIME`. At the start, the recording is chosen by address alone, so that the history is available even if ZooKeeper is down. Each scan then confirms that choice, or asks for another recording.
+//! A cluster records in `history/NAME`. A label in that folder has the ensemble's address and the
+//! landmarks of its tree. A recording that may belong to another ensemble is renamed to
+//! `NAME~TIME`. At the start, the recording is chosen by address alone, so that the history is
+//! available even if ZooKeeper is down. Each scan then confirms that choice, or asks for another
+//! recording.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -48,7 +52,8 @@ struct Label {
     since: Timestamp,
     /// The landmarks of the recorded tree, or `None` until ZooKeeper has answered.
     identity: Option<TreeIdentity>,
-    /// Whether the recording was written with a password or a certificate. If so, it may contain data that ACLs hide from a cluster without a login.
+    /// Whether the recording was written with a password or a certificate. If so, it may contain
+    /// data that ACLs hide from a cluster without a login.
     has_login: bool,
     /// The value of `keep_days` with which the recording was last written.
     keep_days: u32,
@@ -64,7 +69,8 @@ pub(crate) struct ActiveRecording {
     successor: Mutex<Option<Successor>>,
 }
 
-/// The recording that must replace the active one, because the scanned tree belongs to another ensemble.
+/// The recording that must replace the active one, because the scanned tree belongs to another
+/// ensemble.
 #[derive(Debug)]
 struct Successor {
     /// The folder of an existing recording, or `None` to start a new one.
@@ -121,7 +127,8 @@ impl Recordings {
     /// Checks the format versions of all recordings in a data folder, without changing anything.
     ///
     /// # Errors
-    /// Fails if a file was written by a newer version of this program. Files that are too old are accepted, because the history then simply starts again.
+    /// Fails if a file was written by a newer version of this program. Files that are too old are
+    /// accepted, because the history then simply starts again.
     pub fn check_versions(data_dir: &Path) -> Result<(), VersionError> {
         for folder in list_folder(&data_dir.join("history")) {
             LABEL_SCHEMA.check_file(&folder.join(LABEL_FILE))?;
@@ -132,7 +139,9 @@ impl Recordings {
         Ok(())
     }
 
-    /// Reserves the recordings of all known clusters, running or not. Call this before starting them, because a recording under any other name may be taken over by the next cluster with the same address.
+    /// Reserves the recordings of all known clusters, running or not. Call this before starting
+    /// them, because a recording under any other name may be taken over by the next cluster with
+    /// the same address.
     pub fn reserve(&self, names: BTreeSet<String>) {
         *self.reserved.lock() = names;
     }
@@ -147,9 +156,11 @@ impl Recordings {
             .collect()
     }
 
-    /// Deletes the expired files of all recordings that don't belong to a cluster in `running`. This call blocks.
+    /// Deletes the expired files of all recordings that don't belong to a cluster in `running`.
+    /// This call blocks.
     ///
-    /// Each recording expires by the setting in its own label, so that a short run with other settings does not delete it. `keep_days` applies only to recordings without a label.
+    /// Each recording expires by the setting in its own label, so that a short run with other
+    /// settings does not delete it. `keep_days` applies only to recordings without a label.
     pub fn expire(&self, running: &[String], keep_days: u32, now: Timestamp) {
         let is_older = |file: &Path, age_ms: i64| {
             let modified = file.metadata().and_then(|file| file.modified()).ok();
@@ -182,7 +193,10 @@ impl Recordings {
 
     /// Returns whether the cluster must not continue the recording under its name.
     ///
-    /// That is the case if the recording was made at another address, or with a login that the cluster lacks. It is also the case if the recording was made without a login, and an unused recording with a login fits the cluster again. A recording without a label is always continued.
+    /// That is the case if the recording was made at another address, or with a login that the
+    /// cluster lacks. It is also the case if the recording was made without a login, and an unused
+    /// recording with a login fits the cluster again. A recording without a label is always
+    /// continued.
     pub(crate) fn must_give_way(&self, name: &str, access: &ConnectOptions) -> bool {
         let has_fuller = || {
             self.unused()
@@ -202,7 +216,8 @@ impl Recordings {
         rename(&self.folder(name), &self.history.join(aside));
     }
 
-    /// Opens the recording of a cluster. If there is none under its name, the cluster takes over the newest unused recording with the same address.
+    /// Opens the recording of a cluster. If there is none under its name, the cluster takes over
+    /// the newest unused recording with the same address.
     pub(crate) fn open(self: &Arc<Self>, options: &Options) -> ActiveRecording {
         let Options { name, access, .. } = options;
         let connect = &access.connect;
@@ -266,7 +281,8 @@ impl ActiveRecording {
         self.successor.lock().is_some()
     }
 
-    /// Replaces the active recording with its successor, for the next start of the cluster. The cluster must have stopped.
+    /// Replaces the active recording with its successor, for the next start of the cluster. The
+    /// cluster must have stopped.
     pub(crate) fn hand_over(&self) {
         let Some(Successor { folder, identity }) = self.successor.lock().take() else {
             return;
@@ -286,7 +302,8 @@ impl ActiveRecording {
         label.write(&own);
     }
 
-    /// Keeps the landmarks in the label up to date, and updates them one last time when `stop` is cancelled.
+    /// Keeps the landmarks in the label up to date, and updates them one last time when `stop` is
+    /// cancelled.
     pub(crate) async fn follow_landmarks(self: Arc<Self>, mirror: Mirror, stop: CancellationToken) {
         let mut ticks = ticks(LABEL_INTERVAL);
 
@@ -314,7 +331,9 @@ impl ActiveRecording {
 
     /// Finds an unused recording of this tree.
     ///
-    /// Besides the landmarks, the name or the address must match too, because a copy of an ensemble has the same landmarks. Otherwise a staging system that was restored from production would take over the history of production.
+    /// Besides the landmarks, the name or the address must match too, because a copy of an ensemble
+    /// has the same landmarks. Otherwise a staging system that was restored from production would
+    /// take over the history of production.
     fn find_earlier(&self, tree: &Tree) -> Option<PathBuf> {
         let prefix = format!("{}~", escape_name(&self.name));
         let has_login = self.label.lock().has_login;
@@ -344,7 +363,8 @@ impl TreeCheck for ActiveRecording {
             .then(|| self.find_earlier(tree))
             .flatten();
 
-        // If ZooKeeper has lost all its data while the console was running, keep the recording, because that loss is part of the ensemble's history.
+        // If ZooKeeper has lost all its data while the console was running, keep the recording,
+        // because that loss is part of the ensemble's history.
         let is_other =
             likeness == Likeness::Other && lost_at.is_none_or(|at| existed_before(tree, at));
         if earlier.is_none() && !is_other {
@@ -364,7 +384,8 @@ impl TreeCheck for ActiveRecording {
     }
 }
 
-/// Returns the folder of the newest recording. Recordings whose ZooKeeper has ever answered take precedence, and then recordings with a login.
+/// Returns the folder of the newest recording. Recordings whose ZooKeeper has ever answered take
+/// precedence, and then recordings with a login.
 fn newest(recordings: impl Iterator<Item = (PathBuf, Label)>) -> Option<PathBuf> {
     let found = recordings
         .max_by_key(|(_, label)| (label.identity.is_some(), label.has_login, label.since));

@@ -1,4 +1,5 @@
-//! Feeds the recorder and the monitor with the revisions and times of a data directory. Their own loops don't run during a replay.
+//! Feeds the recorder and the monitor with the revisions and times of a data directory. Their own
+//! loops don't run during a replay.
 
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -31,14 +32,16 @@ pub(crate) struct ReplayRecorder {
     monitor: Arc<Monitor>,
     mirror: Mirror,
     clock: ReplayClock,
-    /// A reference point for converting the files' timestamps to `Instant`s, which the monitor needs to measure durations.
+    /// A reference point for converting the files' timestamps to `Instant`s, which the monitor
+    /// needs to measure durations.
     start: ClockReading,
     end: Timestamp,
     has_contention_map: bool,
     newest: Arc<Revision>,
     queues_sampled_at: Timestamp,
     uncommitted: u32,
-    /// Whether the replay has begun to send changes for the journal, which it does only near the end of the files.
+    /// Whether the replay has begun to send changes for the journal, which it does only near the
+    /// end of the files.
     has_events: bool,
 }
 
@@ -98,7 +101,8 @@ impl ReplayRecorder {
         self.start.instant + Duration::from_millis(self.start.time.millis_until(at))
     }
 
-    /// Replays the files on this thread while another thread records them. Returns the final revision.
+    /// Replays the files on this thread while another thread records them. Returns the final
+    /// revision.
     pub(crate) fn record(
         mut self,
         files: &FilesReader,
@@ -165,7 +169,8 @@ impl ReplayRecorder {
     }
 
     fn revision(&mut self, revision: &Arc<Revision>, ends: &Ends) -> Result<(), OpenFilesError> {
-        // Commit before a gap begins, because a commit during a gap does not extend the period that the file covers.
+        // Commit before a gap begins, because a commit during a gap does not extend the period that
+        // the file covers.
         let begins_gap = revision.info.status != ClusterStatus::Live
             && self.newest.info.status == ClusterStatus::Live;
         if begins_gap || self.uncommitted >= REVISIONS_PER_COMMIT {

@@ -1,11 +1,13 @@
 //! Queries the servers for the client address, expiry and watches of each session.
 //!
-//! Sessions are queried at most every five seconds: while a page needs them, while the recorder follows a hold, and otherwise twice a
-//! minute. Watches are queried only for the locks and znodes of open pages, for znodes that may be locks, for locks that several
-//! libraries share, and before a forced release. The members of the ensemble are read from `/zookeeper/config` with each query for
-//! sessions.
+//! Sessions are queried at most every five seconds: while a page needs them, while the recorder
+//! follows a hold, and otherwise twice a minute. Watches are queried only for the locks and znodes
+//! of open pages, for znodes that may be locks, for locks that several libraries share, and before
+//! a forced release. The members of the ensemble are read from `/zookeeper/config` with each query
+//! for sessions.
 //!
-//! The [`Sampler`] uses the same members and clients to query the servers' statistics. Both keep to one [`QueryBudget`].
+//! The [`Sampler`] uses the same members and clients to query the servers' statistics. Both keep to
+//! one [`QueryBudget`].
 
 mod admin_server;
 mod budget;
@@ -67,16 +69,20 @@ pub const WATCHES_INTERVAL: Duration = Duration::from_secs(1);
 const OWNERS_INTERVAL: Duration = Duration::from_secs(1);
 /// The shortest time between two queries for the watches of directories that may be locks.
 const CANDIDATES_INTERVAL: Duration = Duration::from_secs(30);
-/// How often the watchers of a znode are queried again. A server lists all its watches to answer, and no action depends on these.
+/// How often the watchers of a znode are queried again. A server lists all its watches to answer,
+/// and no action depends on these.
 const WATCHERS_INTERVAL: Duration = Duration::from_secs(30);
 const MAX_CANDIDATES: usize = 64;
-/// If some servers have not answered after this time, the answers of the others are published without waiting.
+/// If some servers have not answered after this time, the answers of the others are published
+/// without waiting.
 const PARTIAL_RESULTS_AFTER: Duration = Duration::from_secs(1);
-/// The age at which a session report is discarded. By then, its addresses may belong to other clients.
+/// The age at which a session report is discarded. By then, its addresses may belong to other
+/// clients.
 const MAX_AGE: Duration = Duration::from_secs(60);
 const OWN_SESSION_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// Counts the AdminServer commands and four-letter words that were sent for session details, since the start.
+/// Counts the AdminServer commands and four-letter words that were sent for session details, since
+/// the start.
 #[derive(Debug, Default)]
 pub struct QueryCounts {
     total: AtomicU64,
@@ -95,7 +101,8 @@ impl QueryCounts {
     }
 }
 
-/// Queries the servers of one cluster for session details. The mirror receives the reports, and publishes them in its revisions.
+/// Queries the servers of one cluster for session details. The mirror receives the reports, and
+/// publishes them in its revisions.
 #[derive(Debug)]
 pub(crate) struct SessionPoller {
     chroot: ZnodePath,
@@ -103,7 +110,8 @@ pub(crate) struct SessionPoller {
     demand: Demand,
     reports: watch::Sender<Arc<SessionReport>>,
     ensemble: PolledEnsemble,
-    /// The mirror's session, or `None` if ZooKeeper did not answer on that session right before the last query for sessions.
+    /// The mirror's session, or `None` if ZooKeeper did not answer on that session right before the
+    /// last query for sessions.
     own: Option<OwnSession>,
     /// The last answer of each server.
     answers: Vec<ServerAnswer>,
@@ -123,7 +131,8 @@ pub(crate) struct SessionPoller {
     /// The sessions that own the unreadable znodes, and the time at which they were queried.
     owners: (Timestamp, BTreeMap<ZnodePath, SessionId>),
     candidates_at: Option<Instant>,
-    /// A counter that rotates through the directories that may be locks, if there are too many for one query.
+    /// A counter that rotates through the directories that may be locks, if there are too many for
+    /// one query.
     candidate_rounds: usize,
 }
 
@@ -198,7 +207,9 @@ impl SessionPoller {
         }
     }
 
-    /// Returns the queries that are due now. Watches are queried together with the sessions, so that both have the same age. The exception is a lock whose page was opened since the last query: its watches are queried sooner.
+    /// Returns the queries that are due now. Watches are queried together with the sessions, so
+    /// that both have the same age. The exception is a lock whose page was opened since the last
+    /// query: its watches are queried sooner.
     fn due_queries(&self, requested: &RequestedInfo) -> DueQueries {
         let is_due =
             |at: Option<Instant>, interval: Duration| at.is_none_or(|at| at.elapsed() >= interval);
@@ -236,7 +247,8 @@ impl SessionPoller {
             locks.extend(shared.chain(unconfirmed).cloned());
         }
 
-        // The watchers of single znodes are added to any other query for watches. If there is no such query, they are queried with the sessions.
+        // The watchers of single znodes are added to any other query for watches. If there is no
+        // such query, they are queried with the sessions.
         let is_unknown = |znode| !self.znode_watches.by_path.contains_key(znode);
         let are_znodes_due = is_due(self.znode_watches_at, WATCHERS_INTERVAL)
             || requested.znodes.iter().any(is_unknown);
@@ -255,7 +267,8 @@ impl SessionPoller {
         }
     }
 
-    /// Returns how long after the last query the watches of a lock are due again. The interval is shorter if they are unknown, or too old for an action.
+    /// Returns how long after the last query the watches of a lock are due again. The interval is
+    /// shorter if they are unknown, or too old for an action.
     fn watches_interval(&self, requested: &RequestedInfo, path: &ZnodePath) -> Duration {
         let is_recent = self
             .watches
@@ -268,7 +281,8 @@ impl SessionPoller {
         }
     }
 
-    /// Returns when the next query is due or the report must be discarded, assuming that no new request arrives.
+    /// Returns when the next query is due or the report must be discarded, assuming that no new
+    /// request arrives.
     fn next_poll(&self, requested: &RequestedInfo) -> Option<Instant> {
         let sessions_at = self.sessions_at.map(|at| at.instant);
         let sessions =
@@ -332,7 +346,8 @@ impl SessionPoller {
         self.publish();
     }
 
-    /// Queries all servers for their sessions. If some servers are slow, the answers of the others are published in the meantime.
+    /// Queries all servers for their sessions. If some servers are slow, the answers of the others
+    /// are published in the meantime.
     async fn query_sessions(&mut self) {
         self.refresh_members().await;
         let now = self.mirror.clock().read();
@@ -342,7 +357,8 @@ impl SessionPoller {
         let mut answers = self.ensemble.pending_answers();
 
         let own = self.own.clone();
-        // The servers are moved out of `self`, so that answers can be published while other servers are still being queried.
+        // The servers are moved out of `self`, so that answers can be published while other servers
+        // are still being queried.
         let mut servers = std::mem::take(&mut self.ensemble.servers);
         let has_members = self.ensemble.membership().has_members();
         let mut queries = ensemble::sessions(&mut servers, has_members, &unreadable, own.as_ref());
@@ -367,7 +383,8 @@ impl SessionPoller {
         self.store_answers(&answers);
     }
 
-    /// Reads the members of the ensemble with the mirror's session. Even a refused request renews that session, whose expiry time is then used to calibrate the servers' clocks.
+    /// Reads the members of the ensemble with the mirror's session. Even a refused request renews
+    /// that session, whose expiry time is then used to calibrate the servers' clocks.
     async fn refresh_members(&mut self) {
         self.own = None;
         let Some(session) = self.mirror.session() else {
@@ -489,7 +506,8 @@ impl SessionPoller {
         self.watch_errors = found.errors;
     }
 
-    /// Queries the owners of unreadable znodes. One server is enough, because every server has all ephemeral znodes.
+    /// Queries the owners of unreadable znodes. One server is enough, because every server has all
+    /// ephemeral znodes.
     async fn query_owners(&mut self) {
         let unreadable = self.start_owners_query();
         let Some(source) = self.owners_source() else {
@@ -518,7 +536,8 @@ impl SessionPoller {
         }
     }
 
-    /// A server that answers `dump`. The mirror's own server is preferred, because others may be behind the mirror.
+    /// A server that answers `dump`. The mirror's own server is preferred, because others may be
+    /// behind the mirror.
     fn owners_source(&self) -> Option<&ServerAnswer> {
         let is_own = |answer: &ServerAnswer| {
             self.own
@@ -532,7 +551,8 @@ impl SessionPoller {
             .min_by_key(|answer| !is_own(answer))
     }
 
-    /// Returns whether some server's `dump` lists all sessions. If a `dump` lacks the console's own session, that server tracks only some sessions, or lags behind.
+    /// Returns whether some server's `dump` lists all sessions. If a `dump` lacks the console's own
+    /// session, that server tracks only some sessions, or lags behind.
     fn lists_all_sessions(&self) -> bool {
         let mut dumps = self
             .answers
@@ -569,7 +589,8 @@ impl SessionPoller {
         }));
     }
 
-    /// Describes the server of an answer for the report, with a list of everything that the console cannot learn from that server.
+    /// Describes the server of an answer for the report, with a list of everything that the console
+    /// cannot learn from that server.
     fn source(&self, answer: &ServerAnswer) -> SessionSource {
         let mut source = answer.source.clone();
         let watch_error = if source.problems.is_empty() {
@@ -578,7 +599,8 @@ impl SessionPoller {
             None
         };
 
-        // A standalone server has no local sessions. If it does not list the console's session, that session is on a different server.
+        // A standalone server has no local sessions. If it does not list the console's session,
+        // that session is on a different server.
         let is_standalone = *self.ensemble.membership() == Membership::Known(Vec::new());
         let lacks_clock = !is_standalone
             && self

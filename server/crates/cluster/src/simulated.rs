@@ -1,4 +1,5 @@
-//! Runs the model, the monitor and their storage without ZooKeeper and without tasks. Test scenarios drive them with their own trees and clock.
+//! Runs the model, the monitor and their storage without ZooKeeper and without tasks. Test
+//! scenarios drive them with their own trees and clock.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -17,7 +18,8 @@ use crate::options::Options;
 use crate::problems::{AlertListener, Monitor};
 use crate::recorder::{Recorder, Summary};
 
-/// A cluster named `test`, with default thresholds. It records no holds, and its servers report no sessions or watches.
+/// A cluster named `test`, with default thresholds. It records no holds, and its servers report no
+/// sessions or watches.
 #[derive(Debug)]
 pub struct SimulatedCluster {
     pub mirror: Mirror,
@@ -25,13 +27,15 @@ pub struct SimulatedCluster {
     writer: Writer,
     summary: Arc<Summary>,
     recorder: Arc<Recorder>,
-    /// The revisions that have yet to be added to the contention sums. It is `None` unless `add_up_turns` was called.
+    /// The revisions that have yet to be added to the contention sums. It is `None` unless
+    /// `add_up_turns` was called.
     revisions: Option<Receiver<Arc<Revision>>>,
     start: ClockReading,
 }
 
 impl SimulatedCluster {
-    /// Starts a simulated cluster, which continues from whatever an earlier one has saved in `data_dir`.
+    /// Starts a simulated cluster, which continues from whatever an earlier one has saved in
+    /// `data_dir`.
     ///
     /// # Errors
     /// Fails if SQLite cannot even keep incidents in memory.
@@ -71,7 +75,8 @@ impl SimulatedCluster {
         })
     }
 
-    /// Starts adding up contention. Time columns before `first_read` are kept only at the resolution that a reader would get at that time.
+    /// Starts adding up contention. Time columns before `first_read` are kept only at the
+    /// resolution that a reader would get at that time.
     pub fn add_up_turns(&mut self, first_read: Timestamp) {
         const MAX_QUEUED_REVISIONS: usize = 1_024;
 

@@ -101,7 +101,8 @@ fn production_settings() -> Vec<Setting> {
     ]
 }
 
-/// Creates the settings of an environment. Existing znodes are kept, because the user may have edited them.
+/// Creates the settings of an environment. Existing znodes are kept, because the user may have
+/// edited them.
 async fn write_settings(
     client: &Client,
     environment: &str,
@@ -128,7 +129,8 @@ async fn write_settings(
     Ok(())
 }
 
-/// Registers a member of a service. Returns when the member's znode is deleted, so that the client registers again.
+/// Registers a member of a service. Returns when the member's znode is deleted, so that the client
+/// registers again.
 async fn register(client: Client, service: &str, [subnet, host]: [u8; 2]) -> Result<(), Error> {
     let directory = format!("{MEMBERS}/{service}");
     client.create_directory(&directory).await?;

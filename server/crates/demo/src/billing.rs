@@ -1,6 +1,9 @@
-//! The billing workers. They take turns at one lock until one of them hangs, and the others queue behind it one by one.
+//! The billing workers. They take turns at one lock until one of them hangs, and the others queue
+//! behind it one by one.
 //!
-//! Time is divided into short steps called beats, and each beat belongs to one worker. In each round, a worker writes a batch of three invoices, one on every second beat, so its batch overlaps with those of its neighbours.
+//! Time is divided into short steps called beats, and each beat belongs to one worker. In each
+//! round, a worker writes a batch of three invoices, one on every second beat, so its batch
+//! overlaps with those of its neighbours.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -17,10 +20,12 @@ const LOCK: &str = "/app/locks/billing";
 const WORKER_COUNT: u32 = 8;
 /// The beats on which a worker writes an invoice, counted from the start of its batch.
 const BATCH: [u32; 3] = [0, 2, 4];
-/// The number of beats between the start of one worker's batch and the start of the next worker's batch.
+/// The number of beats between the start of one worker's batch and the start of the next worker's
+/// batch.
 const BATCH_DISTANCE: u32 = 3;
 const ROUND: u32 = WORKER_COUNT * BATCH_DISTANCE;
-/// The beat of a batch on which a worker can hang. After this beat, the other workers arrive in order and at even intervals.
+/// The beat of a batch on which a worker can hang. After this beat, the other workers arrive in
+/// order and at even intervals.
 const HANGING_BEAT: u32 = BATCH[1];
 
 #[derive(Debug)]
@@ -84,7 +89,8 @@ impl Billing {
         Some(hang)
     }
 
-    /// Returns how long a worker holds the lock: usually three quarters of a beat. Now and then it takes more than a beat, and the next worker has to wait.
+    /// Returns how long a worker holds the lock: usually three quarters of a beat. Now and then it
+    /// takes more than a beat, and the next worker has to wait.
     fn work_time(&self) -> Duration {
         let percent = 30 + random_below(45) + random_below(45);
         self.beat * percent / 100

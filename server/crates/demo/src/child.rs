@@ -1,15 +1,18 @@
 //! Child processes that end with their owner, even if the owner is killed.
 //!
-//! Each child leads its own process group, so Ctrl-C in a terminal reaches only the owner, which then stops its children in order. A
-//! second process (`sh`) waits for the end of a pipe from the owner. When the owner is gone, it kills the group and removes the
-//! child's directory. A death signal in the child itself would need `unsafe`, and would fire when the thread that started it ends.
+//! Each child leads its own process group, so Ctrl-C in a terminal reaches only the owner, which
+//! then stops its children in order. A second process (`sh`) waits for the end of a pipe from the
+//! owner. When the owner is gone, it kills the group and removes the child's directory. A death
+//! signal in the child itself would need `unsafe`, and would fire when the thread that started it
+//! ends.
 
 use std::io;
 use std::path::Path;
 use std::process::{Child as Process, Command, ExitStatus};
 use std::time::{Duration, Instant};
 
-/// Whether child processes can be started on this system. Windows has neither Unix process groups nor `sh`.
+/// Whether child processes can be started on this system. Windows has neither Unix process groups
+/// nor `sh`.
 pub const IS_SUPPORTED: bool = cfg!(unix);
 
 #[derive(Debug, Clone, Copy)]
@@ -36,7 +39,8 @@ impl Child {
         Self::spawn_with_watchdog(command, None)
     }
 
-    /// Like [`Self::spawn`], but the watchdog also removes the child's directory if the owner is killed. After a normal stop, the owner must remove the directory itself.
+    /// Like [`Self::spawn`], but the watchdog also removes the child's directory if the owner is
+    /// killed. After a normal stop, the owner must remove the directory itself.
     ///
     /// # Errors
     /// Fails in the same cases as [`Self::spawn`].
@@ -152,7 +156,8 @@ impl Child {
         Err(io::ErrorKind::Unsupported.into())
     }
 
-    /// Kills the watchdog. This must happen before another process can reuse the child's process id.
+    /// Kills the watchdog. This must happen before another process can reuse the child's process
+    /// id.
     fn end_watchdog(&mut self) {
         if let Some(mut watchdog) = self.watchdog.take() {
             let _ = watchdog.kill();

@@ -1,6 +1,7 @@
 //! A client of the demo, which connects again after each failure.
 //!
-//! These clients stand for the applications that the console observes, so they use `zookeeper_client` directly.
+//! These clients stand for the applications that the console observes, so they use
+//! `zookeeper_client` directly.
 
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -11,7 +12,8 @@ use zookeeper_client::{Acls, CreateMode, Error};
 use crate::client_log::{ClientEvent, ClientLog};
 
 const RECONNECT_PAUSE: Duration = Duration::from_secs(1);
-/// The timeout is long enough for a session to survive a restart of ZooKeeper, and short enough for it to expire soon after the demo is killed.
+/// The timeout is long enough for a session to survive a restart of ZooKeeper, and short enough for
+/// it to expire soon after the demo is killed.
 const SESSION_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Starts the demo's clients.
@@ -33,7 +35,8 @@ pub(crate) struct Client {
 }
 
 impl Clients {
-    /// Runs a client on the next host until the demo stops. After an error it gets a new session and runs again.
+    /// Runs a client on the next host until the demo stops. After an error it gets a new session
+    /// and runs again.
     pub(crate) fn spawn<F>(
         &self,
         name: impl Into<String>,

@@ -20,9 +20,11 @@ pub struct ClientLog(Arc<File>);
 pub struct ClientEvent {
     /// Unix time in milliseconds.
     pub at_ms: i64,
-    /// The client's name. The client also writes this name into its znodes, if its library allows that.
+    /// The client's name. The client also writes this name into its znodes, if its library allows
+    /// that.
     pub client: String,
-    /// The kind of event: `waits`, `acquired`, `released`, `gave_up`, `lost` (the client's znode was deleted before it released the lock), `enqueued`, `took`, `finished` or `failed`.
+    /// The kind of event: `waits`, `acquired`, `released`, `gave_up`, `lost` (the client's znode
+    /// was deleted before it released the lock), `enqueued`, `took`, `finished` or `failed`.
     pub event: String,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lock: Option<String>,
@@ -62,7 +64,8 @@ impl ClientLog {
 
     pub(crate) fn record(&self, event: &ClientEvent) {
         if let Ok(line) = serde_json::to_string(event) {
-            // The demo continues if the disk is full or the reader is gone. A single write keeps lines of several threads apart.
+            // The demo continues if the disk is full or the reader is gone. A single write keeps
+            // lines of several threads apart.
             (&*self.0).write_all(format!("{line}\n").as_bytes()).ok();
         }
     }

@@ -1,4 +1,5 @@
-//! A private ensemble of three servers. The servers share one IP address, because some systems have only one loopback address.
+//! A private ensemble of three servers. The servers share one IP address, because some systems have
+//! only one loopback address.
 
 use crate::zookeeper::{Error, Options, Port, PrivateZooKeeper};
 

@@ -1,6 +1,7 @@
 //! Gives the clients several source addresses, so that ZooKeeper sees several hosts.
 //!
-//! Neither client library can choose its source address. So each host is a relay that connects to ZooKeeper from a loopback address of its own.
+//! Neither client library can choose its source address. So each host is a relay that connects to
+//! ZooKeeper from a loopback address of its own.
 
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4};
@@ -10,9 +11,11 @@ use tokio_util::sync::CancellationToken;
 
 const HOST_COUNT: u8 = 5;
 
-/// Returns the connect string of each host. The relays accept connections until `stop` is cancelled.
+/// Returns the connect string of each host. The relays accept connections until `stop` is
+/// cancelled.
 ///
-/// There is only one host if ZooKeeper is on another machine, or if the system has only one loopback address, as macOS does.
+/// There is only one host if ZooKeeper is on another machine, or if the system has only one
+/// loopback address, as macOS does.
 pub(crate) async fn start(connect: &str, stop: &CancellationToken) -> Vec<String> {
     let sources = (1..=HOST_COUNT).map(|number| Ipv4Addr::new(127, 0, 0, 10 + number));
 
@@ -56,7 +59,8 @@ fn bind(source: Ipv4Addr) -> io::Result<TcpSocket> {
 async fn accept(listener: TcpListener, source: Ipv4Addr, server: SocketAddrV4) {
     loop {
         match listener.accept().await {
-            // A connection outlives the listener, because its client still has to close its session.
+            // A connection outlives the listener, because its client still has to close its
+            // session.
             Ok((client, _)) => drop(tokio::spawn(relay(client, source, server))),
             Err(_) => tokio::time::sleep(std::time::Duration::from_secs(1)).await,
         }

@@ -1,4 +1,5 @@
-//! A lock that is slow, but never stuck. For five of every ten minutes, one of its workers holds it far longer than usual.
+//! A lock that is slow, but never stuck. For five of every ten minutes, one of its workers holds it
+//! far longer than usual.
 
 use std::time::{Duration, Instant};
 
@@ -11,7 +12,8 @@ const LOCK: &str = "/app/locks/invoices";
 const WORKERS: u32 = 12;
 const SLOW_WORKER: u32 = 7;
 
-/// The time until the first slowdown. The console needs most of this time to learn how long the lock is usually held.
+/// The time until the first slowdown. The console needs most of this time to learn how long the
+/// lock is usually held.
 const FIRST_SLOWDOWN: Duration = Duration::from_secs(60);
 const SLOWDOWN_S: u64 = 5 * 60;
 const PERIOD_S: u64 = 10 * 60;
@@ -25,7 +27,8 @@ pub(crate) fn start(clients: &Clients) {
     }
 }
 
-/// Runs one worker. `started` is set only for the worker that becomes slow, and its slow periods are counted from that time.
+/// Runs one worker. `started` is set only for the worker that becomes slow, and its slow periods
+/// are counted from that time.
 async fn write_invoices(client: Client, started: Option<Instant>) -> Result<(), Error> {
     let millis = |least: u32, spread| Duration::from_millis((least + random_below(spread)).into());
     client.create_directory(LOCK).await?;

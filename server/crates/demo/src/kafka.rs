@@ -1,5 +1,6 @@
-//! Stand-ins for three Kafka brokers, so that the demo has a known application. No Kafka runs: these clients only register, elect a
-//! controller and keep the states of partitions, with the znodes that Kafka 3.9.1 writes.
+//! Stand-ins for three Kafka brokers, so that the demo has a known application. No Kafka runs:
+//! these clients only register, elect a controller and keep the states of partitions, with the
+//! znodes that Kafka 3.9.1 writes.
 
 use std::time::UNIX_EPOCH;
 
@@ -24,7 +25,8 @@ pub(crate) fn start(clients: &Clients) {
     }
 }
 
-/// Runs one broker. Returns when the broker's znode is deleted, so that the client registers again. A real broker would not register again.
+/// Runs one broker. Returns when the broker's znode is deleted, so that the client registers again.
+/// A real broker would not register again.
 async fn run_broker(client: Client, id: u8) -> Result<(), Error> {
     client.create_directory(BROKERS).await?;
 
@@ -47,7 +49,8 @@ async fn run_broker(client: Client, id: u8) -> Result<(), Error> {
     }
 }
 
-/// The broker that creates the znode is the controller. All brokers watch it, and try again when it is gone.
+/// The broker that creates the znode is the controller. All brokers watch it, and try again when it
+/// is gone.
 async fn run_for_controller(client: &Client, id: u8) -> Result<(), Error> {
     let session = client.zookeeper.session_id().0;
 
@@ -160,7 +163,8 @@ async fn create(
     }
 }
 
-/// Reads the data of a znode as JSON. Returns `Null` if the znode is missing or its data is not JSON.
+/// Reads the data of a znode as JSON. Returns `Null` if the znode is missing or its data is not
+/// JSON.
 async fn read(client: &Client, path: &str) -> Result<Value, Error> {
     match client.zookeeper.get_data(path).await {
         Ok((data, _)) => Ok(serde_json::from_slice(&data).unwrap_or_default()),

@@ -1,4 +1,5 @@
-//! The demo: a private ensemble and real clients that use it. It needs Java, and Python for the kazoo clients.
+//! The demo: a private ensemble and real clients that use it. It needs Java, and Python for the
+//! kazoo clients.
 //!
 //! Everything stops with this process, even if it is killed; see [`child`].
 

@@ -1,4 +1,5 @@
-//! Clients that use the lock of `zookeeper-client`: locks and an election in each of its naming schemes, and a family of locks with one lock for each order.
+//! Clients that use the lock of `zookeeper-client`: locks and an election in each of its naming
+//! schemes, and a family of locks with one lock for each order.
 
 use std::hash::{BuildHasher as _, RandomState};
 use std::time::{Duration, Instant};
@@ -134,12 +135,15 @@ async fn take_turns(client: Client, turns: Turns) -> Result<(), Error> {
     }
 }
 
-/// Repeatedly locks an order. Half of the time it picks one of the newest orders, which another client may have picked too; a new order arrives each second. Otherwise it picks one old order, which is the hot key of the lock family.
+/// Repeatedly locks an order. Half of the time it picks one of the newest orders, which another
+/// client may have picked too; a new order arrives each second. Otherwise it picks one old order,
+/// which is the hot key of the lock family.
 async fn process_orders(client: Client, opened: Instant) -> Result<(), Error> {
     const FIRST_ORDER: u64 = 48_200;
     const HOT_ORDER: u64 = 40_117;
     const OPEN_ORDERS: u32 = 3;
-    /// Order numbers repeat after this many orders, which limits the number of lock directories even if ZooKeeper removes none.
+    /// Order numbers repeat after this many orders, which limits the number of lock directories
+    /// even if ZooKeeper removes none.
     const MAX_ORDERS: u64 = 500;
 
     let millis = |least: u32, spread| Duration::from_millis((least + random_below(spread)).into());
@@ -167,7 +171,8 @@ pub(crate) fn random_below(limit: u32) -> u32 {
 }
 
 impl<'a> Hold<'a> {
-    /// As in Curator, a missing directory is created as a container, which ZooKeeper removes once it is empty.
+    /// As in Curator, a missing directory is created as a container, which ZooKeeper removes once
+    /// it is empty.
     pub(crate) async fn acquire(
         client: &'a Client,
         path: &'a str,
@@ -198,7 +203,8 @@ impl<'a> Hold<'a> {
     }
 
     pub(crate) async fn release(self) -> Result<(), Error> {
-        // An operator may have released the lock by force. The library would not notice, because it does not watch its own znode.
+        // An operator may have released the lock by force. The library would not notice, because it
+        // does not watch its own znode.
         let event = if self.exists().await? {
             "released"
         } else {
@@ -211,7 +217,8 @@ impl<'a> Hold<'a> {
         Ok(())
     }
 
-    /// Waits until the holder's znode is deleted. It polls instead of setting a watch, because a holder that watches its own znode would look as if it could be asked to release the lock.
+    /// Waits until the holder's znode is deleted. It polls instead of setting a watch, because a
+    /// holder that watches its own znode would look as if it could be asked to release the lock.
     pub(crate) async fn wait_for_forced_release(&self) -> Result<(), Error> {
         loop {
             // The session survives a lost connection, so the simulated hang must survive it too.

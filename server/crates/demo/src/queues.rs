@@ -1,5 +1,6 @@
-//! Three queues in the format of Curator's `DistributedQueue`: a fast one with an item that always fails, a slow one whose items are
-//! locked while they are processed, and one whose backlog grows and drains.
+//! Three queues in the format of Curator's `DistributedQueue`: a fast one with an item that always
+//! fails, a slow one whose items are locked while they are processed, and one whose backlog grows
+//! and drains.
 
 use std::time::{Duration, Instant};
 
@@ -85,7 +86,8 @@ async fn restore_failing_item(client: &Client) -> Result<(), Error> {
     }
 }
 
-/// Returns whether the queue contains a failing item. It may miss an item that is being requeued at this moment.
+/// Returns whether the queue contains a failing item. It may miss an item that is being requeued at
+/// this moment.
 async fn has_failing_item(client: &Client) -> Result<bool, Error> {
     client.create_directory(WEBHOOKS).await?;
     for name in client.zookeeper.list_children(WEBHOOKS).await? {
@@ -172,8 +174,8 @@ async fn consume(
 
 /// Processes the first item that no other consumer has locked. Returns whether there was one.
 ///
-/// As in Curator, an item is deleted before it is processed, or afterwards if it is locked. An item that fails is moved to the end of
-/// the queue in one transaction, as with `ErrorMode.REQUEUE`.
+/// As in Curator, an item is deleted before it is processed, or afterwards if it is locked. An item
+/// that fails is moved to the end of the queue in one transaction, as with `ErrorMode.REQUEUE`.
 async fn consume_one(
     client: &Client,
     queue: &str,
@@ -251,7 +253,8 @@ async fn process(
     Ok(())
 }
 
-// In Curator's format, the data of a queue znode is a version, then each item with its type and length, then an end mark.
+// In Curator's format, the data of a queue znode is a version, then each item with its type and
+// length, then an end mark.
 const VERSION: u32 = 0x0001_0001;
 const ITEM: u8 = 1;
 const END: u8 = 2;

@@ -1,7 +1,9 @@
-//! The order of the demo's faults: a billing worker hangs, then a consumer, then an item begins to fail, then two clients deadlock.
+//! The order of the demo's faults: a billing worker hangs, then a consumer, then an item begins to
+//! fail, then two clients deadlock.
 //!
-//! With default thresholds, a stuck lock is a warning 30 seconds after its first waiter came, and critical after 60. The other faults
-//! become problems later than that, so that the stuck lock is the only problem at first.
+//! With default thresholds, a stuck lock is a warning 30 seconds after its first waiter came, and
+//! critical after 60. The other faults become problems later than that, so that the stuck lock is
+//! the only problem at first.
 
 use std::fmt::Debug;
 use std::sync::Arc;
@@ -9,9 +11,11 @@ use std::time::{Duration, Instant};
 
 use tokio_util::sync::CancellationToken;
 
-/// The time from the start of the program until a billing worker hangs. With a later hang, the console would not warn within the first minute.
+/// The time from the start of the program until a billing worker hangs. With a later hang, the
+/// console would not warn within the first minute.
 const HANG_AFTER: Duration = Duration::from_secs(25);
-/// The number of holds that must finish before the hang. The console needs ten short holds to distinguish a lock from an election.
+/// The number of holds that must finish before the hang. The console needs ten short holds to
+/// distinguish a lock from an election.
 const MIN_HOLDS: usize = 12;
 
 /// How soon the faults begin.
@@ -25,7 +29,8 @@ pub enum Pace {
 
 /// The console that watches the clients.
 pub trait Observer: Debug + Send + Sync {
-    /// Returns how many of the latest holds of a lock the console has seen from start to end. This method must not block.
+    /// Returns how many of the latest holds of a lock the console has seen from start to end. This
+    /// method must not block.
     fn hold_count(&self, lock: &str) -> usize;
 }
 
@@ -62,7 +67,9 @@ impl Story {
         }
     }
 
-    /// Returns whether the console has seen enough holds to know that this is a lock, so that it will not mistake a long hold for an election. Without an observer, `finished_holds` is used as the count.
+    /// Returns whether the console has seen enough holds to know that this is a lock, so that it
+    /// will not mistake a long hold for an election. Without an observer, `finished_holds` is used
+    /// as the count.
     pub(crate) fn is_known_as_lock(&self, lock: &str, finished_holds: usize) -> bool {
         let observer = self.observer.as_ref();
         observer.map_or(finished_holds, |observer| observer.hold_count(lock)) >= MIN_HOLDS

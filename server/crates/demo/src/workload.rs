@@ -22,10 +22,11 @@
 //! | `/app/members` | the ephemeral members of two services | zookeeper-client |
 //! | `/kafka` | stand-ins for three Kafka brokers, with a controller and three topics; no Kafka runs | zookeeper-client, Kafka's format |
 //!
-//! A fault that the user has fixed returns after five minutes. The fix of the growing queue is to delete its items.
+//! A fault that the user has fixed returns after five minutes. The fix of the growing queue is to
+//! delete its items.
 //!
-//! Every client has a session of its own, and writes its name as data if the library allows it. On Linux, the clients of a local
-//! ZooKeeper connect from five loopback addresses.
+//! Every client has a session of its own, and writes its name as data if the library allows it. On
+//! Linux, the clients of a local ZooKeeper connect from five loopback addresses.
 
 use std::io::Write as _;
 use std::path::PathBuf;
@@ -55,13 +56,16 @@ pub struct Options {
     pub python: Option<PathBuf>,
     /// The `PYTHONPATH` for the kazoo clients. By default, they inherit it from this process.
     pub python_path: Option<PathBuf>,
-    /// The time from one deadlock to the next, at least 18 seconds. Each deadlock lasts for two thirds of this period.
+    /// The time from one deadlock to the next, at least 18 seconds. Each deadlock lasts for two
+    /// thirds of this period.
     pub deadlock_period: Duration,
     pub client_log: ClientLog,
     pub pace: Pace,
-    /// The start of the program, from which the delay of the billing worker's hang is counted. The default is the time at which the options were created.
+    /// The start of the program, from which the delay of the billing worker's hang is counted. The
+    /// default is the time at which the options were created.
     pub started: Instant,
-    /// The console that watches the clients. The billing worker hangs only after this console has seen enough holds or, without a console, after the clients have finished that many holds.
+    /// The console that watches the clients. The billing worker hangs only after this console has
+    /// seen enough holds or, without a console, after the clients have finished that many holds.
     pub observer: Option<Arc<dyn Observer>>,
 }
 
@@ -81,7 +85,8 @@ impl Options {
     }
 }
 
-/// The running clients. Dropping it stops them; [`Workload::stop`] also waits until their sessions are closed.
+/// The running clients. Dropping it stops them; [`Workload::stop`] also waits until their sessions
+/// are closed.
 #[derive(Debug)]
 pub struct Workload {
     stop: CancellationToken,
@@ -91,7 +96,8 @@ pub struct Workload {
 }
 
 impl Workload {
-    /// Starts all clients. If the kazoo clients cannot be started, the others run without them: see [`Self::missing_kazoo`].
+    /// Starts all clients. If the kazoo clients cannot be started, the others run without them: see
+    /// [`Self::missing_kazoo`].
     pub async fn start(options: Options) -> Self {
         let stop = CancellationToken::new();
         let tasks = TaskTracker::new();
@@ -151,7 +157,8 @@ impl Drop for Workload {
     }
 }
 
-/// Tells the Python script when to begin each of its faults. Dropping this future closes the script's input, and the script then closes its sessions.
+/// Tells the Python script when to begin each of its faults. Dropping this future closes the
+/// script's input, and the script then closes its sessions.
 async fn direct_kazoo(input: ChildStdin, story: Story) {
     tokio::join!(
         begin_fault(&input, &story, Chapter::HungConsumer, "hang"),
@@ -186,7 +193,9 @@ async fn start_kazoo(options: Options, hosts: Vec<String>) -> Result<Child, Stri
     })
 }
 
-/// Makes the script ignore modules in the current folder. With `-c`, Python looks there first, and another user may have left a module there. The flag `-P` would do the same, but needs Python 3.11.
+/// Makes the script ignore modules in the current folder. With `-c`, Python looks there first, and
+/// another user may have left a module there. The flag `-P` would do the same, but needs Python
+/// 3.11.
 fn without_current_folder(script: &str) -> String {
     format!("import sys; sys.path = [folder for folder in sys.path if folder]\n{script}")
 }

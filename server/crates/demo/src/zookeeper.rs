@@ -91,7 +91,8 @@ pub enum Error {
     NotReady { seconds: u64, log: String },
 }
 
-/// A running ZooKeeper server. The server is killed and its data is removed when this value is dropped, and also when this process is killed.
+/// A running ZooKeeper server. The server is killed and its data is removed when this value is
+/// dropped, and also when this process is killed.
 #[derive(Debug)]
 pub struct PrivateZooKeeper {
     // This field comes first, so that the process is killed before `directory` is removed.
@@ -106,7 +107,10 @@ pub struct PrivateZooKeeper {
 #[derive(Debug)]
 pub(crate) struct Port {
     pub(crate) number: u16,
-    /// A bound socket that keeps other processes from taking the port while the server is starting or stopped. Linux never assigns a bound port, but still lets the server listen on it as long as this socket does not listen. Other systems don't allow that, so there the port stays unreserved.
+    /// A bound socket that keeps other processes from taking the port while the server is starting
+    /// or stopped. Linux never assigns a bound port, but still lets the server listen on it as long
+    /// as this socket does not listen. Other systems don't allow that, so there the port stays
+    /// unreserved.
     _reservation: Option<TcpSocket>,
 }
 
@@ -144,7 +148,8 @@ impl PrivateZooKeeper {
     /// Starts a server, and waits until it serves requests.
     ///
     /// # Errors
-    /// If Java or ZooKeeper is not installed, the data directory cannot be written, or the server exits or times out during its start.
+    /// If Java or ZooKeeper is not installed, the data directory cannot be written, or the server
+    /// exits or times out during its start.
     pub async fn start(options: Options) -> Result<Self, Error> {
         let class_path = find_class_path(options.home.as_deref(), options.admin_server)?;
         let directory = tempfile::Builder::new()
@@ -227,7 +232,8 @@ impl PrivateZooKeeper {
         }
     }
 
-    /// Kills a running server, starts it on the same port with the same data, and waits until it serves.
+    /// Kills a running server, starts it on the same port with the same data, and waits until it
+    /// serves.
     ///
     /// # Errors
     /// If the server cannot be started, or exits or times out during its start.
@@ -407,7 +413,8 @@ fn find_java() -> PathBuf {
         .unwrap_or_else(|| PathBuf::from("java"))
 }
 
-/// Returns the Java class path for a ZooKeeper server. It uses the given directory, or else `ZOOKEEPER_HOME`, or else Debian's packages.
+/// Returns the Java class path for a ZooKeeper server. It uses the given directory, or else
+/// `ZOOKEEPER_HOME`, or else Debian's packages.
 fn find_class_path(home: Option<&Path>, admin_server: bool) -> Result<OsString, Error> {
     let home = match home {
         Some(home) => Some(home.to_owned()),
@@ -422,7 +429,8 @@ fn find_class_path(home: Option<&Path>, admin_server: bool) -> Result<OsString, 
     }
 }
 
-/// Returns the class path of an unpacked release. Its libraries are in `lib`, or directly in `home` for an old release. The folder `conf` has the configuration of the logger.
+/// Returns the class path of an unpacked release. Its libraries are in `lib`, or directly in `home`
+/// for an old release. The folder `conf` has the configuration of the logger.
 fn distribution_class_path(home: &Path) -> Result<OsString, Error> {
     // The path must be absolute, because Java starts in another folder.
     let home = std::path::absolute(home).map_err(|_| Error::NoZooKeeperIn(home.to_owned()))?;
@@ -434,7 +442,8 @@ fn distribution_class_path(home: &Path) -> Result<OsString, Error> {
     join_class_path(&[lib.join("*"), home.join("*"), home.join("conf")])
 }
 
-/// Returns the class path of Debian's packages. The manifest of their zookeeper.jar lacks the servlet API, a part of Netty, and a logger.
+/// Returns the class path of Debian's packages. The manifest of their zookeeper.jar lacks the
+/// servlet API, a part of Netty, and a logger.
 fn debian_class_path(java: &Path, admin_server: bool) -> Result<OsString, Error> {
     let zookeeper = java.join("zookeeper.jar");
     if !zookeeper.is_file() {
@@ -464,7 +473,8 @@ fn contains_zookeeper_jar(directory: &Path) -> bool {
         entries.flatten().any(|entry| {
             let name = entry.file_name();
             let name = name.to_string_lossy();
-            // A version must follow the prefix, so that a file such as zookeeper-jute-3.8.0.jar does not match.
+            // A version must follow the prefix, so that a file such as zookeeper-jute-3.8.0.jar
+            // does not match.
             name.strip_prefix("zookeeper-")
                 .and_then(|rest| rest.strip_suffix(".jar"))
                 .is_some_and(|version| version.starts_with(|first: char| first.is_ascii_digit()))

@@ -1,4 +1,6 @@
-//! Reads certificates and private keys from PEM files and PKCS #12 stores. The format is recognised by the content, because Java may write PKCS #12 into a file called `.jks`. For a store in any other format, the error contains the command that converts it.
+//! Reads certificates and private keys from PEM files and PKCS #12 stores. The format is recognised
+//! by the content, because Java may write PKCS #12 into a file called `.jks`. For a store in any
+//! other format, the error contains the command that converts it.
 
 use std::fs::File;
 use std::io::Read as _;
@@ -18,11 +20,13 @@ use crate::{private, shell_word};
 /// The size limit for a file. For comparison, Java's own truststore has about 200 KiB.
 const MAX_FILE_BYTES: u64 = 4 * 1024 * 1024;
 
-/// A file with certificates, and perhaps keys. The store and its password file are read again on each use, so they can be renewed.
+/// A file with certificates, and perhaps keys. The store and its password file are read again on
+/// each use, so they can be renewed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Store {
     pub path: PathBuf,
-    /// The file with the store's password, which must meet the rules of [`Secret::from_file`]. Without this file, the password is empty.
+    /// The file with the store's password, which must meet the rules of [`Secret::from_file`].
+    /// Without this file, the password is empty.
     pub password_file: Option<PathBuf>,
 }
 
@@ -34,7 +38,8 @@ pub enum StoreError {
     Alias(String),
 }
 
-/// A private key with its certificate chain. The key's own certificate comes first, followed by its issuers.
+/// A private key with its certificate chain. The key's own certificate comes first, followed by its
+/// issuers.
 #[derive(Debug)]
 pub struct Identity {
     pub chain: Vec<CertificateDer<'static>>,
@@ -44,7 +49,8 @@ pub struct Identity {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Format {
     Pkcs12,
-    /// One of Java's own formats, with the name that `keytool` uses for it. No well-maintained crate reads these formats.
+    /// One of Java's own formats, with the name that `keytool` uses for it. No well-maintained
+    /// crate reads these formats.
     Java(&'static str),
     /// A PEM file. A file in an unknown format is treated as PEM too.
     Pem,
@@ -60,7 +66,8 @@ enum Part {
 
 impl Format {
     fn of(bytes: &[u8]) -> Self {
-        /// The first field of a PKCS #12 store. A certificate in DER starts with a sequence instead.
+        /// The first field of a PKCS #12 store. A certificate in DER starts with a sequence
+        /// instead.
         const VERSION_3: &[u8] = b"\x02\x01\x03";
 
         match bytes {
@@ -87,7 +94,9 @@ impl Store {
         }
     }
 
-    /// Reads the certificates to trust. For a PEM file or a store without keys, these are all its certificates. For a store with keys, it follows Java and trusts only the keys' own certificates and the certificates that are marked as trusted.
+    /// Reads the certificates to trust. For a PEM file or a store without keys, these are all its
+    /// certificates. For a store with keys, it follows Java and trusts only the keys' own
+    /// certificates and the certificates that are marked as trusted.
     ///
     /// # Errors
     /// If the file is unreadable or has no certificate, or the password is wrong.
@@ -118,10 +127,12 @@ impl Store {
         Ok(certificates)
     }
 
-    /// Reads the key with this alias, ignoring case. Without an alias, it reads the store's only key.
+    /// Reads the key with this alias, ignoring case. Without an alias, it reads the store's only
+    /// key.
     ///
     /// # Errors
-    /// If other users can read the file, the file is not a readable store, the password is wrong, or the key is missing or ambiguous.
+    /// If other users can read the file, the file is not a readable store, the password is wrong,
+    /// or the key is missing or ambiguous.
     pub fn read_identity(&self, alias: Option<&str>) -> Result<Identity, StoreError> {
         check_private(&self.path).map_err(StoreError::File)?;
         let bytes = read(&self.path).map_err(StoreError::File)?;
@@ -227,7 +238,9 @@ impl Store {
         ))
     }
 
-    /// Returns the `keytool` command that converts this store to PKCS #12, and the store that it creates. Everything in the new store has the store's password. `keytool` prompts for any password that it lacks.
+    /// Returns the `keytool` command that converts this store to PKCS #12, and the store that it
+    /// creates. Everything in the new store has the store's password. `keytool` prompts for any
+    /// password that it lacks.
     fn keytool_command(&self, format: &str) -> (String, Self) {
         let copy = self.with_suffix(".p12");
         let mut command = format!(
@@ -243,7 +256,8 @@ impl Store {
         (format!("{command} && {repair}"), copy)
     }
 
-    /// Returns the command that converts this store to a PEM file that only its owner can read, and the file that it creates. The command needs OpenSSL 3.
+    /// Returns the command that converts this store to a PEM file that only its owner can read, and
+    /// the file that it creates. The command needs OpenSSL 3.
     fn openssl_command(&self, part: Part) -> (String, Self) {
         let (flags, suffix) = match part {
             Part::Certificates => ("-nokeys", ".crt"),
@@ -263,7 +277,8 @@ impl Store {
         (command, copy)
     }
 
-    /// Returns a store whose file name has the suffix appended. Replacing the extension instead could give the name of this store itself, or of another file that would be overwritten.
+    /// Returns a store whose file name has the suffix appended. Replacing the extension instead
+    /// could give the name of this store itself, or of another file that would be overwritten.
     fn with_suffix(&self, suffix: &str) -> Self {
         let mut path = self.path.clone().into_os_string();
         path.push(suffix);
@@ -287,9 +302,12 @@ pub fn read_certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, St
     parse_certificates(path, &read_pem(path, Part::Certificates)?)
 }
 
-/// Reads the certificates in `SSL_CERT_FILE`, which replace the system's certificates for HTTPS. Invalid certificates are skipped.
+/// Reads the certificates in `SSL_CERT_FILE`, which replace the system's certificates for HTTPS.
+/// Invalid certificates are skipped.
 ///
-/// Returns `None` on Linux, the only system on which `rustls-platform-verifier` reads that file itself. Also returns `None` if the variable is not set, or, after logging a warning, if the file is unusable.
+/// Returns `None` on Linux, the only system on which `rustls-platform-verifier` reads that file
+/// itself. Also returns `None` if the variable is not set, or, after logging a warning, if the file
+/// is unusable.
 pub fn read_ssl_cert_file() -> Option<Vec<CertificateDer<'static>>> {
     if cfg!(target_os = "linux") {
         return None;
@@ -315,7 +333,8 @@ pub fn read_private_key(path: &Path) -> Result<PrivateKeyDer<'static>, String> {
         .map_err(|_| format!("`{}`: the file contains no private key", path.display()))
 }
 
-/// Adds the public half to an EC key that lacks it. Java writes such keys, and `ring` refuses them. Other keys are returned unchanged.
+/// Adds the public half to an EC key that lacks it. Java writes such keys, and `ring` refuses them.
+/// Other keys are returned unchanged.
 fn with_public_key(key: PrivateKeyDer<'static>) -> PrivateKeyDer<'static> {
     let der = key.secret_der();
     let completed = p256::SecretKey::from_pkcs8_der(der)

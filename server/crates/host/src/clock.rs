@@ -1,4 +1,5 @@
-//! Clocks and timers. Nothing here reads the wall clock: the program passes a [`Clock`] to the code that needs one.
+//! Clocks and timers. Nothing here reads the wall clock: the program passes a [`Clock`] to the code
+//! that needs one.
 
 use std::fmt;
 use std::sync::Arc;
@@ -7,7 +8,8 @@ use std::time::{Duration, Instant};
 use tokio::time::{Interval, MissedTickBehavior};
 use zooscope_protocol::Timestamp;
 
-/// A source of wall-clock time. It may jump in both directions, so durations and timers use the monotonic clock instead.
+/// A source of wall-clock time. It may jump in both directions, so durations and timers use the
+/// monotonic clock instead.
 #[derive(Clone)]
 pub struct Clock(Arc<dyn Fn() -> Timestamp + Send + Sync>);
 
@@ -19,7 +21,8 @@ pub struct ClockReading {
 }
 
 impl Clock {
-    /// Creates a clock that reads the time from `now`. That function is called for each event of a cluster, so it must not block.
+    /// Creates a clock that reads the time from `now`. That function is called for each event of a
+    /// cluster, so it must not block.
     pub fn new(now: impl Fn() -> Timestamp + Send + Sync + 'static) -> Self {
         Self(Arc::new(now))
     }
@@ -50,7 +53,8 @@ impl fmt::Debug for Clock {
 }
 
 impl ClockReading {
-    /// Returns the time of this reading plus the time that has elapsed since. The result differs from [`Clock::now`] if the wall clock has jumped.
+    /// Returns the time of this reading plus the time that has elapsed since. The result differs
+    /// from [`Clock::now`] if the wall clock has jumped.
     pub fn expected_time(self) -> Timestamp {
         Timestamp(self.time.0 + self.instant.elapsed().as_millis() as i64)
     }

@@ -1,4 +1,5 @@
-//! The desktop environment of a user who starts the console in a terminal: the folder for data, the browser, and SSH logins. Most facts come from environment variables.
+//! The desktop environment of a user who starts the console in a terminal: the folder for data, the
+//! browser, and SSH logins. Most facts come from environment variables.
 
 use std::env;
 use std::ffi::OsStr;
@@ -11,7 +12,8 @@ use crate::{shell_word, socket_owner};
 
 const TEXT_BROWSERS: [&str; 6] = ["elinks", "links", "links2", "lynx", "w3m", "www-browser"];
 
-/// The console's folder within the user's standard folder for data. It may not exist yet. `None` if the user has no home.
+/// The console's folder within the user's standard folder for data. It may not exist yet. `None` if
+/// the user has no home.
 ///
 /// | system | standard folder | source |
 /// |---|---|---|
@@ -33,19 +35,23 @@ pub fn data_folder() -> Option<PathBuf> {
     standard.map(|folder| folder.join("zooscope"))
 }
 
-/// Returns whether this process runs in an SSH login, according to the environment variables of `ssh(1)`.
+/// Returns whether this process runs in an SSH login, according to the environment variables of
+/// `ssh(1)`.
 pub fn is_over_ssh() -> bool {
     is_set("SSH_CONNECTION") || is_set("SSH_TTY")
 }
 
-/// Returns the `ssh` command that forwards a loopback address of this machine to the same port on the SSH client's machine. The command names this machine by the address at which the login arrived. Behind NAT or a jump host, the client knows it by another address.
+/// Returns the `ssh` command that forwards a loopback address of this machine to the same port on
+/// the SSH client's machine. The command names this machine by the address at which the login
+/// arrived. Behind NAT or a jump host, the client knows it by another address.
 pub fn tunnel_command(address: SocketAddr) -> String {
     let connection = env::var("SSH_CONNECTION").unwrap_or_default();
     let user = env::var(if cfg!(windows) { "USERNAME" } else { "USER" }).ok();
     format_tunnel(address, &connection, user.as_deref())
 }
 
-/// Formats the tunnel command. `connection` contains the client's address and port, followed by the server's address and port.
+/// Formats the tunnel command. `connection` contains the client's address and port, followed by the
+/// server's address and port.
 fn format_tunnel(address: SocketAddr, connection: &str, user: Option<&str>) -> String {
     let mut server = connection.split(' ').skip(2);
     let host = server.next().and_then(|host| host.parse::<IpAddr>().ok());
@@ -67,14 +73,19 @@ pub fn has_display() -> bool {
     cfg!(any(target_os = "macos", windows)) || is_set("DISPLAY") || is_set("WAYLAND_DISPLAY")
 }
 
-/// Returns whether the console can detect that a browser runs as the console's own user. Only Linux reports the owner of a socket, and that does not help under WSL, where the browser runs on Windows.
+/// Returns whether the console can detect that a browser runs as the console's own user. Only Linux
+/// reports the owner of a socket, and that does not help under WSL, where the browser runs on
+/// Windows.
 pub fn recognizes_own_browser() -> bool {
     socket_owner::is_supported() && !is_set("WSL_DISTRO_NAME")
 }
 
-/// Opens a URL or the absolute path of a page with the first command in `$BROWSER` that starts, or else with the system's default browser. Text browsers are skipped. Other users can read `target` in the list of processes, so it must not contain a secret.
+/// Opens a URL or the absolute path of a page with the first command in `$BROWSER` that starts, or
+/// else with the system's default browser. Text browsers are skipped. Other users can read `target`
+/// in the list of processes, so it must not contain a secret.
 ///
-/// The returned process may run as long as the browser. It has no access to the terminal, and survives Ctrl-C there.
+/// The returned process may run as long as the browser. It has no access to the terminal, and
+/// survives Ctrl-C there.
 ///
 /// # Errors
 /// Returns the error of the last command if no command starts.
@@ -92,7 +103,8 @@ pub fn open_in_browser(target: &OsStr) -> io::Result<Child> {
     Err(last_error)
 }
 
-/// An entry of `$BROWSER` is a program, or a command line in which `%s` may stand for the target (`man(1)`, `xdg-open(1)`).
+/// An entry of `$BROWSER` is a program, or a command line in which `%s` may stand for the target
+/// (`man(1)`, `xdg-open(1)`).
 fn browser_command(entry: &Path, target: &OsStr) -> Option<Command> {
     let line = entry.to_str()?;
     let words: Vec<&str> = match entry.is_file() {
@@ -117,7 +129,8 @@ fn browser_command(entry: &Path, target: &OsStr) -> Option<Command> {
 }
 
 fn detach(command: &mut Command) -> &mut Command {
-    // The browser gets its own process group, because only the foreground group gets Ctrl-C. The kernel also stops any other group that reads from the terminal or changes its mode.
+    // The browser gets its own process group, because only the foreground group gets Ctrl-C. The
+    // kernel also stops any other group that reads from the terminal or changes its mode.
     #[cfg(unix)]
     std::os::unix::process::CommandExt::process_group(command, 0);
 

@@ -1,8 +1,8 @@
 //! Failpoints let tests stop the console at a certain point. Release builds have none.
 //!
-//! With `ZOOSCOPE_FAILPOINTS=DIR`, the console stops at the failpoint that the file `DIR/arm` names, creates the file `DIR/reached`,
-//! and continues when `arm` is deleted. `committed 3` stops when the failpoint is reached for the third time, and `committed panic`
-//! panics there.
+//! With `ZOOSCOPE_FAILPOINTS=DIR`, the console stops at the failpoint that the file `DIR/arm`
+//! names, creates the file `DIR/reached`, and continues when `arm` is deleted. `committed 3` stops
+//! when the failpoint is reached for the third time, and `committed panic` panics there.
 
 use std::fs;
 use std::path::PathBuf;

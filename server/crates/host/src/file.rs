@@ -14,10 +14,12 @@ use percent_encoding::percent_decode_str;
 
 const RENAME_TIMEOUT: Duration = Duration::from_secs(1);
 const RENAME_PAUSE: Duration = Duration::from_millis(20);
-/// Whether folder names must be escaped. The usual file systems of macOS and Windows ignore the case of names.
+/// Whether folder names must be escaped. The usual file systems of macOS and Windows ignore the
+/// case of names.
 const ESCAPES_NAMES: bool = !cfg!(target_os = "linux");
 
-/// Reads at an offset, and returns the number of bytes read. The buffer is filled unless the file ends first. Threads can share the file.
+/// Reads at an offset, and returns the number of bytes read. The buffer is filled unless the file
+/// ends first. Threads can share the file.
 ///
 /// On Windows it moves the file's cursor, so don't combine it with [`io::Read`].
 ///
@@ -86,13 +88,15 @@ pub fn disk_bytes(file: &Metadata) -> u64 {
     file.blocks().saturating_mul(BLOCK_BYTES)
 }
 
-/// Returns the bytes that a file takes on the disk. On Windows that is its length, because a file is sparse only if its program asks for that.
+/// Returns the bytes that a file takes on the disk. On Windows that is its length, because a file
+/// is sparse only if its program asks for that.
 #[cfg(windows)]
 pub fn disk_bytes(file: &Metadata) -> u64 {
     file.len()
 }
 
-/// Returns the inode of a database file. The number changes if another file replaces the open database.
+/// Returns the inode of a database file. The number changes if another file replaces the open
+/// database.
 #[cfg(unix)]
 pub fn database_identity(file: &Metadata) -> u64 {
     file.ino()
@@ -106,7 +110,8 @@ pub fn database_identity(_file: &Metadata) -> u64 {
 
 /// Renames a file or a folder, and replaces a file that has the new name.
 ///
-/// Windows refuses to rename while SQLite or a virus scanner has one of the files open. On Windows, this function therefore blocks and retries for up to a second.
+/// Windows refuses to rename while SQLite or a virus scanner has one of the files open. On Windows,
+/// this function therefore blocks and retries for up to a second.
 ///
 /// # Errors
 /// Returns the error of the last attempt.
@@ -126,9 +131,11 @@ pub fn rename(from: &Path, to: &Path) -> io::Result<()> {
     }
 }
 
-/// Turns a name of ASCII letters, digits, `-`, `_` and `.` into a folder name. Different names get different folders.
+/// Turns a name of ASCII letters, digits, `-`, `_` and `.` into a folder name. Different names get
+/// different folders.
 ///
-/// On Linux the name is unchanged. On other systems, capital letters are percent-encoded, and so are device names and a final dot, which Windows forbids.
+/// On Linux the name is unchanged. On other systems, capital letters are percent-encoded, and so
+/// are device names and a final dot, which Windows forbids.
 pub fn escape_name(name: &str) -> Cow<'_, str> {
     if ESCAPES_NAMES {
         portable_name(name).into()

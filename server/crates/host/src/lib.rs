@@ -24,7 +24,8 @@ use std::borrow::Cow;
 
 use zooscope_protocol::text::escape::quote_for_shell;
 
-/// The path of MIT Kerberos' configuration file, which applies unless `KRB5_CONFIG` names other files.
+/// The path of MIT Kerberos' configuration file, which applies unless `KRB5_CONFIG` names other
+/// files.
 pub const KRB5_CONFIG_FILE: &str = if cfg!(windows) {
     r"C:\ProgramData\MIT\Kerberos5\krb5.ini"
 } else {
@@ -43,7 +44,8 @@ pub fn error_chain(error: &dyn std::error::Error) -> String {
         .join(": ")
 }
 
-/// Quotes a text for a command that operators paste into a shell of this system. On Windows, that is PowerShell.
+/// Quotes a text for a command that operators paste into a shell of this system. On Windows, that
+/// is PowerShell.
 pub fn shell_word(text: &str) -> Cow<'_, str> {
     if cfg!(windows) {
         powershell_word(text)
@@ -52,7 +54,8 @@ pub fn shell_word(text: &str) -> Cow<'_, str> {
     }
 }
 
-/// Quotes a text for PowerShell. Double quotes are preferred, because `cmd` understands them too. PowerShell treats typographic quotes like plain ones, so they need the same care.
+/// Quotes a text for PowerShell. Double quotes are preferred, because `cmd` understands them too.
+/// PowerShell treats typographic quotes like plain ones, so they need the same care.
 fn powershell_word(text: &str) -> Cow<'_, str> {
     let is_plain = |c: char| c.is_ascii_alphanumeric() || r"/._-\:".contains(c);
     if text.chars().all(is_plain) {

@@ -1,4 +1,6 @@
-//! Local connections from commands to the console that runs on a data folder. Only the console's own user and root can use them. The transport is a Unix socket in the data folder or, on Windows, a named pipe whose name is stored in a file there.
+//! Local connections from commands to the console that runs on a data folder. Only the console's
+//! own user and root can use them. The transport is a Unix socket in the data folder or, on
+//! Windows, a named pipe whose name is stored in a file there.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -18,7 +20,8 @@ pub struct Listener {
 }
 
 impl Listener {
-    /// Listens at a path. A file that a crash has left there is replaced, so the caller must have locked the data folder. Needs a Tokio runtime.
+    /// Listens at a path. A file that a crash has left there is replaced, so the caller must have
+    /// locked the data folder. Needs a Tokio runtime.
     ///
     /// # Errors
     /// If the folder is not writable, or the path is too long for a Unix socket.
@@ -31,10 +34,12 @@ impl Listener {
         })
     }
 
-    /// Accepts the next connection. Messages must mark their own end, because a named pipe cannot be closed in only one direction.
+    /// Accepts the next connection. Messages must mark their own end, because a named pipe cannot
+    /// be closed in only one direction.
     ///
     /// # Errors
-    /// `PermissionDenied` if the client is another user on Unix. On Windows, such a client can connect, but cannot send anything.
+    /// `PermissionDenied` if the client is another user on Unix. On Windows, such a client can
+    /// connect, but cannot send anything.
     pub async fn accept(
         &mut self,
     ) -> io::Result<impl AsyncRead + AsyncWrite + Send + Unpin + use<>> {
@@ -48,7 +53,8 @@ impl Drop for Listener {
     }
 }
 
-/// Connects to the console that listens at a path. On Windows, that console must also hold the file lock of [`crate::socket_owner::mark_listening`].
+/// Connects to the console that listens at a path. On Windows, that console must also hold the file
+/// lock of [`crate::socket_owner::mark_listening`].
 ///
 /// # Errors
 /// If no console listens, or this user has no access.
@@ -82,7 +88,8 @@ mod unix {
     }
 }
 
-/// By default, only the creator of a pipe, administrators and the system may write to it (`CreateNamedPipe`).
+/// By default, only the creator of a pipe, administrators and the system may write to it
+/// (`CreateNamedPipe`).
 #[cfg(windows)]
 mod windows {
     use std::io::{self, Write as _};
@@ -104,7 +111,8 @@ mod windows {
     #[derive(Debug)]
     pub(super) struct Listener {
         name: String,
-        /// The pipe instance that waits for the next client. One instance always exists, so that no other process can take the pipe's name.
+        /// The pipe instance that waits for the next client. One instance always exists, so that no
+        /// other process can take the pipe's name.
         waiting: NamedPipeServer,
     }
 

@@ -1,4 +1,5 @@
-//! Files and folders that only this process's user can read: by their mode on Linux and macOS, and by their ACL on Windows.
+//! Files and folders that only this process's user can read: by their mode on Linux and macOS, and
+//! by their ACL on Windows.
 //!
 //! Root always has access, and so have Windows' administrators and its system account.
 
@@ -16,7 +17,8 @@ use self::unix as system;
 #[cfg(windows)]
 use self::windows as system;
 
-/// Opens a file for writing, and creates it if it is missing. An existing file keeps its contents and its permissions.
+/// Opens a file for writing, and creates it if it is missing. An existing file keeps its contents
+/// and its permissions.
 ///
 /// # Errors
 /// If the file or its folder is not writable, or the file [is foreign](is_foreign).
@@ -46,7 +48,9 @@ pub(crate) fn create_folder(path: &Path) -> io::Result<()> {
     system::create_folder(path)
 }
 
-/// Makes sure that SQLite's journals in a folder will be private. On Unix, journals get the mode of their database, so nothing needs to be done. On Windows they inherit the folder's ACL, so this restricts an empty folder, and fails if other users have access to a folder that is not empty.
+/// Makes sure that SQLite's journals in a folder will be private. On Unix, journals get the mode of
+/// their database, so nothing needs to be done. On Windows they inherit the folder's ACL, so this
+/// restricts an empty folder, and fails if other users have access to a folder that is not empty.
 pub(crate) fn protect_folder(path: &Path) -> io::Result<()> {
     system::protect_folder(path)
 }
@@ -59,22 +63,26 @@ pub fn is_exposed(path: &Path) -> io::Result<bool> {
     system::is_exposed(path)
 }
 
-/// Returns the command with which an operator makes a file private, such as `chmod 600 FILE`. This process's user can still read the file afterwards.
+/// Returns the command with which an operator makes a file private, such as `chmod 600 FILE`. This
+/// process's user can still read the file afterwards.
 pub fn repair_command(path: &Path) -> String {
     system::repair_command(path)
 }
 
-/// Returns whether a file or a folder belongs to this process's user. Root is no exception: in another user's folder, it would create files that the owner cannot open.
+/// Returns whether a file or a folder belongs to this process's user. Root is no exception: in
+/// another user's folder, it would create files that the owner cannot open.
 pub fn is_own(path: &Path) -> bool {
     system::is_own(path)
 }
 
-/// Returns whether a path belongs to neither this process's user nor root. For a link, the owner of the link itself counts. Returns `false` if the path does not exist.
+/// Returns whether a path belongs to neither this process's user nor root. For a link, the owner of
+/// the link itself counts. Returns `false` if the path does not exist.
 pub fn is_foreign(path: &Path) -> bool {
     system::is_foreign(path)
 }
 
-/// The command with which an administrator gives a file, or a folder with its contents, to this user.
+/// The command with which an administrator gives a file, or a folder with its contents, to this
+/// user.
 pub(crate) fn take_over_command(path: &Path) -> String {
     system::take_over_command(path)
 }

@@ -13,7 +13,8 @@ pub struct Usage {
     pub threads: f64,
 }
 
-/// Keeps secrets out of core dumps on Linux and macOS. On Linux, it also keeps the user's other processes from reading this process's memory. A failure is logged.
+/// Keeps secrets out of core dumps on Linux and macOS. On Linux, it also keeps the user's other
+/// processes from reading this process's memory. A failure is logged.
 pub fn protect_memory() {
     #[cfg(target_os = "linux")]
     if let Err(error) =
@@ -34,7 +35,8 @@ pub fn protect_memory() {
     }
 }
 
-/// Raises the limit of open files as far as allowed. The default is often 1,024, and 256 on macOS. A failure is logged.
+/// Raises the limit of open files as far as allowed. The default is often 1,024, and 256 on macOS.
+/// A failure is logged.
 #[cfg(unix)]
 pub fn raise_file_limit() {
     /// macOS reports no maximum, but may refuse more than its `OPEN_MAX` (`setrlimit(2)`).
@@ -66,7 +68,8 @@ pub fn usage() -> Option<Usage> {
         return None;
     }
 
-    // Fields are numbered as in proc(5). The second field may contain spaces, so the line is split only after it.
+    // Fields are numbered as in proc(5). The second field may contain spaces, so the line is split
+    // only after it.
     let stat = std::fs::read_to_string("/proc/self/stat").ok()?;
     let fields: Vec<&str> = stat.rsplit_once(')')?.1.split_whitespace().collect();
     let field = |number: usize| fields.get(number - 3)?.parse::<f64>().ok();

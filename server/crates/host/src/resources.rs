@@ -1,4 +1,5 @@
-//! Reports the memory and the disk space of this process. If the system does not report how much is free, the amount is `u64::MAX`.
+//! Reports the memory and the disk space of this process. If the system does not report how much is
+//! free, the amount is `u64::MAX`.
 
 use std::fs;
 use std::path::Path;
@@ -13,12 +14,14 @@ pub fn free_bytes(folder: &Path) -> u64 {
     free.unwrap_or(u64::MAX)
 }
 
-/// Returns whether the files of a folder are stored in memory, as in `/tmp` on Fedora and Debian 13.
+/// Returns whether the files of a folder are stored in memory, as in `/tmp` on Fedora and
+/// Debian 13.
 pub fn is_in_memory(folder: &Path) -> bool {
     system::is_in_memory(folder)
 }
 
-/// Returns the bytes of memory that the system can provide without swapping, or the limit of the control group if that is lower.
+/// Returns the bytes of memory that the system can provide without swapping, or the limit of the
+/// control group if that is lower.
 pub fn available_memory() -> u64 {
     let limits = [system::available_memory(), container_memory()];
     limits.into_iter().flatten().min().unwrap_or(u64::MAX)
@@ -29,12 +32,14 @@ pub fn machine_memory() -> Option<u64> {
     system::machine_memory()
 }
 
-/// Returns the resident set of this process in bytes, which Windows calls the working set. The call is cheap enough to make at each step of a scan.
+/// Returns the resident set of this process in bytes, which Windows calls the working set. The call
+/// is cheap enough to make at each step of a scan.
 pub fn resident_memory() -> Option<u64> {
     system::resident_memory()
 }
 
-/// Returns the lowest memory limit in bytes among this process's control group and its ancestors, on Linux. Without a limit, cgroup v1 reports a huge number.
+/// Returns the lowest memory limit in bytes among this process's control group and its ancestors,
+/// on Linux. Without a limit, cgroup v1 reports a huge number.
 pub fn container_memory() -> Option<u64> {
     if !cfg!(target_os = "linux") {
         return None;
@@ -44,7 +49,9 @@ pub fn container_memory() -> Option<u64> {
     lowest_limit(Path::new("/sys/fs/cgroup"), &groups)
 }
 
-/// Returns the lowest memory limit of the process's control groups and their ancestors. `groups` has lines such as `0::/a/b` for cgroup v2, and `4:memory:/a/b` for v1. In a container, these may be the paths on the host, while the container's own group is mounted at the root.
+/// Returns the lowest memory limit of the process's control groups and their ancestors. `groups`
+/// has lines such as `0::/a/b` for cgroup v2, and `4:memory:/a/b` for v1. In a container, these may
+/// be the paths on the host, while the container's own group is mounted at the root.
 fn lowest_limit(mount: &Path, groups: &str) -> Option<u64> {
     let group_of = |controller: &str| {
         let group = groups.lines().find_map(|line| {
@@ -121,12 +128,14 @@ mod system {
         read_memory(System::total_memory)
     }
 
-    /// Reads the resident set with `memory_stats`, because `sysinfo` would list all processes on Windows.
+    /// Reads the resident set with `memory_stats`, because `sysinfo` would list all processes on
+    /// Windows.
     pub(super) fn resident_memory() -> Option<u64> {
         memory_stats::memory_stats().map(|stats| stats.physical_mem as u64)
     }
 
-    /// Reads one amount of memory from `sysinfo`. Returns `None` for 0, which `sysinfo` reports after a failure.
+    /// Reads one amount of memory from `sysinfo`. Returns `None` for 0, which `sysinfo` reports
+    /// after a failure.
     fn read_memory(amount: fn(&System) -> u64) -> Option<u64> {
         let mut system = System::new().ok()?;
         system.refresh_memory_specifics(MemoryRefreshKind::nothing().with_ram());

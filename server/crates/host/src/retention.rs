@@ -1,6 +1,7 @@
 //! The clock that decides when saved data expires.
 //!
-//! This clock follows the wall clock, but never jumps, not even across a restart. A wrong wall clock therefore cannot make data expire all at once.
+//! This clock follows the wall clock, but never jumps, not even across a restart. A wrong wall
+//! clock therefore cannot make data expire all at once.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -17,10 +18,12 @@ use crate::tasks::run_blocking;
 
 const FILE: &str = "retention-clock";
 const SAVE_INTERVAL: Duration = Duration::from_secs(600);
-/// The maximum speed of the retention clock, as a multiple of real time. It is above 1, so that the clock catches up after the console was stopped.
+/// The maximum speed of the retention clock, as a multiple of real time. It is above 1, so that the
+/// clock catches up after the console was stopped.
 const MAX_SPEED: i64 = 2;
 
-/// Follows a wall clock at no more than twice the speed of real time. Its reading is saved in the data folder.
+/// Follows a wall clock at no more than twice the speed of real time. Its reading is saved in the
+/// data folder.
 #[derive(Debug)]
 pub struct RetentionClock {
     path: PathBuf,
@@ -30,7 +33,8 @@ pub struct RetentionClock {
 }
 
 impl RetentionClock {
-    /// Starts the clock at the time that is saved in the data folder. It starts at the time of the wall clock only if no time is saved.
+    /// Starts the clock at the time that is saved in the data folder. It starts at the time of the
+    /// wall clock only if no time is saved.
     pub fn open(data_dir: &Path, wall_clock: Clock) -> Self {
         let path = data_dir.join(FILE);
         let saved = std::fs::read_to_string(&path)

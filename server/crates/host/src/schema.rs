@@ -1,6 +1,8 @@
-//! The versions of saved files. Each store has a schema with its own version, and one upgrade step from each version to the next.
+//! The versions of saved files. Each store has a schema with its own version, and one upgrade step
+//! from each version to the next.
 //!
-//! To change what a store saves, append a step. Never edit an existing step, because it has already run in existing data folders.
+//! To change what a store saves, append a step. Never edit an existing step, because it has already
+//! run in existing data folders.
 
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
@@ -40,9 +42,11 @@ pub struct DatabaseSchema {
     pub steps: &'static [&'static str],
 }
 
-/// The schema of a small file that is always replaced as a whole. Its JSON form is `{"version": 1, "content": …}`. Content without this envelope counts as version 1.
+/// The schema of a small file that is always replaced as a whole. Its JSON form is
+/// `{"version": 1, "content": …}`. Content without this envelope counts as version 1.
 ///
-/// The upgrade steps run in memory whenever an older file is read, and the next write saves the result.
+/// The upgrade steps run in memory whenever an older file is read, and the next write saves the
+/// result.
 #[derive(Debug)]
 pub struct DocumentSchema {
     /// The first step turns the content of version 1 into that of version 2.
@@ -56,7 +60,8 @@ pub enum DocumentError {
     File(#[from] FileError),
     #[error(transparent)]
     Version(#[from] VersionError),
-    /// The file cannot be parsed. The parser's message is left out, because it could quote a secret.
+    /// The file cannot be parsed. The parser's message is left out, because it could quote a
+    /// secret.
     #[error("`{0}` is damaged; restore it from a backup, or move it away")]
     Damaged(PathBuf),
 }
@@ -113,7 +118,8 @@ impl DatabaseSchema {
         }
     }
 
-    /// Opens a database for writing, and runs the missing upgrade steps, each in its own transaction. Call [`Self::check_file`] first.
+    /// Opens a database for writing, and runs the missing upgrade steps, each in its own
+    /// transaction. Call [`Self::check_file`] first.
     ///
     /// # Errors
     /// If the file is missing or damaged, cannot be written, or stays locked for 5 s.
@@ -156,7 +162,8 @@ impl DatabaseSchema {
     }
 
     fn migrations(&self, before_commit: fn()) -> Migrations<'static> {
-        // The migration library numbers versions by the position of their step, so empty steps stand in for the versions before the first one.
+        // The migration library numbers versions by the position of their step, so empty steps
+        // stand in for the versions before the first one.
         let unsupported = (1..self.first_version).map(|_| M::up(""));
         let steps = self.steps.iter().map(|sql| {
             M::up_with_hook(sql, move |_: &rusqlite::Transaction<'_>| {
@@ -219,7 +226,8 @@ impl DocumentSchema {
         serde_json::from_value(content).map(Some).map_err(damaged)
     }
 
-    /// Like [`Self::read`], but logs an error and returns the default. Use it for files that the console can afford to lose.
+    /// Like [`Self::read`], but logs an error and returns the default. Use it for files that the
+    /// console can afford to lose.
     pub fn read_or_default<T: DeserializeOwned + Default>(&self, path: &Path) -> T {
         let read = self.read(path).inspect_err(|error| {
             tracing::warn!(path = %path.display(), %error, "cannot read a saved file, so it starts empty");

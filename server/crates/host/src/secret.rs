@@ -45,7 +45,9 @@ impl Secret {
         Ok(Self::new(line.to_owned()))
     }
 
-    /// Reads a key that [`random_id`] generated from a file. If the file is missing, damaged or readable by others, a new key is generated and saved. If saving fails, for example on a full disk, the error is logged and the key lasts only as long as this process.
+    /// Reads a key that [`random_id`] generated from a file. If the file is missing, damaged or
+    /// readable by others, a new key is generated and saved. If saving fails, for example on a full
+    /// disk, the error is logged and the key lasts only as long as this process.
     pub fn load_or_create(path: &Path) -> Self {
         let new = Self::new(random_id());
         let saved = Self::from_file(path).ok();
@@ -119,7 +121,8 @@ pub(crate) fn unreadable(path: &Path, error: &io::Error) -> String {
     )
 }
 
-/// Describes a file for an error message, and quotes only the part of its path that exists. The rest may be the secret itself, entered by mistake instead of a file name.
+/// Describes a file for an error message, and quotes only the part of its path that exists. The
+/// rest may be the secret itself, entered by mistake instead of a file name.
 fn describe_file(path: &Path) -> String {
     match path.parent() {
         _ if path.exists() => format!("`{}`", path.display()),

@@ -1,4 +1,5 @@
-//! Requests from outside to stop or to reload: signals on Linux and macOS, and the events of a console window on Windows.
+//! Requests from outside to stop or to reload: signals on Linux and macOS, and the events of a
+//! console window on Windows.
 //!
 //! All functions need a Tokio runtime.
 
@@ -26,7 +27,8 @@ impl ReloadRequests {
     }
 }
 
-/// Waits for Ctrl-C, or for any event that [`terminated`] waits for. The first poll installs the handlers.
+/// Waits for Ctrl-C, or for any event that [`terminated`] waits for. The first poll installs the
+/// handlers.
 pub async fn interrupted() {
     tokio::select! {
         _ = tokio::signal::ctrl_c() => {}
@@ -34,19 +36,23 @@ pub async fn interrupted() {
     }
 }
 
-/// Waits for SIGTERM. On Windows it waits for Ctrl-Break, a shutdown, or the closing of the console window.
+/// Waits for SIGTERM. On Windows it waits for Ctrl-Break, a shutdown, or the closing of the console
+/// window.
 pub async fn terminated() {
     system::terminated().await;
 }
 
-/// Returns a future that completes when the terminal of this process closes. It listens from the moment of this call. On Windows, the process is ended five seconds after the terminal closes.
+/// Returns a future that completes when the terminal of this process closes. It listens from the
+/// moment of this call. On Windows, the process is ended five seconds after the terminal closes.
 ///
-/// Call it before [`ReloadRequests::listen`]. Otherwise the process would survive a terminal that closes between the two calls.
+/// Call it before [`ReloadRequests::listen`]. Otherwise the process would survive a terminal that
+/// closes between the two calls.
 pub fn terminal_closed() -> impl Future<Output = ()> {
     system::terminal_closed()
 }
 
-/// Makes a write that exceeds the file size limit return an error. By default, SIGXFSZ would end the process. Windows has no such limit.
+/// Makes a write that exceeds the file size limit return an error. By default, SIGXFSZ would end
+/// the process. Windows has no such limit.
 pub fn survive_file_size_limit() {
     #[cfg(unix)]
     unix::handle_file_size_signal();
@@ -75,7 +81,8 @@ mod unix {
         wait_for_hangup(has_terminal().then(hangups).and_then(Result::ok))
     }
 
-    /// Waits until the terminal hangs up. SIGHUP can also be a request to reload, so a signal counts only if the output is no longer a terminal.
+    /// Waits until the terminal hangs up. SIGHUP can also be a request to reload, so a signal
+    /// counts only if the output is no longer a terminal.
     async fn wait_for_hangup(hangups: Option<Hangups>) {
         let Some(mut hangups) = hangups else {
             return std::future::pending().await;
@@ -87,7 +94,8 @@ mod unix {
         io::stdout().is_terminal() || io::stderr().is_terminal()
     }
 
-    /// Installs a handler for SIGXFSZ. The listener can be dropped, because Tokio never removes a handler.
+    /// Installs a handler for SIGXFSZ. The listener can be dropped, because Tokio never removes a
+    /// handler.
     pub(super) fn handle_file_size_signal() {
         let number = rustix::process::Signal::XFSZ.as_raw();
         signal(SignalKind::from_raw(number)).ok();

@@ -1,4 +1,5 @@
-//! Detects a disk that has stopped answering. Such a disk returns no error, so it can only be detected by how long a write takes.
+//! Detects a disk that has stopped answering. Such a disk returns no error, so it can only be
+//! detected by how long a write takes.
 
 use std::time::Duration;
 
@@ -27,7 +28,8 @@ impl WriteTimer {
         RunningWrite { timer: self, since }
     }
 
-    /// Returns an error message if a write in progress is overdue. This method never waits for the disk.
+    /// Returns an error message if a write in progress is overdue. This method never waits for the
+    /// disk.
     pub fn error(&self) -> Option<String> {
         let oldest = self.0.lock().iter().min().copied()?;
         let seconds = MAX_WRITE_TIME.as_secs();

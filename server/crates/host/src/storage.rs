@@ -49,7 +49,8 @@ pub struct FileError {
 }
 
 impl FileError {
-    /// Creates the error. `operation` is a verb, such as "write", that follows "cannot" in the message.
+    /// Creates the error. `operation` is a verb, such as "write", that follows "cannot" in the
+    /// message.
     pub fn new(operation: &'static str, path: &Path, source: io::Error) -> Self {
         Self {
             operation,
@@ -59,10 +60,13 @@ impl FileError {
     }
 }
 
-/// Locks the data folder until the returned file is dropped, and creates the folder if it is missing. Without the lock, two consoles on one folder would have separate freezes, plans and approvals. `zooscope audit verify` reads the folder without the lock.
+/// Locks the data folder until the returned file is dropped, and creates the folder if it is
+/// missing. Without the lock, two consoles on one folder would have separate freezes, plans and
+/// approvals. `zooscope audit verify` reads the folder without the lock.
 ///
 /// # Errors
-/// If another process has the lock, the folder is not writable, or [`check_owners`] fails. On Windows, also if other users have access to the folder.
+/// If another process has the lock, the folder is not writable, or [`check_owners`] fails. On
+/// Windows, also if other users have access to the folder.
 pub fn lock_data_dir(data_dir: &Path) -> Result<File, Error> {
     create_private_folder(data_dir)?;
     check_owners(data_dir)?;
@@ -80,12 +84,15 @@ pub fn lock_data_dir(data_dir: &Path) -> Result<File, Error> {
     }
 }
 
-/// Checks the owners of the data folder, to make sure that no other user has planted anything in it. The folder's mode is not checked, because Kubernetes volumes belong to root and may be writable by everyone. A missing folder is not an error.
+/// Checks the owners of the data folder, to make sure that no other user has planted anything in
+/// it. The folder's mode is not checked, because Kubernetes volumes belong to root and may be
+/// writable by everyone. A missing folder is not an error.
 ///
 /// # Errors
 /// If the folder, a link on the way to it, or an entry in it belongs to neither this user nor root.
 pub fn check_owners(data_dir: &Path) -> Result<(), Error> {
-    // A trailing slash is removed, because with it the path of a link would refer to the link's target.
+    // A trailing slash is removed, because with it the path of a link would refer to the link's
+    // target.
     let folder = data_dir.components().as_path();
     let links = folder.ancestors().filter(|path| path.is_symlink());
 
@@ -99,7 +106,8 @@ pub fn check_owners(data_dir: &Path) -> Result<(), Error> {
     }
 }
 
-/// Replaces a file, and returns when the new contents are on disk. After a crash, the file has its old or its new contents.
+/// Replaces a file, and returns when the new contents are on disk. After a crash, the file has its
+/// old or its new contents.
 ///
 /// # Errors
 /// If the folder is not writable or the disk is full.
@@ -118,7 +126,8 @@ pub fn write_atomic_unsynced(path: &Path, contents: &[u8]) -> Result<(), FileErr
 fn replace(path: &Path, contents: &[u8], sync: bool) -> io::Result<()> {
     let new = path.with_added_extension("new");
 
-    // A leftover file is removed first, because it would keep its owner and mode, and any process that has it open could read the new contents.
+    // A leftover file is removed first, because it would keep its owner and mode, and any process
+    // that has it open could read the new contents.
     std::fs::remove_file(&new).ok();
     let mut output = private::create_new(&new)?;
     output.write_all(contents)?;
@@ -134,7 +143,8 @@ fn replace(path: &Path, contents: &[u8], sync: bool) -> io::Result<()> {
     Ok(())
 }
 
-/// Makes new and renamed files of a folder durable. On Windows it does nothing, and leaves that to the journal of NTFS.
+/// Makes new and renamed files of a folder durable. On Windows it does nothing, and leaves that to
+/// the journal of NTFS.
 ///
 /// # Errors
 /// If the folder cannot be opened, or `fsync` fails.
@@ -173,7 +183,8 @@ pub fn list_folder(folder: &Path) -> Vec<PathBuf> {
 /// If the file is missing or no database.
 pub fn open_read_only(path: &Path) -> rusqlite::Result<Connection> {
     match Connection::open_with_flags(path, READ_ONLY).and_then(prepare_reader) {
-        // SQLite cannot create its lock files in a read-only folder. Nobody writes there, so no locks are needed.
+        // SQLite cannot create its lock files in a read-only folder. Nobody writes there, so no
+        // locks are needed.
         Err(error) if error.sqlite_error_code() == Some(ErrorCode::CannotOpen) => {
             open_without_journal(path).unwrap_or(Err(error))
         }
@@ -181,7 +192,8 @@ pub fn open_read_only(path: &Path) -> rusqlite::Result<Connection> {
     }
 }
 
-/// Opens a database for reading without locks, and leaves no files beside it. Returns `None` if the database has a journal, which may hold newer pages.
+/// Opens a database for reading without locks, and leaves no files beside it. Returns `None` if the
+/// database has a journal, which may hold newer pages.
 pub(crate) fn open_without_journal(path: &Path) -> Option<rusqlite::Result<Connection>> {
     if path.with_extension("db-wal").exists() {
         return None;

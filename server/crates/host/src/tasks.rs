@@ -1,11 +1,13 @@
-//! Groups of tasks that stop together. A *lasting* task is meant to run until that stop, and the group notices if one panics or ends early.
+//! Groups of tasks that stop together. A *lasting* task is meant to run until that stop, and the
+//! group notices if one panics or ends early.
 
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-/// A group of tasks: those of one cluster, or those of the whole console. Clones refer to the same group. Spawning needs a Tokio runtime.
+/// A group of tasks: those of one cluster, or those of the whole console. Clones refer to the same
+/// group. Spawning needs a Tokio runtime.
 #[derive(Debug, Clone)]
 pub struct Tasks {
     tracker: TaskTracker,
@@ -15,7 +17,8 @@ pub struct Tasks {
 }
 
 impl Tasks {
-    /// Creates an empty group. Once `stop` is cancelled, lasting tasks may end without counting as failed.
+    /// Creates an empty group. Once `stop` is cancelled, lasting tasks may end without counting as
+    /// failed.
     pub fn new(stop: CancellationToken) -> Self {
         Self {
             tracker: TaskTracker::new(),
@@ -40,7 +43,8 @@ impl Tasks {
         self.tracker.spawn_blocking(work)
     }
 
-    /// Spawns a long-running task that watches the stop token itself. If the task panics, or ends before the stop, the group has failed. `name` identifies the task to operators.
+    /// Spawns a long-running task that watches the stop token itself. If the task panics, or ends
+    /// before the stop, the group has failed. `name` identifies the task to operators.
     pub fn spawn_lasting(
         &self,
         name: &'static str,
@@ -49,7 +53,8 @@ impl Tasks {
         self.supervise(name, self.spawn(task));
     }
 
-    /// Like [`Self::spawn_lasting`], for a task that does not watch the stop token. The task is dropped when the group stops.
+    /// Like [`Self::spawn_lasting`], for a task that does not watch the stop token. The task is
+    /// dropped when the group stops.
     pub fn spawn_until_stop(
         &self,
         name: &'static str,

@@ -5,9 +5,11 @@ use std::time::Duration;
 
 use tokio::net::TcpListener;
 
-/// Makes the kernel close a connection whose client receives nothing for `timeout`, and limits the unsent data in the socket's buffer. Accepted connections inherit both options.
+/// Makes the kernel close a connection whose client receives nothing for `timeout`, and limits the
+/// unsent data in the socket's buffer. Accepted connections inherit both options.
 ///
-/// A timeout on writes could not distinguish a stalled client from a slow one, because a write succeeds only after a third of the send buffer is free.
+/// A timeout on writes could not distinguish a stalled client from a slow one, because a write
+/// succeeds only after a third of the send buffer is free.
 ///
 /// # Errors
 /// If the kernel refuses an option.

@@ -17,11 +17,13 @@ const ABANDONED_FILE: &str = "abandoned";
 
 /// A private temporary folder, which is deleted when this value is dropped.
 ///
-/// Windows cannot delete a database that is still open. The next process that creates a temporary folder then deletes what is left.
+/// Windows cannot delete a database that is still open. The next process that creates a temporary
+/// folder then deletes what is left.
 #[derive(Debug)]
 pub struct TemporaryFolder(PathBuf);
 
-/// Returns the folder for large temporary files. Unless [`VARIABLE`] is set, it prefers `/var/tmp` to a `/tmp` that is stored in memory.
+/// Returns the folder for large temporary files. Unless [`VARIABLE`] is set, it prefers `/var/tmp`
+/// to a `/tmp` that is stored in memory.
 pub fn parent() -> PathBuf {
     let usual = std::env::temp_dir();
     let on_disk = PathBuf::from("/var/tmp");

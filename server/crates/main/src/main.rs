@@ -1,11 +1,13 @@
-//! The `zooscope` binary. Only this crate is recompiled after a new commit or a change of the frontend, so keep it small.
+//! The `zooscope` binary. Only this crate is recompiled after a new commit or a change of the
+//! frontend, so keep it small.
 
 use std::process::ExitCode;
 
 use rust_embed::RustEmbed;
 use zooscope::build_info::BuildInfo;
 
-/// mimalloc returns memory to the operating system when a tree shrinks. The allocator of the C library would keep that memory.
+/// mimalloc returns memory to the operating system when a tree shrinks. The allocator of the C
+/// library would keep that memory.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 

@@ -1,6 +1,8 @@
-//! Adds up how long clients wait at each lock and which holders cause that, and explains the result.
+//! Adds up how long clients wait at each lock and which holders cause that, and explains the
+//! result.
 //!
-//! The [`Profiler`] turns revisions into [`LockSums`]. The cluster crate stores the sums in *columns*, which are time slots of equal width, and reads them back as a [`SumsRange`].
+//! The [`Profiler`] turns revisions into [`LockSums`]. The cluster crate stores the sums in
+//! *columns*, which are time slots of equal width, and reads them back as a [`SumsRange`].
 
 mod change;
 mod chart;

@@ -1,4 +1,5 @@
-//! Follows each lock and queue from one tree to the next, and learns what is ordinary for it. This is the second step towards a verdict, after `recognize`.
+//! Follows each lock and queue from one tree to the next, and learns what is ordinary for it. This
+//! is the second step towards a verdict, after `recognize`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -51,7 +52,8 @@ pub(crate) use queue::{QueueFlow, QueueRecord};
 use queue_roles::QueueRoles;
 use zxid_ages::ZxidAges;
 
-/// Everything that the console has learned by comparing successive trees. A clone costs a few pointers.
+/// Everything that the console has learned by comparing successive trees. A clone costs a few
+/// pointers.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Observations {
     pub(crate) locks: LockTable,
@@ -77,7 +79,8 @@ pub(crate) struct Observations {
     pub(crate) symptoms: Arc<Vec<ObservedSymptom>>,
     /// The time at which the first scan of the tree was complete.
     pub(crate) first_live: Option<Timestamp>,
-    /// Whether the last query found that the servers hide their watches. The answer is kept after its report has expired. It is `None` if there has been no query since the last outage.
+    /// Whether the last query found that the servers hide their watches. The answer is kept after
+    /// its report has expired. It is `None` if there has been no query since the last outage.
     pub(crate) are_watches_hidden: Option<bool>,
     pub(crate) zxid_ages: ZxidAges,
 }
@@ -85,13 +88,16 @@ pub(crate) struct Observations {
 #[derive(Debug, Clone)]
 pub(crate) struct ObservedSymptom {
     pub(crate) symptom: Symptom,
-    /// The time at which the symptom began. This can be before the console started, if the tree shows how old the symptom is.
+    /// The time at which the symptom began. This can be before the console started, if the tree
+    /// shows how old the symptom is.
     pub(crate) first_seen: Timestamp,
     pub(crate) last_seen: Timestamp,
 }
 
 impl ObservedSymptom {
-    /// Whether this symptom explains the short terms of its election. They are only failed attempts to take over if a candidate has left while the old leader was still published. In Solr 9.10.1, the next candidate then queues up again 80 times a second.
+    /// Whether this symptom explains the short terms of its election. They are only failed attempts
+    /// to take over if a candidate has left while the old leader was still published. In Solr
+    /// 9.10.1, the next candidate then queues up again 80 times a second.
     pub(crate) fn explains(&self, terms: &ShortTerms, tree: &Tree) -> bool {
         self.symptom.blocks_takeover(tree) && terms.until > self.first_seen
     }
@@ -127,7 +133,8 @@ impl Observations {
         let Change {
             catalog, changed, ..
         } = *change;
-        // A free single-znode lock has no znode, so it appears in no difference when its parent is deleted. Such locks are looked up below each deleted path.
+        // A free single-znode lock has no znode, so it appears in no difference when its parent is
+        // deleted. Such locks are looked up below each deleted path.
         let deleted = change
             .differences
             .iter()
@@ -184,7 +191,9 @@ impl Observations {
         (record.presence == Presence::Idle).then_some(&record.detected)
     }
 
-    /// Returns the idle lock or queue at a path, if its directory is empty. The tree no longer shows what such a directory is, so the console remembers that until the directory is deleted or recognised again. `remembered` is the idle lock before this change.
+    /// Returns the idle lock or queue at a path, if its directory is empty. The tree no longer
+    /// shows what such a directory is, so the console remembers that until the directory is deleted
+    /// or recognised again. `remembered` is the idle lock before this change.
     fn idle_at(
         &self,
         path: &ZnodePath,
@@ -199,7 +208,8 @@ impl Observations {
         } = *change;
         let is_known = catalog.locks.contains_key(path) || catalog.queues.contains_key(path);
 
-        // The inner lock of a Curator semaphore looks like a mutex until its first client has created `leases`.
+        // The inner lock of a Curator semaphore looks like a mutex until its first client has
+        // created `leases`.
         let is_part = outer_directory(path).is_some_and(|outer| {
             let lock = catalog.locks.get(&outer);
             lock.is_some_and(|lock| lock.rule.directories(&outer).contains(path))
@@ -210,12 +220,14 @@ impl Observations {
             !is_known && !is_part && !catalog.holds_claims(path) && znode.shows_children()
         });
 
-        // A declared lock need not be remembered, because its directory is recognised even when it is empty.
+        // A declared lock need not be remembered, because its directory is recognised even when it
+        // is empty.
         let lock = before
             .locks
             .get(path)
             .filter(|lock| lock.recipe.declared.is_none());
-        // A guessed single-znode lock whose znode still exists has not become free. Its watches have merely stopped showing that it is a lock.
+        // A guessed single-znode lock whose znode still exists has not become free. Its watches
+        // have merely stopped showing that it is a lock.
         let lock = lock.filter(|lock| {
             !matches!(
                 lock.recipe.confidence,
@@ -259,14 +271,17 @@ impl Observations {
         }
     }
 
-    /// Returns a single-znode lock as idle while its znode is missing, so that it stays listed between two holders. Members of a large family are not kept, because their names may never be used again.
+    /// Returns a single-znode lock as idle while its znode is missing, so that it stays listed
+    /// between two holders. Members of a large family are not kept, because their names may never
+    /// be used again.
     fn free_single_lock(
         &self,
         path: &ZnodePath,
         remembered: Option<&Arc<DetectedLock>>,
         change: &Change<'_>,
     ) -> Option<DetectedLock> {
-        /// The maximum number of free locks that are kept under one parent. A limit is needed because a declaration may cover any number of names that form no family.
+        /// The maximum number of free locks that are kept under one parent. A limit is needed
+        /// because a declaration may cover any number of names that form no family.
         const MAX_FREE_SIBLINGS: usize = 100;
 
         let lock = change.old_catalog.locks.get(path).or(remembered)?;
@@ -290,7 +305,8 @@ impl Observations {
         (is_free && is_listed).then(|| lock.idle())
     }
 
-    /// Dates the symptoms and the empty directories that exist at startup, using the times in the tree. This takes time linear in the size of the tree, so it runs only once.
+    /// Dates the symptoms and the empty directories that exist at startup, using the times in the
+    /// tree. This takes time linear in the size of the tree, so it runs only once.
     pub(crate) fn observe_first_scan(&mut self, scene: &Scene<'_>) {
         let Scene {
             catalog,
@@ -392,7 +408,8 @@ impl Observations {
 
     /// Whether a tick at `now` may change anything, if the last revision was made at `before`.
     pub(crate) fn is_due(&self, before: Timestamp, now: Timestamp) -> bool {
-        /// The longest time without a tick while any baseline has examples. The page of a free lock shows its limit, which changes when a job becomes due or an example expires.
+        /// The longest time without a tick while any baseline has examples. The page of a free lock
+        /// shows its limit, which changes when a job becomes due or an example expires.
         const MAX_LIMIT_AGE_MS: u64 = 60_000;
 
         let counts = self.change_counts.as_ref();
@@ -406,7 +423,8 @@ impl Observations {
             || before.millis_until(now) >= MAX_LIMIT_AGE_MS && self.lessons.have_examples()
     }
 
-    /// Visits the locks and queues that are due, and returns the locks that have changed. It is called once a second.
+    /// Visits the locks and queues that are due, and returns the locks that have changed. It is
+    /// called once a second.
     pub(crate) fn tick(&mut self, scene: &Scene<'_>) -> BTreeSet<ZnodePath> {
         self.observe_symptoms(scene);
         self.observe_status(true, scene.at);

@@ -1,6 +1,7 @@
 //! Computes the exact steps of an action from the state of the cluster, or refuses the action.
 //!
-//! The digest of a plan covers its steps and guards. It does not cover the warnings and effects, such as the next holder, because they may change while the operator reads the plan.
+//! The digest of a plan covers its steps and guards. It does not cover the warnings and effects,
+//! such as the next holder, because they may change while the operator reads the plan.
 
 use zooscope_protocol::action::refusal::ZnodeRefusal;
 use zooscope_protocol::action::{Effect, Guard, Warning};
@@ -56,18 +57,22 @@ use items::TakenPolicy;
 
 /// Plans an action. This reads only `state`, and sends nothing to ZooKeeper.
 ///
-/// `salt` goes into the digest. It must differ between clusters, and must be secret if a reader of the digest may not see all data.
+/// `salt` goes into the digest. It must differ between clusters, and must be secret if a reader of
+/// the digest may not see all data.
 ///
 /// # Errors
-/// If the target is missing, protected or has changed, or the action is invalid or does not apply to its recipe.
+/// If the target is missing, protected or has changed, or the action is invalid or does not apply
+/// to its recipe.
 pub fn plan(state: &ClusterState, salt: &str, action: &Action) -> Result<Plan, Refusal> {
     Ok(draft(state, action, TakenPolicy::Refuse)?.finish(salt, action))
 }
 
-/// Like [`plan`], but an action on a returning item applies to whichever znode the item has at execution time.
+/// Like [`plan`], but an action on a returning item applies to whichever znode the item has at
+/// execution time.
 ///
 /// # Errors
-/// The same as for [`plan`], except that a returning item is not refused because a consumer has taken it.
+/// The same as for [`plan`], except that a returning item is not refused because a consumer has
+/// taken it.
 pub fn plan_following(state: &ClusterState, salt: &str, action: &Action) -> Result<Plan, Refusal> {
     let Some(following) = returning_item::follow(state, action)? else {
         return plan(state, salt, action);
@@ -83,12 +88,16 @@ pub fn plan_following(state: &ClusterState, salt: &str, action: &Action) -> Resu
     Ok(draft.finish_following(salt, action))
 }
 
-/// Plans the deletion of a znode that the console may not read. [`plan`] refuses such a deletion, so it is never part of a batch or a job.
+/// Plans the deletion of a znode that the console may not read. [`plan`] refuses such a deletion,
+/// so it is never part of a batch or a job.
 ///
-/// The caller must check the user's role. If ZooKeeper withholds the stat, the caller must also find out whether the znode has children, and bind the digest to the parent's count of deleted children.
+/// The caller must check the user's role. If ZooKeeper withholds the stat, the caller must also
+/// find out whether the znode has children, and bind the digest to the parent's count of deleted
+/// children.
 ///
 /// # Errors
-/// If the znode is missing, changed, protected or a member of a lock or queue, or is known to have children.
+/// If the znode is missing, changed, protected or a member of a lock or queue, or is known to have
+/// children.
 pub fn plan_unreadable_deletion(
     state: &ClusterState,
     salt: &str,
@@ -158,7 +167,8 @@ fn draft_without_notes(
         Action::Create(action) => znodes::create(state, action),
         Action::SetData(action) => znodes::set_data(state, action),
         Action::SetAcl(action) => set_acl::set_acl(state, action),
-        // These actions write znodes that are not part of the state, so the console's server plans them itself.
+        // These actions write znodes that are not part of the state, so the console's server plans
+        // them itself.
         Action::Restore(_) | Action::Import(_) | Action::Copy(_) | Action::Move(_) => {
             Err(ZnodeRefusal::NoSavedZnodes.into())
         }

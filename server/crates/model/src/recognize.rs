@@ -1,4 +1,5 @@
-//! Finds the locks and queues in one tree, with their holders, waiters and items. This is the first step towards a verdict, and it does not depend on the time.
+//! Finds the locks and queues in one tree, with their holders, waiters and items. This is the first
+//! step towards a verdict, and it does not depend on the time.
 
 pub(crate) mod catalog;
 pub(crate) mod directory_findings;

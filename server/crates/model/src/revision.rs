@@ -1,6 +1,9 @@
-//! A revision is one published state of a cluster. Its findings and its wait analysis are computed on first use, and then cached.
+//! A revision is one published state of a cluster. Its findings and its wait analysis are computed
+//! on first use, and then cached.
 //!
-//! This file defines the type and its caches. `apply` makes the next revision. `restriction` makes the *restricted* revision for a reader whose policy hides or masks paths, and `visibility` and `waiters` answer queries without revealing what is hidden.
+//! This file defines the type and its caches. `apply` makes the next revision. `restriction` makes
+//! the *restricted* revision for a reader whose policy hides or masks paths, and `visibility` and
+//! `waiters` answer queries without revealing what is hidden.
 
 use std::fmt;
 use std::ops::Deref;
@@ -39,7 +42,9 @@ pub use recorded::{LockRecipe, RecordedChanges, RecordedMoment, RecordedZnode, Z
 
 /// A [`ClusterState`] together with the results that are computed from it.
 ///
-/// A *full* revision has all znodes of the mirror. A [restricted](Self::restricted) revision lacks the hidden ones, and shares the findings and the wait analysis of the full revision from which it was made.
+/// A *full* revision has all znodes of the mirror. A [restricted](Self::restricted) revision lacks
+/// the hidden ones, and shares the findings and the wait analysis of the full revision from which
+/// it was made.
 #[derive(Default)]
 pub struct Revision {
     state: ClusterState,
@@ -52,7 +57,8 @@ pub struct Revision {
     causes: OnceLock<Causes>,
     /// The full revision behind a restricted one. `None` if this revision is the full one.
     full: Option<Arc<Self>>,
-    /// Whether the subtrees that the mirror leaves out may contain hidden znodes. Always false in a full revision.
+    /// Whether the subtrees that the mirror leaves out may contain hidden znodes. Always false in a
+    /// full revision.
     may_hide_left_out: bool,
 }
 
@@ -85,7 +91,8 @@ impl Revision {
 
     /// Makes a recorded revision group its locks into families as `present` does.
     ///
-    /// A recorded revision lacks the locks that were removed before its moment, so it may have too few locks of a family to show the family as one row.
+    /// A recorded revision lacks the locks that were removed before its moment, so it may have too
+    /// few locks of a family to show the family as one row.
     pub fn with_families_of(mut self, present: &Self) -> Self {
         let (observations, scene) = self.state.observations_in_scene();
         observations.remember_families(&present.observations, scene.catalog, scene.at);
@@ -94,7 +101,8 @@ impl Revision {
 
     /// Returns a copy of this revision with another tree, without examining that tree.
     ///
-    /// This lets a stored revision free its tree. The revision is valid again once an equal tree has been swapped back in.
+    /// This lets a stored revision free its tree. The revision is valid again once an equal tree
+    /// has been swapped back in.
     pub fn with_tree_swapped(&self, tree: Tree) -> Self {
         Self {
             state: ClusterState {
@@ -107,7 +115,8 @@ impl Revision {
         }
     }
 
-    /// Returns the full revision, in which locks are recognised and actions are planned. That is `self`, unless `self` is restricted.
+    /// Returns the full revision, in which locks are recognised and actions are planned. That is
+    /// `self`, unless `self` is restricted.
     pub(crate) fn full(&self) -> &Self {
         self.full.as_deref().unwrap_or(self)
     }
@@ -141,7 +150,8 @@ impl Revision {
             .get_or_init(|| Findings::of(&full.state, full.wait_analysis()))
     }
 
-    /// Returns the visible findings, grouped by cause. Unlike the findings, the groups are computed for each restricted revision.
+    /// Returns the visible findings, grouped by cause. Unlike the findings, the groups are computed
+    /// for each restricted revision.
     pub(crate) fn causes(&self) -> &Causes {
         self.causes.get_or_init(|| Causes::of(self))
     }

@@ -1,6 +1,7 @@
 //! A persistent ordered map that takes little memory while it is small.
 //!
-//! A B-tree of `imbl` allocates room for 16 entries even if it has one, and most directories and families are that small.
+//! A B-tree of `imbl` allocates room for 16 entries even if it has one, and most directories and
+//! families are that small.
 
 use std::cmp::Ordering;
 use std::ops::{Bound, RangeBounds};
@@ -76,7 +77,8 @@ impl<K: Ord + Clone, V: Clone> SmallMap<K, V> {
         }
     }
 
-    /// Inserts an entry, and returns the earlier value. If an equal key exists, the key is replaced too.
+    /// Inserts an entry, and returns the earlier value. If an equal key exists, the key is replaced
+    /// too.
     pub(crate) fn insert(&mut self, key: K, value: V) -> Option<V> {
         let entries = match self {
             Self::Small(entries) => entries,
@@ -115,7 +117,8 @@ impl<K: Ord + Clone, V: Clone> SmallMap<K, V> {
             Self::Large(map) => {
                 let removed = map.remove(key);
 
-                // Switch back only at half the size, so that a map of about 16 entries does not switch with each change.
+                // Switch back only at half the size, so that a map of about 16 entries does not
+                // switch with each change.
                 if map.len() <= MAX_SMALL / 2 {
                     *self = Self::Small(std::mem::take(map).into_iter().collect());
                 }
@@ -161,7 +164,8 @@ impl<K: Ord + Clone, V: Clone> SmallMap<K, V> {
         Left(within.iter().map(|(key, value)| (key, value)))
     }
 
-    /// Returns the changes that turn this map into `other`, sorted by key. Parts that both maps share are skipped.
+    /// Returns the changes that turn this map into `other`, sorted by key. Parts that both maps
+    /// share are skipped.
     pub(crate) fn diff<'a>(
         &'a self,
         other: &'a Self,
@@ -271,7 +275,8 @@ impl<T: Ord + Clone> SmallSet<T> {
 }
 
 impl<K: Ord + Clone> SmallMap<K, u32> {
-    /// Decrements the count of `old` and increments the count of `new`. A key whose count is 0 is not stored.
+    /// Decrements the count of `old` and increments the count of `new`. A key whose count is 0 is
+    /// not stored.
     pub(crate) fn recount(&mut self, old: Option<K>, new: Option<K>) {
         if old == new {
             return;

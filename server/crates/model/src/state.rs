@@ -40,7 +40,8 @@ pub(crate) mod consumers;
 pub(crate) mod locations;
 pub(crate) mod out_of_turn;
 
-/// The input of plans and views: the tree at one revision, and the locks and queues that were recognised in it.
+/// The input of plans and views: the tree at one revision, and the locks and queues that were
+/// recognised in it.
 #[derive(Debug, Clone, Default)]
 pub struct ClusterState {
     pub id: RevisionId,
@@ -52,23 +53,28 @@ pub struct ClusterState {
     pub session_report: Arc<SessionReport>,
     pub(crate) watch_analysis: Arc<WatchAnalysis>,
     pub thresholds: Arc<Thresholds>,
-    /// The configured patterns of the subtrees to leave out. They can name hidden znodes, so no view shows them.
+    /// The configured patterns of the subtrees to leave out. They can name hidden znodes, so no
+    /// view shows them.
     pub leave_out: LeaveOut,
-    /// The released holders whose sessions may still exist, the oldest first. Empty in a recorded revision.
+    /// The released holders whose sessions may still exist, the oldest first. Empty in a recorded
+    /// revision.
     pub released_holders: Arc<Vec<ReleasedHolder>>,
     /// Whether this state shows a recorded moment instead of the present.
     pub(crate) is_recorded: bool,
     /// The queues of a recorded revision, whose items are unknown. Empty in a live one.
     pub(crate) queue_samples: OrdMap<ZnodePath, Arc<Queue>>,
-    /// The client names of the contenders in a recorded revision, which may lack the znodes that the names came from. Empty in a live revision.
+    /// The client names of the contenders in a recorded revision, which may lack the znodes that
+    /// the names came from. Empty in a live revision.
     pub(crate) recorded_names: OrdMap<ZnodePath, RecordedName>,
     /// The queue of each claim. A restricted revision does not filter this map.
     pub(crate) queue_by_claim: OrdMap<ZnodePath, ZnodePath>,
-    /// The pods and hosts of sessions. A session keeps its entry for some time after its last znode is gone.
+    /// The pods and hosts of sessions. A session keeps its entry for some time after its last znode
+    /// is gone.
     pub(crate) locations: OrdMap<SessionId, Arc<Location>>,
 }
 
-/// The recorded name of a contender's client. It is stored only if it differs from the name in the contender's znode.
+/// The recorded name of a contender's client. It is stored only if it differs from the name in the
+/// contender's znode.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RecordedName {
     /// The name. `None` if the text in the contender's znode is not a name.
@@ -121,7 +127,8 @@ impl ClusterState {
         }
     }
 
-    /// Splits the state into the observations, borrowed mutably, and the other parts that an update needs to read.
+    /// Splits the state into the observations, borrowed mutably, and the other parts that an update
+    /// needs to read.
     pub(crate) fn observations_in_scene(&mut self) -> (&mut Observations, Scene<'_>) {
         let scene = Scene {
             tree: &self.tree,
@@ -133,7 +140,8 @@ impl ClusterState {
         (&mut self.observations, scene)
     }
 
-    /// Recomputes the status of every lock after the thresholds or the settings have changed. Linear in the number of locks.
+    /// Recomputes the status of every lock after the thresholds or the settings have changed.
+    /// Linear in the number of locks.
     pub(crate) fn renew_all_statuses(&mut self) {
         let (observations, scene) = self.observations_in_scene();
         for path in observations.locks.records().clone().keys() {
@@ -141,7 +149,8 @@ impl ClusterState {
         }
     }
 
-    /// Returns the locks at which clients have kept timing out for at least a minute, each with the time at which the timeouts began. These locks may soon get a finding.
+    /// Returns the locks at which clients have kept timing out for at least a minute, each with the
+    /// time at which the timeouts began. These locks may soon get a finding.
     pub fn overloaded_locks(&self) -> impl Iterator<Item = (&ZnodePath, Timestamp)> {
         let locks = self.observations.locks.checked();
         locks
@@ -159,13 +168,15 @@ impl ClusterState {
         self.observations.acquisitions.rate(meter, self.at)
     }
 
-    /// Returns patterns for the znodes in which applications keep keys or passwords. This covers the recognised applications, and any that a left-out subtree may conceal.
+    /// Returns patterns for the znodes in which applications keep keys or passwords. This covers
+    /// the recognised applications, and any that a left-out subtree may conceal.
     pub fn application_secrets(&self) -> impl Iterator<Item = PathPattern> {
         let recognised = self.catalog.applications.secrets();
         recognised.chain(ApplicationRoots::left_out_secrets(&self.leave_out))
     }
 
-    /// Returns the root of the known application that owns or may own a path. If the application's root is `/`, returns the child of `/` that contains the path.
+    /// Returns the root of the known application that owns or may own a path. If the application's
+    /// root is `/`, returns the child of `/` that contains the path.
     pub fn application_top(&self, path: &ZnodePath) -> Option<ZnodePath> {
         let applications = &self.catalog.applications;
         match applications.owner_with_top(path) {
@@ -174,7 +185,8 @@ impl ClusterState {
         }
     }
 
-    /// Returns the protection for a path that has no known owner, but may belong to an application whose identifying znodes are left out.
+    /// Returns the protection for a path that has no known owner, but may belong to an application
+    /// whose identifying znodes are left out.
     pub(crate) fn possible_protection(&self, path: &ZnodePath) -> Option<Protection> {
         let applications = &self.catalog.applications;
         let possible = applications.possible_owner(&self.tree, path)?;
@@ -184,12 +196,14 @@ impl ClusterState {
             .then(|| possible.protection())
     }
 
-    /// Returns patterns for the secrets of every known application at any root. They apply until the tree has been read.
+    /// Returns patterns for the secrets of every known application at any root. They apply until
+    /// the tree has been read.
     pub fn possible_secrets() -> impl Iterator<Item = PathPattern> {
         ApplicationRoots::possible_secrets()
     }
 
-    /// Returns the kind of a lock according to all evidence, including its recent holds and its counters.
+    /// Returns the kind of a lock according to all evidence, including its recent holds and its
+    /// counters.
     pub(crate) fn kind_of(
         &self,
         path: &ZnodePath,
@@ -201,7 +215,9 @@ impl ClusterState {
         }
     }
 
-    /// Returns the clients that waited for the present holder and gave up. They count only while such attempts recur or a client is in line again. They never count in a possible election, where they may be standbys, or in a lock that may be shared.
+    /// Returns the clients that waited for the present holder and gave up. They count only while
+    /// such attempts recur or a client is in line again. They never count in a possible election,
+    /// where they may be standbys, or in a lock that may be shared.
     pub(crate) fn timeouts(&self, lock: &ZnodePath) -> Option<&Timeouts> {
         let attempts = self.observations.attempts(lock)?;
         let timeouts = match self.lock(lock)?.counts.waiter_count > 0 {
@@ -211,7 +227,8 @@ impl ClusterState {
         timeouts.filter(|_| !self.may_be_election(lock) && !self.observations.may_be_shared(lock))
     }
 
-    /// Returns the sessions that wait for a single-znode lock, which are those that have held it before and watch it now. Empty if the servers have not reported watches.
+    /// Returns the sessions that wait for a single-znode lock, which are those that have held it
+    /// before and watch it now. Empty if the servers have not reported watches.
     pub(crate) fn lock_watchers(&self, lock: &ZnodePath) -> Vec<SessionId> {
         let track = self.observations.locks.track(lock);
         let found = track.and_then(|track| track.watchers.as_ref().zip(track.tenures.first()));
@@ -220,7 +237,9 @@ impl ClusterState {
         })
     }
 
-    /// Returns the contenders that are certainly blocked, even if the lock is shared: each watches a contender ahead of it, and has waited beyond the lowest warning time. `waits_for` is set to the watched znode.
+    /// Returns the contenders that are certainly blocked, even if the lock is shared: each watches
+    /// a contender ahead of it, and has waited beyond the lowest warning time. `waits_for` is set
+    /// to the watched znode.
     pub(crate) fn proven_waiters(&self, lock: &ZnodePath) -> Vec<Member> {
         let track = self.observations.locks.track(lock);
         let sharing = track.and_then(|track| track.sharing.as_ref());
@@ -280,13 +299,15 @@ impl ClusterState {
             .is_some_and(|lock| !lock.rule.shows_waiters())
     }
 
-    /// Whether the clients in line at a path are standbys, or may be. `None` if no lock is known there.
+    /// Whether the clients in line at a path are standbys, or may be. `None` if no lock is known
+    /// there.
     pub fn may_have_standbys(&self, path: &ZnodePath) -> Option<bool> {
         let record = self.observations.locks.get(path)?;
         Some(record.may_be_election() || record.status.kind == LockKind::Election)
     }
 
-    /// Whether the holders of this lock are expected to release it, so that its waiters are blocked. That is not so in an election.
+    /// Whether the holders of this lock are expected to release it, so that its waiters are
+    /// blocked. That is not so in an election.
     pub(crate) fn changes_hands(&self, path: &ZnodePath, lock: &DetectedLock) -> bool {
         match lock.kind {
             LockKind::Mutex | LockKind::ReadWrite | LockKind::Semaphore => true,
@@ -312,7 +333,8 @@ impl ClusterState {
         lock.kind == LockKind::Election && self.kind_of(path, lock).0 == LockKind::Election
     }
 
-    /// The directories and single znodes that may be locks or barriers. The servers' watches show whether they are, or still are.
+    /// The directories and single znodes that may be locks or barriers. The servers' watches show
+    /// whether they are, or still are.
     pub fn lock_candidates(&self) -> Vec<ZnodePath> {
         lock_candidates(&self.tree, &self.catalog)
     }
@@ -322,14 +344,16 @@ impl ClusterState {
         self.catalog.unconfirmed_patterns()
     }
 
-    /// The locks with contenders of several libraries. Only the servers' watches show whether they exclude each other.
+    /// The locks with contenders of several libraries. Only the servers' watches show whether they
+    /// exclude each other.
     pub fn locks_of_several_libraries(&self) -> impl Iterator<Item = &ZnodePath> {
         self.checked_locks()
             .filter(|(_, lock)| lock.rule == HolderRule::SeveralLibraries)
             .map(|(path, _)| path)
     }
 
-    /// Returns the locks at which a reader has been queued behind a writer for some seconds, and may in fact hold the lock after a downgrade. Only the servers' watches can tell.
+    /// Returns the locks at which a reader has been queued behind a writer for some seconds, and
+    /// may in fact hold the lock after a downgrade. Only the servers' watches can tell.
     pub fn locks_with_possible_downgrade(&self) -> impl Iterator<Item = &ZnodePath> {
         /// Most readers behind a writer are ordinary waiters, and leave sooner than this.
         const MIN_AGE_S: u64 = 3;
@@ -351,7 +375,8 @@ impl ClusterState {
         names.filter_map(|name| Some(self.contender(&lock.child(name).ok()?)?.2))
     }
 
-    /// Returns the contenders that, according to the watches, hold a lock although an earlier contender should block them.
+    /// Returns the contenders that, according to the watches, hold a lock although an earlier
+    /// contender should block them.
     pub(crate) fn holders_out_of_turn(&self, lock: &ZnodePath) -> impl Iterator<Item = ZnodePath> {
         let index = self.catalog.member_indexes.get(lock);
         let names = index
@@ -360,14 +385,17 @@ impl ClusterState {
         names.filter_map(|name| lock.child(name).ok())
     }
 
-    /// Returns the znodes whose stat changes whenever a known lock or queue changes. These are mostly the directories, including idle ones. Linear in the number of locks and queues.
+    /// Returns the znodes whose stat changes whenever a known lock or queue changes. These are
+    /// mostly the directories, including idle ones. Linear in the number of locks and queues.
     pub fn coordination_paths(&self) -> BTreeSet<ZnodePath> {
         let locks = self.locks().flat_map(|(path, lock)| lock_paths(path, lock));
         let queues = self.queues().flat_map(|(_, queue)| queue_paths(queue));
         locks.chain(queues).collect()
     }
 
-    /// Returns, for each [coordination path](Self::coordination_paths), the change in the number of locks and queues that depend on it since an earlier state. Unchanged paths are omitted. Linear in the size of the difference.
+    /// Returns, for each [coordination path](Self::coordination_paths), the change in the number of
+    /// locks and queues that depend on it since an earlier state. Unchanged paths are omitted.
+    /// Linear in the size of the difference.
     pub fn coordination_changes(&self, earlier: &Self) -> BTreeMap<ZnodePath, i32> {
         let (old, new) = (&earlier.observations, &self.observations);
         let mut changes = BTreeMap::new();
@@ -407,7 +435,8 @@ impl ClusterState {
         records.map(|(path, record)| (path, record.detected.as_ref()))
     }
 
-    /// Returns the locks in the tree that may have a finding, sorted by path. This includes every lock with waiters.
+    /// Returns the locks in the tree that may have a finding, sorted by path. This includes every
+    /// lock with waiters.
     pub(crate) fn checked_locks(&self) -> impl Iterator<Item = (&ZnodePath, &DetectedLock)> {
         let records = self.observations.locks.checked();
         records
@@ -467,7 +496,8 @@ impl ClusterState {
             .or_else(|| self.lock_around(path))
     }
 
-    /// Returns the lock for which a znode contends, and describes the znode as a member of that lock.
+    /// Returns the lock for which a znode contends, and describes the znode as a member of that
+    /// lock.
     pub(crate) fn contender(&self, path: &ZnodePath) -> Option<(ZnodePath, &DetectedLock, Member)> {
         let (lock_path, lock) = self.lock_of(path)?;
         let member = lock.rule.member(&self.directory(&lock_path)?, path)?;
@@ -514,7 +544,8 @@ impl ClusterState {
         )
     }
 
-    /// The Curator semaphores that grant no lease any more, each with a lease that is certainly pending.
+    /// The Curator semaphores that grant no lease any more, each with a lease that is certainly
+    /// pending.
     pub(crate) fn wedged_semaphores(&self) -> impl Iterator<Item = (&ZnodePath, &StalledWaiter)> {
         self.stalled_waiters()
             .filter(|(_, stalled)| stalled.is_pending)
@@ -556,7 +587,9 @@ impl ClusterState {
             .filter(move |(_, stalled)| is_old(stalled.since))
     }
 
-    /// Returns what the servers have reported about the client that owns a znode, provided that the report is recent and newer than the znode. An older report is out of date, because the client was connected when it created the znode.
+    /// Returns what the servers have reported about the client that owns a znode, provided that the
+    /// report is recent and newer than the znode. An older report is out of date, because the
+    /// client was connected when it created the znode.
     pub(crate) fn current_client(
         &self,
         owner: Option<SessionId>,
@@ -578,7 +611,8 @@ impl ClusterState {
         WatchedLock::all(&self.tree, &self.catalog, &self.session_report)
     }
 
-    /// The readers of a lock that are blocked by a later writer, each with that writer (kazoo before 2.9).
+    /// The readers of a lock that are blocked by a later writer, each with that writer (kazoo
+    /// before 2.9).
     pub(crate) fn stuck_readers(&self, lock: &WatchedLock<'_>) -> Vec<(Member, Member)> {
         const MAX_REPORTED: usize = 3;
         let stuck = self.watch_analysis.stuck_readers(lock.directory.path);
@@ -589,7 +623,8 @@ impl ClusterState {
     }
 }
 
-/// Returns the parent of a path. If the parent may be an inner directory of a recipe, such as `leases`, also returns the recipe's outer directory.
+/// Returns the parent of a path. If the parent may be an inner directory of a recipe, such as
+/// `leases`, also returns the recipe's outer directory.
 fn surrounding_directories(path: &ZnodePath) -> impl Iterator<Item = ZnodePath> {
     let parent = path.parent();
     let outer = parent.as_ref().and_then(outer_directory);

@@ -1,4 +1,5 @@
-//! The mirrored tree of znodes. It is persistent: a clone costs a pointer, and unchanged subtrees are shared.
+//! The mirrored tree of znodes. It is persistent: a clone costs a pointer, and unchanged subtrees
+//! are shared.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound::{Excluded, Unbounded};
@@ -27,7 +28,8 @@ pub(crate) use packed::Name;
 use packed::{NameKey, Packed};
 pub use restricted::TreeRules;
 
-/// A tree of znodes, which always has a root. A change copies the znodes on the path from the root to the changed one, unless no other tree shares them.
+/// A tree of znodes, which always has a root. A change copies the znodes on the path from the root
+/// to the changed one, unless no other tree shares them.
 #[derive(Debug, Clone, Default)]
 pub struct Tree {
     root: Child,
@@ -39,9 +41,11 @@ pub struct Record {
     pub stat: Stat,
     /// The first [`Tree::DATA_BYTES`] bytes of the data. `stat.data_length` is the full size.
     pub data: Arc<[u8]>,
-    /// Whether the znode's data is `null`, which clients distinguish from empty data. If so, `data` is empty.
+    /// Whether the znode's data is `null`, which clients distinguish from empty data. If so, `data`
+    /// is empty.
     pub is_null: bool,
-    /// Whether the console may read the znode. If not, its data is unknown, and it may have more children than the tree shows.
+    /// Whether the console may read the znode. If not, its data is unknown, and it may have more
+    /// children than the tree shows.
     pub readable: bool,
     pub coverage: Coverage,
 }
@@ -49,7 +53,8 @@ pub struct Record {
 #[derive(Debug, Clone, Default)]
 pub struct Znode {
     packed: Packed,
-    /// The children and their totals. `None` for a leaf: most znodes are leaves, which then need only one allocation.
+    /// The children and their totals. `None` for a leaf: most znodes are leaves, which then need
+    /// only one allocation.
     below: Option<Arc<Descendants>>,
 }
 
@@ -60,7 +65,8 @@ struct Descendants {
     size: Size,
 }
 
-/// The totals of a set of znodes, or a change of those totals. The arithmetic wraps, so that a change can be negative.
+/// The totals of a set of znodes, or a change of those totals. The arithmetic wraps, so that a
+/// change can be negative.
 #[derive(Debug, Clone, Copy, Default)]
 struct Size {
     znodes: u64,
@@ -79,7 +85,8 @@ pub enum PutResult {
     Created,
     Changed,
     Unchanged,
-    /// Nothing was created: the parent is missing, or the path has more than [`Tree::MAX_DEPTH`] segments.
+    /// Nothing was created: the parent is missing, or the path has more than [`Tree::MAX_DEPTH`]
+    /// segments.
     Orphan,
 }
 
@@ -162,7 +169,8 @@ impl Znode {
         self.stat().owner().is_some()
     }
 
-    /// Whether the znode is known to be persistent. Without a stat or a known owner, a znode counts as neither ephemeral nor persistent.
+    /// Whether the znode is known to be persistent. Without a stat or a known owner, a znode counts
+    /// as neither ephemeral nor persistent.
     pub(crate) fn is_persistent(&self) -> bool {
         self.stat().is_known() && !self.is_ephemeral()
     }
@@ -178,7 +186,8 @@ impl Znode {
             .any(|part| part == text.as_bytes())
     }
 
-    /// Returns the znode as a [`Record`]. This copies the data, while the other accessors do not allocate.
+    /// Returns the znode as a [`Record`]. This copies the data, while the other accessors do not
+    /// allocate.
     pub fn record(&self) -> Record {
         self.packed.record()
     }
@@ -257,7 +266,8 @@ impl Znode {
         self.below.as_ref().map_or(&*NONE, |below| &below.children)
     }
 
-    /// Copies the subtree into new memory. The recursion is at most [`Tree::MAX_DEPTH`] levels deep.
+    /// Copies the subtree into new memory. The recursion is at most [`Tree::MAX_DEPTH`] levels
+    /// deep.
     fn repacked(&self) -> Self {
         let below = self.below.as_ref().map(|below| {
             let children = below.children.iter();
@@ -303,8 +313,8 @@ impl Tree {
     /// How many bytes of a znode's data are kept.
     pub const DATA_BYTES: usize = 4096;
 
-    /// Deeper znodes are not mirrored, so that recursion cannot overflow the stack. ZooKeeper has no such limit, but known applications
-    /// nest their znodes at most a dozen levels deep.
+    /// Deeper znodes are not mirrored, so that recursion cannot overflow the stack. ZooKeeper has
+    /// no such limit, but known applications nest their znodes at most a dozen levels deep.
     pub const MAX_DEPTH: usize = 256;
 
     pub fn get(&self, path: &ZnodePath) -> Option<&Znode> {
@@ -344,7 +354,8 @@ impl Tree {
         self.put(path, record);
     }
 
-    /// Whether a znode is known not to exist. That cannot be known below an unreadable or left-out znode.
+    /// Whether a znode is known not to exist. That cannot be known below an unreadable or left-out
+    /// znode.
     pub(crate) fn lacks(&self, path: &ZnodePath) -> bool {
         let mut ancestors = std::iter::successors(path.parent(), ZnodePath::parent);
         self.get(path).is_none()
@@ -363,7 +374,8 @@ impl Tree {
         missing
     }
 
-    /// Removes a znode and everything below it, and returns whether it existed. The root cannot be removed.
+    /// Removes a znode and everything below it, and returns whether it existed. The root cannot be
+    /// removed.
     pub fn remove(&mut self, path: &ZnodePath) -> bool {
         let Some(parent) = path.parent() else {
             return false;
@@ -384,7 +396,8 @@ impl Tree {
         true
     }
 
-    /// Copies the tree into new memory. After a tree has shrunk, its remaining znodes keep many almost empty pages allocated.
+    /// Copies the tree into new memory. After a tree has shrunk, its remaining znodes keep many
+    /// almost empty pages allocated.
     pub fn repacked(&self) -> Self {
         Self {
             root: Child(self.root().repacked()),
@@ -414,7 +427,8 @@ impl Tree {
         })
     }
 
-    /// Returns a znode at or below `top` whose children are missing from the tree because they are deeper than [`Self::MAX_DEPTH`].
+    /// Returns a znode at or below `top` whose children are missing from the tree because they are
+    /// deeper than [`Self::MAX_DEPTH`].
     pub fn cut_off(&self, top: &ZnodePath) -> Option<ZnodePath> {
         let mut open = vec![(top.clone(), self.get(top)?)];
 
@@ -470,7 +484,8 @@ impl Tree {
             return result;
         };
 
-        // Check the parent first: `get_mut` changes the totals on its way down, so it must not fail halfway.
+        // Check the parent first: `get_mut` changes the totals on its way down, so it must not fail
+        // halfway.
         if result == PutResult::Created && self.get(&parent).is_none() {
             return PutResult::Orphan;
         }
@@ -511,12 +526,13 @@ impl Difference {
 pub enum DifferenceKind {
     Created,
     Deleted,
-    /// The stat, the data or the readability has changed. This includes a znode that was deleted and recreated, because its `czxid` differs.
+    /// The stat, the data or the readability has changed. This includes a znode that was deleted
+    /// and recreated, because its `czxid` differs.
     Changed,
 }
 
-/// The differences from `before` to `after`: parents before their children, siblings sorted by name. Includes every znode of a created
-/// or deleted subtree.
+/// The differences from `before` to `after`: parents before their children, siblings sorted by
+/// name. Includes every znode of a created or deleted subtree.
 pub fn diff(before: &Tree, after: &Tree) -> Vec<Difference> {
     let mut found = Vec::new();
     if !before.is_same(after) {

@@ -1,6 +1,8 @@
-//! Answers queries from a revision. Their parameters, answers and redaction are in [`zooscope_protocol::stream::view`].
+//! Answers queries from a revision. Their parameters, answers and redaction are in
+//! [`zooscope_protocol::stream::view`].
 //!
-//! The plain functions of this module are for the actions and the recorder. Their results are not redacted.
+//! The plain functions of this module are for the actions and the recorder. Their results are not
+//! redacted.
 
 use zooscope_protocol::access::redact::{Reader, Redact};
 use zooscope_protocol::fact::Statement;
@@ -47,7 +49,8 @@ pub use statistics::{Statistics, StatisticsQuery, statistics};
 pub use walk::{NextStoredQuery, SearchPageQuery, StoredQuery, StoredZnode, TreeQuery};
 pub use znodes::{children, children_after, node, part_of};
 
-/// A question about a revision, with its parameters. HTTP and the stream read revisions only through this trait.
+/// A question about a revision, with its parameters. HTTP and the stream read revisions only
+/// through this trait.
 ///
 /// An answer must be able to redact itself:
 ///
@@ -83,9 +86,12 @@ pub use znodes::{children, children_after, node, part_of};
 pub trait Query {
     type Answer: Redact;
 
-    /// Computes the answer, before it is redacted. `revision` must be [restricted](Revision::restricted) by the rules of `reader`.
+    /// Computes the answer, before it is redacted. `revision` must be
+    /// [restricted](Revision::restricted) by the rules of `reader`.
     ///
-    /// Findings, remedies and the wait graph come from the full revision, because hidden znodes decide who holds a lock. So the caller must redact the answer. A query uses `reader` only to leave out hidden rows before it counts them.
+    /// Findings, remedies and the wait graph come from the full revision, because hidden znodes
+    /// decide who holds a lock. So the caller must redact the answer. A query uses `reader` only to
+    /// leave out hidden rows before it counts them.
     fn answer(&self, revision: &Revision, reader: &dyn Reader) -> Self::Answer;
 }
 

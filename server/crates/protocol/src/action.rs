@@ -60,7 +60,8 @@ pub use znodes::{Create, CreateMode, SetAcl, SetData};
 pub enum Action {
     /// Delete the holder's znode, so that the next contender acquires the lock.
     Release(Target),
-    /// Ask the holder of a Curator lock to release it, by writing `__REVOKE__` as the data of its znode.
+    /// Ask the holder of a Curator lock to release it, by writing `__REVOKE__` as the data of its
+    /// znode.
     Revoke(Target),
     /// Release all locks of a session in one transaction.
     Evict(SessionTarget),
@@ -128,13 +129,15 @@ pub struct ExecutionResult {
     pub outcome: Outcome,
     /// The reason why the action was refused, if it was.
     pub refusal: Option<Refusal>,
-    /// The revision in which the mirror shows the outcome. If the mirror takes too long to show it, this is the newest revision.
+    /// The revision in which the mirror shows the outcome. If the mirror takes too long to show it,
+    /// this is the newest revision.
     pub revision: RevisionId,
     /// The id of the action in the audit log.
     pub audit_id: String,
     /// The znode that was created, if any.
     pub created: Option<ZnodePath>,
-    /// Whether the holder released the lock within ten seconds of being asked to. `None` for all actions except `revoke`.
+    /// Whether the holder released the lock within ten seconds of being asked to. `None` for all
+    /// actions except `revoke`.
     #[serde(default)]
     pub gone: Option<bool>,
 }

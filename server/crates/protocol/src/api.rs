@@ -30,25 +30,30 @@ use crate::{
     ZnodePath, Zxid,
 };
 
-/// Every request that changes something must send this header with the value `1`. Pages of other sites cannot set it.
+/// Every request that changes something must send this header with the value `1`. Pages of other
+/// sites cannot set it.
 pub const CSRF_HEADER: &str = "x-zooscope";
 
 /// The header with [`Freshness::status`], in every response about a cluster.
 pub const STATUS_HEADER: &str = "x-zooscope-status";
 /// The header with [`Freshness::age_ms`]. It is missing if the age is unknown.
 pub const AGE_HEADER: &str = "x-zooscope-age-ms";
-/// The header with the age of the last scan in milliseconds. Only a mirror with a [`Fallback`](crate::Fallback) has it.
+/// The header with the age of the last scan in milliseconds. Only a mirror with a
+/// [`Fallback`](crate::Fallback) has it.
 pub const SCAN_AGE_HEADER: &str = "x-zooscope-scan-age-ms";
-/// The header with the [`Certainty`](crate::cluster::files::Certainty) of the shown moment. Only a data directory has it.
+/// The header with the [`Certainty`](crate::cluster::files::Certainty) of the shown moment. Only a
+/// data directory has it.
 pub const CERTAINTY_HEADER: &str = "x-zooscope-certainty";
-/// The header with the last transaction of the shown moment, in decimal. Only a data directory has it.
+/// The header with the last transaction of the shown moment, in decimal. Only a data directory has
+/// it.
 pub const ZXID_HEADER: &str = "x-zooscope-zxid";
 
 /// Whether the data of a response is live, and how old it is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Freshness {
     pub status: DataStatus,
-    /// An upper bound for the age of the data. `None` if there is no data, or if the server is read-only and cannot know how far it is behind.
+    /// An upper bound for the age of the data. `None` if there is no data, or if the server is
+    /// read-only and cannot know how far it is behind.
     pub age_ms: Option<u64>,
 }
 
@@ -59,7 +64,8 @@ pub struct Freshness {
 pub enum DataStatus {
     /// The response comes from the recording, because the request has the parameter `at`.
     Past,
-    /// The response comes from a part of the recording whose short holds were removed, so a lock that is missing may have been held.
+    /// The response comes from a part of the recording whose short holds were removed, so a lock
+    /// that is missing may have been held.
     Thinned,
     /// The response comes from a data directory, with or without `at`.
     Files,
@@ -85,7 +91,8 @@ pub struct ErrorResponse {
     pub detail: String,
     /// The reason, for scripts.
     pub code: RefusalCode,
-    /// The exact reason, for debugging. Unstable: its names and fields may change with any version. Use `code` instead.
+    /// The exact reason, for debugging. Unstable: its names and fields may change with any version.
+    /// Use `code` instead.
     #[cfg(feature = "facts")]
     pub fact: Option<Box<crate::action::refusal::Reason>>,
     /// The new plan, if the plan has changed.
@@ -128,7 +135,8 @@ impl<T: Redact> Redact for Page<T> {
 pub struct ChildrenBody {
     #[serde(flatten)]
     pub page: Page<Child>,
-    /// The order of the children. If more than [`ChildSort::MAX_CHILDREN`] match, any order except `line` falls back to sorting by name.
+    /// The order of the children. If more than [`ChildSort::MAX_CHILDREN`] match, any order except
+    /// `line` falls back to sorting by name.
     pub sort: ChildSort,
 }
 
@@ -138,7 +146,8 @@ pub struct ChildrenBody {
 pub struct NodeBody {
     #[serde(flatten)]
     pub node: Node,
-    /// The sessions that watch the znode. `None` for a past moment. The first request also gets `None`, and makes the console query the servers, which takes about five seconds.
+    /// The sessions that watch the znode. `None` for a past moment. The first request also gets
+    /// `None`, and makes the console query the servers, which takes about five seconds.
     pub watchers: Option<Watchers>,
 }
 
@@ -224,7 +233,8 @@ pub struct RecipesBody {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct DeletionBody {
-    /// The last deletion at the path. `None` if the znode exists, or the console knows of no deletion.
+    /// The last deletion at the path. `None` if the znode exists, or the console knows of no
+    /// deletion.
     pub deletion: Option<DeletedZnode>,
 }
 
@@ -234,13 +244,15 @@ pub struct DeletionBody {
 pub struct DeletedZnode {
     /// When the console noticed the deletion.
     pub at: Timestamp,
-    /// Set if the console did not see the deletion happen. The znode was then deleted between this time and `at`.
+    /// Set if the console did not see the deletion happen. The znode was then deleted between this
+    /// time and `at`.
     pub after: Option<Timestamp>,
     /// The owner of an ephemeral znode.
     pub session: Option<SessionId>,
     /// The owner's name, or else its address.
     pub client: Option<String>,
-    /// The last value of the znode. Set only if the console saw the data change, and the data is not masked.
+    /// The last value of the znode. Set only if the console saw the data change, and the data is
+    /// not masked.
     pub value: Option<ZnodeValue>,
 }
 
@@ -248,7 +260,8 @@ pub struct DeletedZnode {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ZnodeValue {
-    /// The data version. A gap in the versions means that the console has not seen the values in between.
+    /// The data version. A gap in the versions means that the console has not seen the values in
+    /// between.
     pub version: i32,
     /// The transaction that wrote this value.
     pub mzxid: Zxid,
@@ -267,9 +280,11 @@ pub struct JournalPage {
     pub events: Vec<Event>,
     /// The number of events that were dropped between `after` and the first event of this page.
     pub dropped: u64,
-    /// The number of the newest event. If there are fewer events than the limit, the next request can begin after it.
+    /// The number of the newest event. If there are fewer events than the limit, the next request
+    /// can begin after it.
     pub newest: u64,
-    /// When the journal began. If this changes, the console or the cluster has restarted, and events are numbered from 1 again.
+    /// When the journal began. If this changes, the console or the cluster has restarted, and
+    /// events are numbered from 1 again.
     pub started_at: Timestamp,
 }
 
@@ -278,10 +293,12 @@ pub struct JournalPage {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct ExecuteRequest {
-    /// The reason for the audit log, 3 to 500 characters. May be empty unless the plan requires one.
+    /// The reason for the audit log, 3 to 500 characters. May be empty unless the plan requires
+    /// one.
     #[serde(default)]
     pub reason: String,
-    /// A name for this attempt, at most 64 letters, digits, `-` and `_`. A repeated request with the same key does nothing.
+    /// A name for this attempt, at most 64 letters, digits, `-` and `_`. A repeated request with
+    /// the same key does nothing.
     pub idempotency_key: String,
     /// The typed confirmation. Needed only if the plan requires it.
     #[serde(default)]
@@ -354,7 +371,8 @@ pub struct LoginMethod {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct UserBody {
-    /// The display name. Without authentication, the account of the operating system, or else `local user`.
+    /// The display name. Without authentication, the account of the operating system, or else
+    /// `local user`.
     pub name: String,
     pub role: Role,
     /// The user's unique name, which never changes.
@@ -395,8 +413,8 @@ fact!(
     }
 );
 
-/// A sign-in of the current user, in `GET /sign-ins`. `POST /sign-ins/ID/end` ends it, `POST /sign-ins/end-others` ends all
-/// others.
+/// A sign-in of the current user, in `GET /sign-ins`. `POST /sign-ins/ID/end` ends it,
+/// `POST /sign-ins/end-others` ends all others.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct SignInSession {
@@ -404,7 +422,8 @@ pub struct SignInSession {
     pub id: String,
     /// Whether the current request uses this sign-in.
     pub current: bool,
-    /// The user agent that signed in, at most 200 characters. The client chooses this text, so do not trust it.
+    /// The user agent that signed in, at most 200 characters. The client chooses this text, so do
+    /// not trust it.
     pub agent: String,
     /// The IP address from which the sign-in was last used.
     pub address: IpAddr,
@@ -513,7 +532,8 @@ impl ClientSessionBody {
 }
 
 impl ClientSessionDetail {
-    /// Builds the answer for one session at the time `now`. Returns `None` if the session is unknown.
+    /// Builds the answer for one session at the time `now`. Returns `None` if the session is
+    /// unknown.
     pub fn at(detail: SessionDetail, now: Timestamp) -> Option<Self> {
         Some(Self {
             session: ClientSessionBody::at(*detail.session?, now),

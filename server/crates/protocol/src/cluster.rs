@@ -15,7 +15,8 @@ use crate::fact::gap::KeptHolds;
 use crate::fact::mirror_error::MirrorError;
 use crate::{RevisionId, SessionId, Timestamp, Zxid};
 
-/// One cluster, as the top bar shows it. The age of the mirror (`stale_ms`) comes with each heartbeat instead.
+/// One cluster, as the top bar shows it. The age of the mirror (`stale_ms`) comes with each
+/// heartbeat instead.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ClusterInfo {
@@ -44,17 +45,21 @@ pub struct ClusterInfo {
     pub fallback: Option<Fallback>,
     /// Set for an hour after the ensemble has gone back to an earlier state.
     pub rollback: Option<Rollback>,
-    /// Set if the shown moment is in a part of the recording whose short holds were removed. Locks, holders and sessions may then be missing.
+    /// Set if the shown moment is in a part of the recording whose short holds were removed. Locks,
+    /// holders and sessions may then be missing.
     pub thinned: Option<KeptHolds>,
-    /// Whether there are znodes that the console may not read. It cannot see locks and queues below them.
+    /// Whether there are znodes that the console may not read. It cannot see locks and queues below
+    /// them.
     pub has_private_znodes: bool,
-    /// Whether subtrees are excluded from the mirror. Their locks, queues and ephemeral znodes do not appear in any list or count.
+    /// Whether subtrees are excluded from the mirror. Their locks, queues and ephemeral znodes do
+    /// not appear in any list or count.
     pub has_left_out_subtrees: bool,
     /// Whether the console sends a password to another machine without TLS.
     pub has_unencrypted_password: bool,
     /// Whether the settings of this cluster disable actions.
     pub read_only: bool,
-    /// Set while this console stands by: the address of the console in its group that sends this cluster's alerts.
+    /// Set while this console stands by: the address of the console in its group that sends this
+    /// cluster's alerts.
     pub alert_sender: Option<String>,
     /// Set if the console shows a data directory instead of a running cluster.
     pub files: Option<FilesInfo>,
@@ -63,7 +68,8 @@ pub struct ClusterInfo {
     pub capabilities: Capabilities,
 }
 
-/// The features that the source of a cluster supports. Pages check these flags instead of the kind of source. They do not depend on the connection, the user's role or the shown moment.
+/// The features that the source of a cluster supports. Pages check these flags instead of the kind
+/// of source. They do not depend on the connection, the user's role or the shown moment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Capabilities {
@@ -112,13 +118,14 @@ impl Default for Capabilities {
     }
 }
 
-/// The mode for servers without a usable recursive watch: the mirror watches the directories of locks and queues, and scans the rest periodically.
+/// The mode for servers without a usable recursive watch: the mirror watches the directories of
+/// locks and queues, and scans the rest periodically.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Fallback {
     pub cause: FallbackCause,
-    /// When the last complete scan started, or when the zxid last showed that nothing has been written since. Later changes outside
-    /// known locks and queues may be missing.
+    /// When the last complete scan started, or when the zxid last showed that nothing has been
+    /// written since. Later changes outside known locks and queues may be missing.
     pub scanned_at: Timestamp,
 }
 
@@ -135,7 +142,8 @@ pub enum FallbackCause {
     Keeper,
 }
 
-/// The ensemble has lost transactions that the console had seen, usually because it was restored from a backup.
+/// The ensemble has lost transactions that the console had seen, usually because it was restored
+/// from a backup.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Rollback {
@@ -143,7 +151,8 @@ pub struct Rollback {
     pub at: Timestamp,
     /// The last transaction that the console had seen.
     pub from: Zxid,
-    /// The ensemble's last transaction after the rollback. It is greater than `from` if a new epoch has begun, or if the servers kept running.
+    /// The ensemble's last transaction after the rollback. It is greater than `from` if a new epoch
+    /// has begun, or if the servers kept running.
     pub to: Zxid,
 }
 
@@ -170,7 +179,8 @@ pub struct Environment {
     /// A label such as `production`.
     pub label: Option<String>,
     pub colour: Colour,
-    /// Whether the cluster is in production, where even administrators must give a reason for an action.
+    /// Whether the cluster is in production, where even administrators must give a reason for an
+    /// action.
     pub production: bool,
 }
 
@@ -207,7 +217,8 @@ pub enum ClusterStatus {
     Scanning,
     /// The mirror is up to date.
     Live,
-    /// The mirror may be out of date: the server does not answer, cannot reach its leader, or the console is catching up.
+    /// The mirror may be out of date: the server does not answer, cannot reach its leader, or the
+    /// console is catching up.
     Stale,
     /// Connected to a server that has lost its quorum and cannot write.
     ReadOnly,
@@ -218,7 +229,8 @@ pub enum ClusterStatus {
 }
 
 impl ClusterStatus {
-    /// Returns whether the mirror is certainly empty in this state. A `Failed` mirror may still have its last tree.
+    /// Returns whether the mirror is certainly empty in this state. A `Failed` mirror may still
+    /// have its last tree.
     pub fn is_without_tree(self) -> bool {
         matches!(self, Self::Connecting | Self::Scanning | Self::TooLarge)
     }

@@ -1,4 +1,5 @@
-//! Facts: what the console tells its users, as enums with typed fields. [`Statement`] sends one with its code and its sentence.
+//! Facts: what the console tells its users, as enums with typed fields. [`Statement`] sends one
+//! with its code and its sentence.
 
 use std::fmt::{Debug, Display};
 use std::hash::Hash;
@@ -42,7 +43,9 @@ pub trait Fact: Redact + Wording + Debug + Clone + Eq + Serialize {
 
 /// Implements [`Fact::erased`] and [`Fact::from_json`].
 ///
-/// Facts are large enums, and Serde's generic code for them would otherwise be compiled again for each format in each crate. This is a macro because default methods and inlined methods are also compiled in each calling crate.
+/// Facts are large enums, and Serde's generic code for them would otherwise be compiled again for
+/// each format in each crate. This is a macro because default methods and inlined methods are also
+/// compiled in each calling crate.
 macro_rules! serde_methods {
     () => {
         #[cfg(feature = "facts")]
@@ -65,7 +68,8 @@ pub trait Wording {
     fn sentence(&self) -> String;
 }
 
-/// Formats a count with its noun, such as `1 item` or `3 items`. The noun must form its plural with `s`.
+/// Formats a count with its noun, such as `1 item` or `3 items`. The noun must form its plural with
+/// `s`.
 pub(crate) fn counted(count: impl Into<u64>, noun: &str) -> String {
     match count.into() {
         1 => format!("1 {noun}"),
@@ -73,9 +77,11 @@ pub(crate) fn counted(count: impl Into<u64>, noun: &str) -> String {
     }
 }
 
-/// Declares a fact, or a part of one, and redacts each of its fields, so that a new field cannot be forgotten.
+/// Declares a fact, or a part of one, and redacts each of its fields, so that a new field cannot be
+/// forgotten.
 ///
-/// `#[code(Name)]` before an enum also declares an enum with one code for each variant, and implements [`Fact`].
+/// `#[code(Name)]` before an enum also declares an enum with one code for each variant, and
+/// implements [`Fact`].
 macro_rules! fact {
     (
         #[code($code:ident)]

@@ -1,6 +1,7 @@
 //! Problems of locks, queues, directories, applications and servers.
 //!
-//! Each finding is one struct with its evidence, in the module of its topic. Its `impl FindingType` has its rank and all its texts.
+//! Each finding is one struct with its evidence, in the module of its topic. Its `impl FindingType`
+//! has its rank and all its texts.
 
 use std::fmt;
 
@@ -42,9 +43,11 @@ pub use list::{FindingCode, FindingFact};
 pub use period::Period;
 pub use profile::{CheckTopic, Evidence, Figure, FindingRole, FixKind, Profile, Threshold};
 
-/// A problem that the console has detected. In JSON the fields of its statement are at the top level.
+/// A problem that the console has detected. In JSON the fields of its statement are at the top
+/// level.
 ///
-/// It does not implement [`Redact`], because it may be hidden as a whole. Redact a list, or call [`redacted`](Self::redacted).
+/// It does not implement [`Redact`], because it may be hidden as a whole. Redact a list, or call
+/// [`redacted`](Self::redacted).
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Finding {
     pub statement: Statement<FindingFact>,
@@ -52,7 +55,8 @@ pub struct Finding {
     pub about: FindingScope,
     /// The znodes that are the evidence, at most a few.
     pub members: Vec<ZnodePath>,
-    /// The team's note, taken from the first declaration that has a note for any of the finding's [paths](Self::paths).
+    /// The team's note, taken from the first declaration that has a note for any of the finding's
+    /// [paths](Self::paths).
     pub note: Option<Box<TeamNote>>,
 }
 
@@ -97,7 +101,8 @@ pub struct FindingCount {
     pub count: u32,
 }
 
-/// The human-readable documentation of a finding's code. Configuration keys in the texts are enclosed in backticks.
+/// The human-readable documentation of a finding's code. Configuration keys in the texts are
+/// enclosed in backticks.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Explanation {
@@ -132,7 +137,8 @@ impl Finding {
         self.code().profile()
     }
 
-    /// Returns the current facts in at most 25 words, without advice. Redact the finding before you call this or any other method that returns its text.
+    /// Returns the current facts in at most 25 words, without advice. Redact the finding before you
+    /// call this or any other method that returns its text.
     pub fn summary(&self) -> Summary {
         let summary = self
             .statement
@@ -141,7 +147,8 @@ impl Finding {
         summary.unwrap_or_else(|| self.statement.to_string().into())
     }
 
-    /// Returns the finding's sentence for a text without a running clock, such as an alert. The sentence gives the length of a hold at `now` instead of its start time.
+    /// Returns the finding's sentence for a text without a running clock, such as an alert. The
+    /// sentence gives the length of a hold at `now` instead of its start time.
     pub fn sentence_at(&self, now: Timestamp) -> String {
         match self.profile().role {
             FindingRole::Hold => self.summary().text(now),
@@ -149,7 +156,8 @@ impl Finding {
         }
     }
 
-    /// Returns what happened, in the past tense. If the finding has lost its fact, the text contains only the name of the problem.
+    /// Returns what happened, in the past tense. If the finding has lost its fact, the text
+    /// contains only the name of the problem.
     pub fn past_sentence(&self) -> String {
         let sentence = self.statement.fact().and_then(FindingFact::past_sentence);
         // A summary in the past tense has no running clock, so any time will do.
@@ -165,7 +173,8 @@ impl Finding {
         fact.summary(Tense::Past)
     }
 
-    /// Returns the name of the client, item or server that causes the problem. A client that only waits does not count as a blocker.
+    /// Returns the name of the client, item or server that causes the problem. A client that only
+    /// waits does not count as a blocker.
     pub fn blocker(&self) -> Option<String> {
         self.statement.fact()?.blocker()
     }
@@ -316,7 +325,8 @@ pub enum Severity {
 nothing_to_redact!(Severity);
 
 impl Severity {
-    /// Returns the word that people and alert labels use for the severity. The API uses `warn` instead of `warning`.
+    /// Returns the word that people and alert labels use for the severity. The API uses `warn`
+    /// instead of `warning`.
     pub fn word(self) -> &'static str {
         match self {
             Self::Info => "info",

@@ -30,13 +30,16 @@ pub enum Direction {
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct RecordedPeriod {
-    /// The start of the recording, including times that were lost in an upgrade. `None` before anything was recorded.
+    /// The start of the recording, including times that were lost in an upgrade. `None` before
+    /// anything was recorded.
     pub since: Option<Timestamp>,
-    /// The time from which the recording has every hold. It equals `since` unless older periods were thinned out or lost in an upgrade.
+    /// The time from which the recording has every hold. It equals `since` unless older periods
+    /// were thinned out or lost in an upgrade.
     pub full_since: Option<Timestamp>,
     /// The periods whose short holds were removed, the oldest first.
     pub thinned: Vec<ThinnedPeriod>,
-    /// How far back the recording is expected to reach. `None` in the console's first minutes, if history is turned off, and for a data directory.
+    /// How far back the recording is expected to reach. `None` in the console's first minutes, if
+    /// history is turned off, and for a data directory.
     pub forecast: Option<RecordingForecast>,
     /// The size of the recording on disk.
     pub bytes: u64,
@@ -46,7 +49,8 @@ pub struct RecordedPeriod {
     pub gaps: Vec<RecordingGap>,
 }
 
-/// A forecast of how much time the recording will cover. It uses the growth rate of the last 24 hours, or since the console started if that is shorter.
+/// A forecast of how much time the recording will cover. It uses the growth rate of the last 24
+/// hours, or since the console started if that is shorter.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct RecordingForecast {
@@ -54,13 +58,16 @@ pub struct RecordingForecast {
     pub bytes_per_day: u64,
     /// The configured limit.
     pub max_bytes: u64,
-    /// How long the recording keeps every hold. This can later shrink to a day, to make room for the contended holds of older periods.
+    /// How long the recording keeps every hold. This can later shrink to a day, to make room for
+    /// the contended holds of older periods.
     pub full_detail_ms: u64,
-    /// How long the recording keeps at least the long holds. `None` until enough has been thinned out for an estimate.
+    /// How long the recording keeps at least the long holds. `None` until enough has been thinned
+    /// out for an estimate.
     pub reach_ms: Option<u64>,
 }
 
-/// A period whose short holds were removed to save space. A lock without a recorded holder may still have been held.
+/// A period whose short holds were removed to save space. A lock without a recorded holder may
+/// still have been held.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ThinnedPeriod {
@@ -110,7 +117,9 @@ pub struct TimeBounds {
 }
 
 impl TimeBounds {
-    /// Returns the bounds of a change that the console noticed during a gap or at its end, or `None` if `at` is exact. `gaps` must be sorted and must not overlap. Adjacent gaps count as one.
+    /// Returns the bounds of a change that the console noticed during a gap or at its end, or
+    /// `None` if `at` is exact. `gaps` must be sorted and must not overlap. Adjacent gaps count as
+    /// one.
     pub fn of_change(at: Timestamp, gaps: &[RecordingGap]) -> Option<Self> {
         let mut runs = gaps.chunk_by(|earlier, later| earlier.until == Some(later.since));
         runs.find_map(|run| {
@@ -153,7 +162,8 @@ pub struct NearbyChanges {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct LockChange {
     pub at: Timestamp,
-    /// Set if the change happened during a gap in the recording. `at` is then when the console noticed it.
+    /// Set if the change happened during a gap in the recording. `at` is then when the console
+    /// noticed it.
     pub between: Option<TimeBounds>,
     pub lock: ZnodePath,
     pub note: Statement<EventNote>,
@@ -161,9 +171,11 @@ pub struct LockChange {
 
 /// The history of a queue, divided into at most 120 columns of time.
 ///
-/// Each list has one value for each column. A value is `null` if nothing was recorded, the queue did not exist, or its recipe does not reveal the value.
+/// Each list has one value for each column. A value is `null` if nothing was recorded, the queue
+/// did not exist, or its recipe does not reveal the value.
 ///
-/// Queues that have changed are sampled every second in the console's first five minutes, and then every ten seconds, at most 50 queues at a time. A shorter peak may be missing.
+/// Queues that have changed are sampled every second in the console's first five minutes, and then
+/// every ten seconds, at most 50 queues at a time. A shorter peak may be missing.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct QueueHistory {
@@ -190,7 +202,8 @@ pub struct QueueHistory {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct LockTimeline {
     pub path: ZnodePath,
-    /// Whether the contenders are the claims of a queue. The name of a claim contains the name of its item.
+    /// Whether the contenders are the claims of a queue. The name of a claim contains the name of
+    /// its item.
     #[serde(default)]
     pub is_queue: bool,
     /// The start of the range.
@@ -201,7 +214,8 @@ pub struct LockTimeline {
     pub contenders: Vec<RecordedContender>,
     /// The number of contenders beyond the limit. The shortest are left out.
     pub left_out: u32,
-    /// Set if the range has too many holds and waits to read individually. The figures then come from the stored contention totals, and `contenders` covers only the time after this moment.
+    /// Set if the range has too many holds and waits to read individually. The figures then come
+    /// from the stored contention totals, and `contenders` covers only the time after this moment.
     #[serde(default)]
     pub contenders_since: Option<Timestamp>,
     /// The gaps in the range.
@@ -228,7 +242,8 @@ pub struct RecordedContender {
     pub mode: LockMode,
     /// The session that owned the contender's znode.
     pub session: Option<SessionId>,
-    /// The client's name, from the data that its library writes, or else the name of its pod or host.
+    /// The client's name, from the data that its library writes, or else the name of its pod or
+    /// host.
     pub identity: Option<String>,
     /// The address of the client, if a server reported it.
     pub client: Option<String>,
@@ -241,21 +256,26 @@ pub struct RecordedContender {
     pub ended: Option<Timestamp>,
     /// Why the contender left, if that is known.
     pub end: Option<ContenderEnd>,
-    /// Whether the console saw the contender arrive and, if it got the lock, acquire it. If not, the times are when the console first noticed each step, except that a waiter's `joined` is the creation time of its znode.
+    /// Whether the console saw the contender arrive and, if it got the lock, acquire it. If not,
+    /// the times are when the console first noticed each step, except that a waiter's `joined` is
+    /// the creation time of its znode.
     pub observed: bool,
     /// Set if the lock was acquired during a gap in the recording, so that `acquired` is not exact.
     pub acquired_between: Option<TimeBounds>,
-    /// Set if the contender left during a gap in the recording, so that `ended` is not exact. A waiter may have held the lock during that gap.
+    /// Set if the contender left during a gap in the recording, so that `ended` is not exact. A
+    /// waiter may have held the lock during that gap.
     pub ended_between: Option<TimeBounds>,
 }
 
 impl RecordedContender {
-    /// Returns when the contender left, or the start of the gap during which it left. Returns `None` if it is still there.
+    /// Returns when the contender left, or the start of the gap during which it left. Returns
+    /// `None` if it is still there.
     pub fn present_until(&self) -> Option<Timestamp> {
         self.ended_between.map(|bounds| bounds.after).or(self.ended)
     }
 
-    /// Returns when the wait ended, or the start of the gap during which it ended. Returns `None` if the contender still waits.
+    /// Returns when the wait ended, or the start of the gap during which it ended. Returns `None`
+    /// if the contender still waits.
     pub fn waited_until(&self) -> Option<Timestamp> {
         let acquired = self.acquired_between.map(|bounds| bounds.after);
         acquired.or(self.acquired).or(self.present_until())
@@ -270,7 +290,8 @@ impl RecordedContender {
         }
     }
 
-    /// Returns whether the hold from `acquired` to [`Self::present_until`] is exact or only a bound.
+    /// Returns whether the hold from `acquired` to [`Self::present_until`] is exact or only a
+    /// bound.
     pub fn hold_bound(&self) -> Bound {
         match self.observed && self.acquired_between.or(self.ended_between).is_none() {
             true => Bound::Exact,
@@ -283,11 +304,13 @@ impl RecordedContender {
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct LockThroughput {
-    /// The start of the first column. It is a multiple of `column_ms`, so it may be before the range.
+    /// The start of the first column. It is a multiple of `column_ms`, so it may be before the
+    /// range.
     pub from: Timestamp,
     /// The width of a column, in whole seconds.
     pub column_ms: u64,
-    /// The acquisitions in each column, counted like the `rate` of a lock. In a gap or a thinned period, 0 means unknown.
+    /// The acquisitions in each column, counted like the `rate` of a lock. In a gap or a thinned
+    /// period, 0 means unknown.
     pub acquisitions: Vec<u64>,
     /// The number of contenders that gave up in each column.
     pub failed_attempts: Vec<u64>,
@@ -296,33 +319,39 @@ pub struct LockThroughput {
     pub unrecorded_failures: Vec<u64>,
 }
 
-/// How long a lock was held and waited for. Every hold and wait that overlaps the range counts. If it continues past the range, or the console missed its start or end, only its known duration counts.
+/// How long a lock was held and waited for. Every hold and wait that overlaps the range counts. If
+/// it continues past the range, or the console missed its start or end, only its known duration
+/// counts.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct LockDurations {
     /// The acquisitions that were recorded.
     pub acquisitions: u64,
-    /// The number of contenders that came and went before the console could read them, from the counters of the lock's directory. Each
-    /// either held the lock briefly or gave up; for a semaphore, these are leases. Gaps are not included. `None` if the number is
-    /// unknown: the lock is a single znode.
+    /// The number of contenders that came and went before the console could read them, from the
+    /// counters of the lock's directory. Each either held the lock briefly or gave up; for a
+    /// semaphore, these are leases. Gaps are not included. `None` if the number is unknown: the
+    /// lock is a single znode.
     pub missed: Option<u64>,
     /// The hold times, from acquisition to the end of the hold.
     pub held: Option<Percentiles>,
-    /// From arrival to acquisition, or until the client gave up. `None` for a lock of one znode, whose waiters cannot be seen.
+    /// From arrival to acquisition, or until the client gave up. `None` for a lock of one znode,
+    /// whose waiters cannot be seen.
     pub waited: Option<Percentiles>,
     /// The handover times: from the end of one hold to the next acquisition, while others waited.
     pub hand_over: Option<Percentiles>,
-    /// The number of holds by duration, in eight buckets for each power of ten. Bucket `i` begins at 10^(i/8) ms. Durations of
-    /// 0 ms are in the first. The list ends with the last bucket that is not empty.
+    /// The number of holds by duration, in eight buckets for each power of ten. Bucket `i` begins
+    /// at 10^(i/8) ms. Durations of 0 ms are in the first. The list ends with the last bucket that
+    /// is not empty.
     pub held_histogram: Vec<u32>,
     /// The number of waits, in the same buckets.
     pub waited_histogram: Vec<u32>,
 }
 
-/// How often the locks of a family were acquired, and how long they were held and awaited. It is kept for 14 days, and includes the
-/// holds that were thinned out.
+/// How often the locks of a family were acquired, and how long they were held and awaited. It is
+/// kept for 14 days, and includes the holds that were thinned out.
 ///
-/// A hold or wait counts when it ends, if the console saw its start. Percentiles are within 4 % of the true value, and maxima are exact.
+/// A hold or wait counts when it ends, if the console saw its start. Percentiles are within 4 % of
+/// the true value, and maxima are exact.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct FamilyStatistics {
@@ -332,9 +361,11 @@ pub struct FamilyStatistics {
     pub from: Timestamp,
     /// The end of the range, which is never in the future.
     pub to: Timestamp,
-    /// How much of the range the console has recorded. If this is 0, all values are unknown, for example because the policy may hide members.
+    /// How much of the range the console has recorded. If this is 0, all values are unknown, for
+    /// example because the policy may hide members.
     pub recorded_ms: u64,
-    /// The number of acquisitions. It is counted like the `rate` of a lock, so it includes holds that were too short to record.
+    /// The number of acquisitions. It is counted like the `rate` of a lock, so it includes holds
+    /// that were too short to record.
     pub acquisitions: u64,
     /// The hold times, from acquisition to the end of the hold.
     pub held: Option<Percentiles>,
@@ -343,11 +374,13 @@ pub struct FamilyStatistics {
     /// The number of holds by duration, in the buckets of [`LockDurations`].
     pub held_histogram: Vec<u32>,
     pub waited_histogram: Vec<u32>,
-    /// Whether holds may be missing, because too many locks were in use at once to store each of them.
+    /// Whether holds may be missing, because too many locks were in use at once to store each of
+    /// them.
     pub is_partial: bool,
 }
 
-/// The position of a duration on the logarithmic scale of the histograms of [`LockDurations`]. Its whole part is the bucket.
+/// The position of a duration on the logarithmic scale of the histograms of [`LockDurations`]. Its
+/// whole part is the bucket.
 pub fn histogram_position(millis: u64) -> f64 {
     const BUCKETS_PER_DECADE: f64 = 8.0;
 
@@ -366,7 +399,8 @@ pub struct Percentiles {
     pub p99_ms: u64,
     /// The longest duration.
     pub max_ms: u64,
-    /// Percentiles at or above this duration are only lower bounds, because the hold or wait still lasts or was only partly observed.
+    /// Percentiles at or above this duration are only lower bounds, because the hold or wait still
+    /// lasts or was only partly observed.
     pub lower_bounds_from_ms: Option<u64>,
 }
 
@@ -389,7 +423,9 @@ pub enum ContentionBy {
 
 /// How long clients were blocked and how often they acquired locks, over time.
 ///
-/// Columns are between a second and an hour wide. Each column has room for a limited number of locks and clients, and keeps those with the longest waits. The rest count only towards their family and the totals.
+/// Columns are between a second and an hour wide. Each column has room for a limited number of
+/// locks and clients, and keeps those with the longest waits. The rest count only towards their
+/// family and the totals.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ContentionMap {
@@ -399,28 +435,35 @@ pub struct ContentionMap {
     pub to: Timestamp,
     /// The width of a column.
     pub column_ms: u64,
-    /// How much of each column the console has recorded. Divide by this value for a mean or a rate. If it is 0, the column is unknown.
+    /// How much of each column the console has recorded. Divide by this value for a mean or a rate.
+    /// If it is 0, the column is unknown.
     pub recorded_ms: Vec<u64>,
     /// The sum of all waits in each column, in milliseconds, also of rows that are left out.
     pub total: Vec<u64>,
     /// The part of `total` that is in none of the `rows`.
     #[serde(default)]
     pub others: Vec<u64>,
-    /// The acquisitions in each column, counted like the `rate` of a lock. Empty if they are unknown, for example because the policy may
-    /// hide locks from the caller.
+    /// The acquisitions in each column, counted like the `rate` of a lock. Empty if they are
+    /// unknown, for example because the policy may hide locks from the caller.
     pub acquisitions: Vec<u64>,
-    /// The number of items in all queues at the end of each column. `null` if it is unknown, or if the caller may not see all znodes.
+    /// The number of items in all queues at the end of each column. `null` if it is unknown, or if
+    /// the caller may not see all znodes.
     pub items: Vec<Option<u64>>,
-    /// The rows with the most blocked time, the highest first. The limit applies separately to the locks that have a `family`.
+    /// The rows with the most blocked time, the highest first. The limit applies separately to the
+    /// locks that have a `family`.
     pub rows: Vec<ContentionRow>,
-    /// The sums of locks whose names differ only in numbers or ids, in the same order. The name is a pattern, such as `/locks/order-*`.
+    /// The sums of locks whose names differ only in numbers or ids, in the same order. The name is
+    /// a pattern, such as `/locks/order-*`.
     pub families: Vec<ContentionRow>,
-    /// The locks that may be elections, sorted like `rows`. Their waiters may be standbys, so they are not counted in any other row or total.
+    /// The locks that may be elections, sorted like `rows`. Their waiters may be standbys, so they
+    /// are not counted in any other row or total.
     #[serde(default)]
     pub possible_elections: Vec<ContentionRow>,
     /// The number of rows and families with waits that are beyond the limit.
     pub left_out: u32,
-    /// The number of locks with a `family` that have waits but are beyond the limit. They are not counted in `left_out`. The value is at least 1 if a column has waits of family members that it does not name.
+    /// The number of locks with a `family` that have waits but are beyond the limit. They are not
+    /// counted in `left_out`. The value is at least 1 if a column has waits of family members that
+    /// it does not name.
     pub members_left_out: u32,
     /// The gaps in the range.
     pub gaps: Vec<RecordingGap>,
@@ -453,7 +496,8 @@ impl ContentionMap {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ContentionRow {
-    /// The path of the lock, the pattern of the family, the name or host of the client, or the id of the session.
+    /// The path of the lock, the pattern of the family, the name or host of the client, or the id
+    /// of the session.
     pub name: String,
     /// For a lock: the pattern of its family, if that is large enough to be shown in its place.
     pub family: Option<ZnodePath>,
@@ -461,7 +505,8 @@ pub struct ContentionRow {
     pub blocked_ms: u64,
     /// The sum of all waits in each column.
     pub columns: Vec<u64>,
-    /// The acquisitions in each column, or an empty list if they are unknown. They are not counted for sessions, nor for the individual locks of a very large family.
+    /// The acquisitions in each column, or an empty list if they are unknown. They are not counted
+    /// for sessions, nor for the individual locks of a very large family.
     pub acquisitions: Vec<u64>,
 }
 
@@ -478,13 +523,15 @@ pub struct Incident {
     pub since: Timestamp,
     /// When the incident ended. `None` if it is open.
     pub until: Option<Timestamp>,
-    /// Set if the end came while the console had no live data. The end then lies between this time and `until`.
+    /// Set if the end came while the console had no live data. The end then lies between this time
+    /// and `until`.
     pub ended_after: Option<Timestamp>,
     /// The affected sessions, at most 100.
     pub sessions: Vec<SessionId>,
     /// Related actions of operators, the oldest first.
     pub actions: Vec<Event>,
-    /// Whether actions may be missing, because the audit log has too many of them or cannot be read.
+    /// Whether actions may be missing, because the audit log has too many of them or cannot be
+    /// read.
     pub actions_incomplete: bool,
     /// The time until which the incident's alerts are muted.
     pub muted_until: Option<Timestamp>,

@@ -1,4 +1,5 @@
-//! The WebSocket stream: the views that a browser subscribes to, and the frames that keep them current.
+//! The WebSocket stream: the views that a browser subscribes to, and the frames that keep them
+//! current.
 
 pub mod codec;
 pub mod delta;

@@ -1,4 +1,5 @@
-//! What the mirrored tree contains: znodes and their sessions, and the locks and queues that they form.
+//! What the mirrored tree contains: znodes and their sessions, and the locks and queues that they
+//! form.
 
 pub mod compare;
 pub mod family;

@@ -1,7 +1,8 @@
-//! The longer texts that the server, the command line and the frontend share, such as the summary of an ensemble. Most facts have their sentence beside their declaration instead.
+//! The longer texts that the server, the command line and the frontend share, such as the summary
+//! of an ensemble. Most facts have their sentence beside their declaration instead.
 //!
-//! A fact is redacted for its reader first. A hidden path or a masked name then becomes a placeholder, and the rest of the
-//! sentence stays the same.
+//! A fact is redacted for its reader first. A hidden path or a masked name then becomes a
+//! placeholder, and the rest of the sentence stays the same.
 
 mod advice;
 mod audit;

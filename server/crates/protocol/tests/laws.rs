@@ -1,4 +1,5 @@
-//! Property tests of the protocol: applying a delta gives the new content, frames survive a round trip through both codecs, and no input makes a decoder panic.
+//! Property tests of the protocol: applying a delta gives the new content, frames survive a round
+//! trip through both codecs, and no input makes a decoder panic.
 
 use proptest::collection::vec;
 use proptest::option;
@@ -343,7 +344,8 @@ fn content() -> impl Strategy<Value = Content> {
     ]
 }
 
-/// Generates a window of consecutive events. All windows are cut from the same long journal, as they are on a server.
+/// Generates a window of consecutive events. All windows are cut from the same long journal, as
+/// they are on a server.
 fn journal() -> impl Strategy<Value = Journal> {
     (0..30_u64, 1..12_u32).prop_map(|(newest, limit)| {
         let first = (newest + 1).saturating_sub(u64::from(limit)).max(1);

@@ -1,4 +1,5 @@
-//! Sums up all changes for an overview: when they happened, what was deleted, what grew, and who wrote most.
+//! Sums up all changes for an overview: when they happened, what was deleted, what grew, and who
+//! wrote most.
 
 use std::cmp::Reverse;
 use std::collections::{HashMap, HashSet};
@@ -15,24 +16,29 @@ use crate::{
 
 const BARS: u64 = 96;
 const MAX_ROWS: usize = 50;
-/// The list of writing sessions is pruned when it has more than this many entries, at most once in this many steps.
+/// The list of writing sessions is pruned when it has more than this many entries, at most once in
+/// this many steps.
 const WRITER_BATCH: usize = 10_000;
-/// A top-level directory is replaced by its children in the list, if this many of them account for nine tenths of its growth.
+/// A top-level directory is replaced by its children in the list, if this many of them account for
+/// nine tenths of its growth.
 const MAIN_CHILDREN: usize = 5;
 
-/// The growth of the directories at the top two levels. The entry of a top-level directory covers its whole subtree, while that of a second-level directory covers only its descendants.
+/// The growth of the directories at the top two levels. The entry of a top-level directory covers
+/// its whole subtree, while that of a second-level directory covers only its descendants.
 type Directories = HashMap<String, DirectoryGrowth, RandomState>;
 
 #[derive(Default)]
 struct DirectoryGrowth {
     znodes: i64,
     bytes: i64,
-    /// The change in the number of znodes in each bar of the chart, for the bars in which znodes were created or deleted.
+    /// The change in the number of znodes in each bar of the chart, for the bars in which znodes
+    /// were created or deleted.
     znodes_by_bar: Vec<(usize, i64)>,
 }
 
 impl DataDirectory {
-    /// Summarizes the `visible` changes up to `until` in one pass. The names of the sessions are not filled in.
+    /// Summarizes the `visible` changes up to `until` in one pass. The names of the sessions are
+    /// not filled in.
     pub fn activity(
         &self,
         until: Position,
@@ -79,7 +85,8 @@ impl DataDirectory {
                         .add(&change, bar),
                 }
             }
-            // A directory without net growth is dropped, so that short-lived directories do not fill the memory.
+            // A directory without net growth is dropped, so that short-lived directories do not
+            // fill the memory.
             if change.kind == Effect::Created
                 && directories
                     .get(change.path.as_str())
@@ -124,7 +131,8 @@ impl DataDirectory {
         }
     }
 
-    /// Adds the changes to the listed second-level directories themselves, as opposed to their descendants. Doing that in the first pass would need an entry for each item of a queue.
+    /// Adds the changes to the listed second-level directories themselves, as opposed to their
+    /// descendants. Doing that in the first pass would need an entry for each item of a queue.
     fn add_own_changes(
         &self,
         grown: &mut [(ZnodePath, DirectoryGrowth)],
@@ -147,7 +155,8 @@ impl DataDirectory {
         }
     }
 
-    /// Drops the sessions that began in a range, unless they are among the busiest. The changes are read backwards, so the sums of those sessions are already complete.
+    /// Drops the sessions that began in a range, unless they are among the busiest. The changes are
+    /// read backwards, so the sums of those sessions are already complete.
     fn drop_small_writers(
         &self,
         writers: &mut HashMap<SessionId, Sum, RandomState>,
@@ -165,7 +174,8 @@ impl DataDirectory {
         writers.extend(complete.into_iter().take(MAX_ROWS));
     }
 
-    /// Converts deletions to the form that the API sends, without the clients' names. To find when each subtree was largest, it reads the `visible` changes of the preceding hour.
+    /// Converts deletions to the form that the API sends, without the clients' names. To find when
+    /// each subtree was largest, it reads the `visible` changes of the preceding hour.
     pub fn describe(
         &self,
         deletions: Vec<SubtreeDeletion>,
@@ -208,7 +218,8 @@ impl DirectoryGrowth {
         self.znodes == 0 && self.bytes == 0
     }
 
-    /// Returns roughly how much this growth adds to a snapshot, in which each znode takes 76 bytes besides its path and data.
+    /// Returns roughly how much this growth adds to a snapshot, in which each znode takes 76 bytes
+    /// besides its path and data.
     fn weight(&self) -> i64 {
         self.bytes + 100 * self.znodes
     }
@@ -246,7 +257,8 @@ fn directories_of(path: &str) -> impl Iterator<Item = &str> {
     std::iter::once(prefix(path, 1)).chain(second)
 }
 
-/// Keeps only the largest deletions, and returns how many others were dropped. Deletions of a single empty directory are dropped without being counted.
+/// Keeps only the largest deletions, and returns how many others were dropped. Deletions of a
+/// single empty directory are dropped without being counted.
 fn keep_largest(deletions: &mut Vec<SubtreeDeletion>) -> usize {
     deletions.retain(|deletion| deletion.znodes > 1);
     deletions.sort_by_key(|deletion| Reverse((deletion.znodes, deletion.last)));

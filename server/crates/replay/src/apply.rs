@@ -14,7 +14,8 @@ use crate::{
     StoredStat, Transaction, pipe,
 };
 
-/// How consistent a transaction is with the replayed tree. The variants are ordered from best to worst.
+/// How consistent a transaction is with the replayed tree. The variants are ordered from best to
+/// worst.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Fit {
     Consistent,
@@ -28,7 +29,8 @@ pub(crate) enum Fit {
 pub(crate) struct Applier {
     pub(crate) tree: Tree,
     pub(crate) index: Index,
-    /// The ids of the known ACLs, keyed by their encoded bytes in the log, so that they need not be decoded again.
+    /// The ids of the known ACLs, keyed by their encoded bytes in the log, so that they need not be
+    /// decoded again.
     acls: HashMap<Box<[u8]>, AclId, RandomState>,
 }
 
@@ -36,7 +38,8 @@ pub(crate) struct Applier {
 pub(crate) struct SnapshotTree {
     pub(crate) snapshot: Snapshot,
     pub(crate) tree: Tree,
-    /// The estimated time of the snapshot, which stores no time itself: the latest `mtime` among the znodes written up to its zxid, or 0.
+    /// The estimated time of the snapshot, which stores no time itself: the latest `mtime` among
+    /// the znodes written up to its zxid, or 0.
     pub(crate) time: Timestamp,
     /// For each ACL id in `tree`, the id of that ACL in the snapshot file.
     acl_keys: Vec<i64>,
@@ -97,7 +100,8 @@ impl Applier {
         self.tree.publish(&[Some(open)], &mut self.index);
     }
 
-    /// Reads a snapshot into a new tree. `progress` is called with the size of each znode in the file.
+    /// Reads a snapshot into a new tree. `progress` is called with the size of each znode in the
+    /// file.
     pub(crate) fn read_snapshot(
         &mut self,
         file: &SnapshotFile,
@@ -266,7 +270,9 @@ impl Applier {
         Fit::Consistent
     }
 
-    /// Deletes the ephemeral znodes of a session that has ended. Both the tree and the log record are consulted, because the record does not always list the znodes, and a fuzzy snapshot can lack some that it lists.
+    /// Deletes the ephemeral znodes of a session that has ended. Both the tree and the log record
+    /// are consulted, because the record does not always list the znodes, and a fuzzy snapshot can
+    /// lack some that it lists.
     fn end_session(&mut self, transaction: &Transaction<'_>, cause: DeleteCause) {
         let mut paths: Vec<_> = self.tree.ephemerals(transaction.session).cloned().collect();
         if let Operation::CloseSession { ephemerals } = transaction.operation {

@@ -10,15 +10,18 @@ use crate::{Data, Position};
 pub struct Change {
     pub position: Position,
     pub zxid: Zxid,
-    /// The latest time that was logged up to this change. It never goes back, even if the leader's clock did.
+    /// The latest time that was logged up to this change. It never goes back, even if the leader's
+    /// clock did.
     pub time: Timestamp,
     pub session: SessionId,
     pub path: ZnodePath,
     pub kind: Effect,
     pub ephemeral_owner: Option<SessionId>,
-    /// Whether the znode has had children at any time since its creation. This is also `true` if that is unknown.
+    /// Whether the znode has had children at any time since its creation. This is also `true` if
+    /// that is unknown.
     pub had_children: bool,
-    /// The data that was overwritten or deleted. It is `None` if there was none, or if the tree was not reliable at that point.
+    /// The data that was overwritten or deleted. It is `None` if there was none, or if the tree was
+    /// not reliable at that point.
     pub before: Option<Data>,
     /// The written data.
     pub after: Option<Data>,
@@ -49,7 +52,8 @@ pub enum DeleteCause {
 }
 
 impl Change {
-    /// Returns by how many bytes the change grew the znode's data, or 0 if the earlier data is unknown.
+    /// Returns by how many bytes the change grew the znode's data, or 0 if the earlier data is
+    /// unknown.
     pub(crate) fn bytes_grown(&self) -> i64 {
         let [before, after] =
             [self.before, self.after].map(|data| data.map_or(0, |data| i64::from(data.length)));

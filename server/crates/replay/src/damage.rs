@@ -11,7 +11,8 @@ use zooscope_protocol::fact::Wording;
 #[error("{}", self.report().sentence())]
 pub struct Damage {
     pub file: PathBuf,
-    /// The byte offset of the damaged log record or snapshot field. For a compressed snapshot, this is an offset into the uncompressed data.
+    /// The byte offset of the damaged log record or snapshot field. For a compressed snapshot, this
+    /// is an offset into the uncompressed data.
     pub offset: u64,
     pub kind: DamageKind,
 }
@@ -19,7 +20,8 @@ pub struct Damage {
 /// The way in which a file is damaged.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum DamageKind {
-    /// The file ends inside a record, or before the checksum that seals a snapshot. That can happen if it was copied from a running server.
+    /// The file ends inside a record, or before the checksum that seals a snapshot. That can happen
+    /// if it was copied from a running server.
     Cut,
     Checksum,
     /// The bytes are not in ZooKeeper's format, or contradict another member's log.

@@ -1,7 +1,8 @@
 //! The result of a replay: a timeline of steps, their changes, and the tree after each.
 //!
-//! A *step* is a transaction, a snapshot or a hole in the logs, and its *position* is its number in the timeline. A *version* is a znode
-//! as one step has left it. Changes and versions are stored in two tables, where each is a numbered *row*.
+//! A *step* is a transaction, a snapshot or a hole in the logs, and its *position* is its number in
+//! the timeline. A *version* is a znode as one step has left it. Changes and versions are stored in
+//! two tables, where each is a numbered *row*.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::{io, iter};
@@ -15,9 +16,11 @@ use crate::steps::{StepReader, Steps, is_reliable};
 use crate::table::Cursor;
 use crate::{Change, Data, Position, Step, StepKind, Version, Znode};
 
-/// Everything that a data directory records. The content is copied into temporary files, so later changes to the directory don't affect it.
+/// Everything that a data directory records. The content is copied into temporary files, so later
+/// changes to the directory don't affect it.
 ///
-/// A position beyond the end is treated as the last position. Reads block. A failed read returns an empty result instead of an error, so call [`Self::check`] afterwards.
+/// A position beyond the end is treated as the last position. Reads block. A failed read returns an
+/// empty result instead of an error, so call [`Self::check`] afterwards.
 #[derive(Debug)]
 pub struct DataDirectory {
     pub(crate) index: Index,
@@ -36,7 +39,8 @@ pub struct DataDirectory {
 )]
 pub struct IndexError(pub io::ErrorKind);
 
-/// The tree and the sessions at one position. It is only as reliable as the certainty of that position.
+/// The tree and the sessions at one position. It is only as reliable as the certainty of that
+/// position.
 #[derive(Debug, Clone, Copy)]
 pub struct State<'a> {
     directory: &'a DataDirectory,
@@ -75,7 +79,9 @@ impl DataDirectory {
         Position(self.steps.len() - 1)
     }
 
-    /// Returns the last position whose tree is safe to show. If the files end in a gap, the final tree may never have existed, so this is the last position with a reliable tree. Otherwise, or if there is no reliable tree, it is [`Self::last`].
+    /// Returns the last position whose tree is safe to show. If the files end in a gap, the final
+    /// tree may never have existed, so this is the last position with a reliable tree. Otherwise,
+    /// or if there is no reliable tree, it is [`Self::last`].
     pub fn last_good(&self) -> Position {
         let last = self.last();
         if self.certainty(last) != Certainty::Gap {
@@ -88,12 +94,15 @@ impl DataDirectory {
             .unwrap_or(last)
     }
 
-    /// Returns the first position at which the tree is known, or the last position if it never is. Logs can begin before the oldest snapshot; the changes of that part are known, but its tree is empty.
+    /// Returns the first position at which the tree is known, or the last position if it never is.
+    /// Logs can begin before the oldest snapshot; the changes of that part are known, but its tree
+    /// is empty.
     pub fn first_with_tree(&self) -> Position {
         self.first_with_tree
     }
 
-    /// Returns whether the load options caused trees before [`Self::first_with_tree`] to be skipped.
+    /// Returns whether the load options caused trees before [`Self::first_with_tree`] to be
+    /// skipped.
     pub fn skips_start(&self) -> bool {
         self.skips_start
     }
@@ -114,7 +123,8 @@ impl DataDirectory {
         self.steps.get(position.min(self.last()).0)
     }
 
-    /// Returns the position `count` steps before `until`. It goes back less far if those steps have many changes, because one multi can have thousands.
+    /// Returns the position `count` steps before `until`. It goes back less far if those steps have
+    /// many changes, because one multi can have thousands.
     pub fn go_back(&self, until: Position, count: usize) -> Position {
         const CHANGES_PER_STEP: usize = 3;
 
@@ -167,7 +177,9 @@ impl DataDirectory {
         }
     }
 
-    /// Returns the znodes that may differ between the trees at two positions. Returns `None` if more than `limit` versions lie between the positions, or if a snapshot replaced the tree in between.
+    /// Returns the znodes that may differ between the trees at two positions. Returns `None` if
+    /// more than `limit` versions lie between the positions, or if a snapshot replaced the tree in
+    /// between.
     pub fn changed_paths(
         &self,
         one: Position,
@@ -184,7 +196,8 @@ impl DataDirectory {
             .collect()
     }
 
-    /// Returns the earlier versions of a znode, one for each write of its data, the newest first. The list goes back to the znode's creation, or to a point where the tree is unreliable.
+    /// Returns the earlier versions of a znode, one for each write of its data, the newest first.
+    /// The list goes back to the znode's creation, or to a point where the tree is unreliable.
     pub fn earlier_versions(
         &self,
         path: &ZnodePath,
@@ -196,7 +209,8 @@ impl DataDirectory {
             let is_older =
                 older.stored.czxid == newer.stored.czxid && older.stored.mzxid < newer.stored.mzxid;
 
-            // Even in a fuzzy snapshot, each znode's version really existed at some time, although the tree as a whole may not have.
+            // Even in a fuzzy snapshot, each znode's version really existed at some time, although
+            // the tree as a whole may not have.
             let since = self
                 .at_zxid(older.stored.mzxid)
                 .max(self.index.replacement(overwritten))?;
@@ -208,7 +222,8 @@ impl DataDirectory {
         iter::successors(self.state_at(position).version(path), previous).skip(1)
     }
 
-    /// Checks that all reads so far have succeeded. Call this after reading, before the results are used.
+    /// Checks that all reads so far have succeeded. Call this after reading, before the results are
+    /// used.
     ///
     /// # Errors
     /// If any read of the temporary files has failed.
@@ -319,7 +334,8 @@ impl Playback<'_> {
         self.step
     }
 
-    /// Returns the next change of the current step. Where the tree is unreliable, the changed znode may be missing from it.
+    /// Returns the next change of the current step. Where the tree is unreliable, the changed znode
+    /// may be missing from it.
     pub fn next_change(&mut self) -> Option<Change> {
         if self.changes.position(self.change_row)? != self.position {
             return None;
@@ -330,7 +346,8 @@ impl Playback<'_> {
         self.directory.change(self.position, &self.step, &row)
     }
 
-    /// Returns the next znode that the current step has changed, including parents whose stat changed. The version is `None` for a deleted znode.
+    /// Returns the next znode that the current step has changed, including parents whose stat
+    /// changed. The version is `None` for a deleted znode.
     pub fn next_version(&mut self) -> Option<(ZnodePath, Option<Version>)> {
         if self.versions.position(self.version_row)? != self.position {
             return None;

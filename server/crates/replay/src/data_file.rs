@@ -9,7 +9,8 @@ use zooscope_protocol::Zxid;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DataFile {
     pub path: PathBuf,
-    /// The zxid in the file's name. It is 0 for a snapshot with a different kind of name, such as a download from the AdminServer.
+    /// The zxid in the file's name. It is 0 for a snapshot with a different kind of name, such as a
+    /// download from the AdminServer.
     pub zxid: Zxid,
     /// A number that identifies the server to which the file belongs.
     pub member: usize,
@@ -18,7 +19,8 @@ pub struct DataFile {
 }
 
 impl DataFile {
-    /// Returns the disk space that the file really uses, or 0 if it is gone. This can be far below its length, because ZooKeeper extends a log by 64 MiB at a time, as a sparse file.
+    /// Returns the disk space that the file really uses, or 0 if it is gone. This can be far below
+    /// its length, because ZooKeeper extends a log by 64 MiB at a time, as a sparse file.
     pub fn disk_bytes(&self) -> u64 {
         std::fs::metadata(&self.path).map_or(0, |file| disk_bytes(&file).min(self.bytes))
     }

@@ -1,4 +1,5 @@
-//! The results of a replay in temporary files: the changes, each version of each znode with its data, and the sessions.
+//! The results of a replay in temporary files: the changes, each version of each znode with its
+//! data, and the sessions.
 
 use std::collections::{BTreeMap, HashMap};
 use std::io;
@@ -18,13 +19,15 @@ const NO_ROW: usize = usize::MAX;
 /// The next baseline is written after this many rows, plus twice the size of the last baseline.
 const MIN_ROWS_PER_BASELINE: usize = 500;
 
-/// A number that identifies a znode while it exists. After the znode is deleted, its number is reused.
+/// A number that identifies a znode while it exists. After the znode is deleted, its number is
+/// reused.
 pub(crate) type Slot = u32;
 
 /// How much a replay keeps.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Detail {
-    /// Only the changes are kept. That is enough for totals and deletions, and takes a fraction of the disk space. All trees and all data appear empty.
+    /// Only the changes are kept. That is enough for totals and deletions, and takes a fraction of
+    /// the disk space. All trees and all data appear empty.
     Changes,
     Trees,
 }
@@ -50,7 +53,8 @@ type SessionRow = (i64, Option<i32>);
 #[derive(Debug)]
 pub(crate) struct Index {
     detail: Detail,
-    /// Whether changes and versions are currently discarded. Data is still stored, because a later tree may contain it.
+    /// Whether changes and versions are currently discarded. Data is still stored, because a later
+    /// tree may contain it.
     pub(crate) is_paused: bool,
     pub(crate) changes: Table,
     pub(crate) versions: Table,
@@ -69,7 +73,8 @@ pub(crate) struct Index {
     now: Position,
 }
 
-/// A checkpoint: the tree and the open sessions that result from the rows of `versions` and `sessions` up to some point.
+/// A checkpoint: the tree and the open sessions that result from the rows of `versions` and
+/// `sessions` up to some point.
 #[derive(Debug, Default, Serialize, Deserialize)]
 struct Baseline {
     sessions: OpenSessions,

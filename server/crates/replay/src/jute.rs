@@ -1,11 +1,13 @@
 //! Decodes Jute, ZooKeeper's serialization, from a slice. Numbers are big-endian.
 
-/// The longest record or field. ZooKeeper's own limit, `jute.maxbuffer`, is 1 MiB unless it was raised.
+/// The longest record or field. ZooKeeper's own limit, `jute.maxbuffer`, is 1 MiB unless it was
+/// raised.
 pub(crate) const MAX_LENGTH: usize = 256 * 1024 * 1024;
 
 pub(crate) const NULL_LENGTH: i32 = -1;
 
-/// A decoder that holds the remaining bytes. Each method returns `None` if those bytes don't begin with a valid value of its type.
+/// A decoder that holds the remaining bytes. Each method returns `None` if those bytes don't begin
+/// with a valid value of its type.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Jute<'a>(pub(crate) &'a [u8]);
 

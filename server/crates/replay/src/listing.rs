@@ -16,7 +16,8 @@ pub(crate) const VERSION_FOLDER: &str = "version-2";
 const MAX_DEPTH: usize = 3;
 const MAX_CONFIG_BYTES: u64 = 1024 * 1024;
 
-/// The files of one server, or of several members of one ensemble, as they were listed at one time. Cheap to clone.
+/// The files of one server, or of several members of one ensemble, as they were listed at one time.
+/// Cheap to clone.
 #[derive(Debug, Clone)]
 pub struct DirectoryListing {
     folders: Arc<[PathBuf]>,
@@ -28,9 +29,11 @@ pub struct DirectoryListing {
 /// The folders that the search has visited, including those without any data files.
 #[derive(Debug, Default)]
 pub(crate) struct Layout {
-    /// The folders whose contents were listed. The folder of a file that the user named individually is not included.
+    /// The folders whose contents were listed. The folder of a file that the user named
+    /// individually is not included.
     pub(crate) listed: BTreeSet<PathBuf>,
-    /// Maps a folder of snapshots to its folder of logs. A pair is known from `zoo.cfg`, or because the user named two folders and one of them is empty.
+    /// Maps a folder of snapshots to its folder of logs. A pair is known from `zoo.cfg`, or because
+    /// the user named two folders and one of them is empty.
     pub(crate) configured: BTreeMap<PathBuf, PathBuf>,
 }
 
@@ -56,12 +59,15 @@ pub enum FindError {
 }
 
 impl DirectoryListing {
-    /// Finds the snapshots and logs at the given paths. Each path is a `dataDir` or `dataLogDir`, its `version-2`, a folder up to two levels above them, a `zoo.cfg`, or a single file.
+    /// Finds the snapshots and logs at the given paths. Each path is a `dataDir` or `dataLogDir`,
+    /// its `version-2`, a folder up to two levels above them, a `zoo.cfg`, or a single file.
     ///
-    /// A `zoo.cfg` or `conf/zoo.cfg` inside a folder is followed only if that folder has no logs, because the configuration in a copy still points to the original.
+    /// A `zoo.cfg` or `conf/zoo.cfg` inside a folder is followed only if that folder has no logs,
+    /// because the configuration in a copy still points to the original.
     ///
     /// # Errors
-    /// If a path cannot be listed, or has neither snapshots nor logs. An empty server folder is accepted if another path has files.
+    /// If a path cannot be listed, or has neither snapshots nor logs. An empty server folder is
+    /// accepted if another path has files.
     pub fn find(paths: &[PathBuf]) -> Result<Self, FindError> {
         let mut folders: BTreeMap<PathBuf, Listing> = BTreeMap::new();
         let mut seen = HashSet::new();
@@ -139,7 +145,8 @@ impl DirectoryListing {
         &self.folders
     }
 
-    /// Returns the snapshots of all members, ordered by zxid. Several snapshots can have the same zxid.
+    /// Returns the snapshots of all members, ordered by zxid. Several snapshots can have the same
+    /// zxid.
     pub fn snapshots(&self) -> &[SnapshotFile] {
         &self.snapshots
     }
@@ -223,7 +230,8 @@ impl Listing {
         self.snapshots.is_empty() && self.logs.is_empty()
     }
 
-    /// Returns the `version-2` folder for a path without data files. Returns `None` unless that folder exists, or the path is an empty folder in which ZooKeeper has yet to create it.
+    /// Returns the `version-2` folder for a path without data files. Returns `None` unless that
+    /// folder exists, or the path is an empty folder in which ZooKeeper has yet to create it.
     fn empty_version_folder(&self, path: &Path) -> Option<PathBuf> {
         let mut listed = self.layout.listed.iter();
         if let Some(folder) = listed.find(|folder| folder.ends_with(VERSION_FOLDER)) {
@@ -259,7 +267,8 @@ impl Listing {
         Ok(())
     }
 
-    /// Adds a file if it is named like a snapshot or a log. A file that autopurge has just removed is ignored.
+    /// Adds a file if it is named like a snapshot or a log. A file that autopurge has just removed
+    /// is ignored.
     fn add_file(&mut self, path: &Path) {
         let name = path.file_name().unwrap_or_default().to_string_lossy();
         let (files, number) = match name.split('.').collect::<Vec<_>>()[..] {
@@ -272,7 +281,8 @@ impl Listing {
 
         let bytes = match fs::metadata(path) {
             Ok(metadata) if metadata.is_file() => metadata.len(),
-            // The file is listed anyway, so that reading it reports the error, such as a broken link.
+            // The file is listed anyway, so that reading it reports the error, such as a broken
+            // link.
             Err(error) if error.kind() != io::ErrorKind::NotFound || path.is_symlink() => 0,
             _ => return,
         };
@@ -313,7 +323,8 @@ impl Listing {
         }
     }
 
-    /// Adds the files in the folders that the settings name. Relative paths are resolved from `base`.
+    /// Adds the files in the folders that the settings name. Relative paths are resolved from
+    /// `base`.
     fn add_configured(&mut self, settings: &Settings, base: &Path) -> Result<(), FindError> {
         let folder = |setting: &String| base.join(setting).join(VERSION_FOLDER);
         let data_dir = settings.data_dir.as_ref();
@@ -346,7 +357,8 @@ impl Settings {
         let bytes = read_start(config, MAX_CONFIG_BYTES)?;
         let text = String::from_utf8_lossy(&bytes);
 
-        // In Java's properties, `=`, `:` or a space ends the key, and the last line with a key counts.
+        // In Java's properties, `=`, `:` or a space ends the key, and the last line with a key
+        // counts.
         let value = |key: &str| {
             let mut rests = text
                 .lines()
@@ -368,15 +380,19 @@ impl Settings {
     }
 }
 
-/// Returns whether a path looks like ZooKeeper's configuration file, which Kafka calls `zookeeper.properties`.
+/// Returns whether a path looks like ZooKeeper's configuration file, which Kafka calls
+/// `zookeeper.properties`.
 fn is_config(path: &Path) -> bool {
     path.extension()
         .is_some_and(|extension| extension == "cfg" || extension == "properties")
 }
 
-/// Guesses the folder from which ZooKeeper was started. ZooKeeper resolves a relative `dataDir` from there, but no file records it.
+/// Guesses the folder from which ZooKeeper was started. ZooKeeper resolves a relative `dataDir`
+/// from there, but no file records it.
 ///
-/// The result is the first of these in which the `dataDir` exists: the folder of the configuration, or the installation folder above `conf`. The current directory is not tried, because it may have unrelated files.
+/// The result is the first of these in which the `dataDir` exists: the folder of the configuration,
+/// or the installation folder above `conf`. The current directory is not tried, because it may have
+/// unrelated files.
 fn working_directory(config: &Path, data_dir: &str) -> PathBuf {
     let folder = folder_of(config);
     let installation = fs::canonicalize(&folder)
@@ -391,9 +407,11 @@ fn working_directory(config: &Path, data_dir: &str) -> PathBuf {
         .unwrap_or(folder)
 }
 
-/// Pairs one folder with files and one empty folder as the `dataDir` and `dataLogDir` of a server. The log folder can be empty, because an observer with `syncEnabled=false` writes no log.
+/// Pairs one folder with files and one empty folder as the `dataDir` and `dataLogDir` of a server.
+/// The log folder can be empty, because an observer with `syncEnabled=false` writes no log.
 ///
-/// If the files include no snapshot, the empty folder is the `dataDir`. Otherwise, an empty folder with a `myid` belongs to another member.
+/// If the files include no snapshot, the empty folder is the `dataDir`. Otherwise, an empty folder
+/// with a `myid` belongs to another member.
 fn pair_with_empty(
     folders: &BTreeMap<PathBuf, Listing>,
     empty: &[PathBuf],
@@ -410,7 +428,8 @@ fn pair_with_empty(
     (!is_member).then(|| (folder.clone(), empty.clone()))
 }
 
-/// The index of the `dataLogDir` that belongs to a folder with only snapshots: the nearest one with only logs.
+/// The index of the `dataLogDir` that belongs to a folder with only snapshots: the nearest one with
+/// only logs.
 fn log_folder(snapshots: &Path, folders: &BTreeMap<PathBuf, Listing>) -> Option<usize> {
     let shared_depth = |other: &Path| {
         other

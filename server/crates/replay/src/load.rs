@@ -1,4 +1,5 @@
-//! Replays a data directory: chooses the snapshots, checks the digests, and decides how certain each step is.
+//! Replays a data directory: chooses the snapshots, checks the digests, and decides how certain
+//! each step is.
 
 use std::io;
 use std::ops::{ControlFlow, Range};
@@ -21,16 +22,21 @@ const PROGRESS_STEPS: usize = 256;
 /// The number of bytes between two reports of progress while a snapshot is read.
 const PROGRESS_BYTES: u64 = 1024 * 1024;
 
-/// Selects the part of the files that is replayed. By default, everything is replayed, and the index goes into the system's temporary folder.
+/// Selects the part of the files that is replayed. By default, everything is replayed, and the
+/// index goes into the system's temporary folder.
 #[derive(Debug, Clone)]
 pub struct LoadOptions {
     /// Snapshots before this zxid are skipped, and so are the transactions up to and including it.
     pub since: Zxid,
-    /// The replay stops after this zxid, as soon as no later digest or epoch can change its certainty.
+    /// The replay stops after this zxid, as soon as no later digest or epoch can change its
+    /// certainty.
     pub until: Zxid,
-    /// The trees before this zxid, and the changes up to it, are replayed and checked, but cannot be read afterwards.
+    /// The trees before this zxid, and the changes up to it, are replayed and checked, but cannot
+    /// be read afterwards.
     pub kept_from: Zxid,
-    /// The minimum number of readable steps before the requested moment. [`DataDirectory::load_moment`] ignores `kept_from` if that would leave fewer, for example because zxids are missing.
+    /// The minimum number of readable steps before the requested moment.
+    /// [`DataDirectory::load_moment`] ignores `kept_from` if that would leave fewer, for example
+    /// because zxids are missing.
     pub min_kept_steps: usize,
     pub detail: Detail,
     /// The folder for the index's unnamed temporary files.
@@ -63,9 +69,12 @@ pub enum LoadError {
     Stopped,
 }
 
-/// The start of an epoch, at which the replayed tree still has to be checked against the new leader's.
+/// The start of an epoch, at which the replayed tree still has to be checked against the new
+/// leader's.
 ///
-/// A former leader that rejoins by snapshot keeps its uncommitted records. If that snapshot is named after the last committed transaction, the log seems to go straight on to the next epoch, as if those records were committed.
+/// A former leader that rejoins by snapshot keeps its uncommitted records. If that snapshot is
+/// named after the last committed transaction, the log seems to go straight on to the next epoch,
+/// as if those records were committed.
 #[derive(Clone, Copy)]
 struct EpochStart {
     step: usize,
@@ -95,13 +104,15 @@ struct Replay<'a> {
     first_with_tree: Option<Position>,
     kept_from: Zxid,
     skips_start: bool,
-    /// The defect of the current tree, either `Gap` or `WrongDigest`. It lasts until the next snapshot is loaded.
+    /// The defect of the current tree, either `Gap` or `WrongDigest`. It lasts until the next
+    /// snapshot is loaded.
     defect: Option<Certainty>,
     /// The zxid at which the loaded snapshot stops being fuzzy.
     exact_from: Zxid,
     /// The step of the loaded snapshot, until there is evidence that its fuzzy part is over.
     unproven_since: Option<usize>,
-    /// The start of the current epoch, until a digest shows that its leader started from the replayed tree.
+    /// The start of the current epoch, until a digest shows that its leader started from the
+    /// replayed tree.
     unchecked_epoch: Option<EpochStart>,
     /// The zxid in the name of the last snapshot that the replay has passed.
     passed_snapshot: Zxid,
@@ -115,11 +126,13 @@ struct Replay<'a> {
 }
 
 impl DataDirectory {
-    /// Replays the files. `progress` gets the bytes that were read and their total, and can stop it.
-    /// Damage, gaps and wrong digests are in the [summary](Self::summary), and mark the steps that they affect.
+    /// Replays the files. `progress` gets the bytes that were read and their total, and can stop
+    /// it. Damage, gaps and wrong digests are in the [summary](Self::summary), and mark the steps
+    /// that they affect.
     ///
     /// # Errors
-    /// If not one of the selected transactions or snapshots is intact, or the index cannot be written.
+    /// If not one of the selected transactions or snapshots is intact, or the index cannot be
+    /// written.
     pub fn load(
         listing: &DirectoryListing,
         options: &LoadOptions,
@@ -183,7 +196,8 @@ impl Progress<'_> {
         (self.callback)(done.min(self.total), self.total)
     }
 
-    /// Adds one znode of a snapshot to the progress. A request to stop is ignored until the whole snapshot is read.
+    /// Adds one znode of a snapshot to the progress. A request to stop is ignored until the whole
+    /// snapshot is read.
     fn add_znode(&mut self, bytes: u64) {
         self.snapshot_bytes += bytes;
         if self.snapshot_bytes % PROGRESS_BYTES < bytes {
@@ -223,7 +237,8 @@ impl<'a> Replay<'a> {
         })
     }
 
-    /// Whether the rest of the files can no longer put an earlier transaction in doubt, apart from its time.
+    /// Whether the rest of the files can no longer put an earlier transaction in doubt, apart from
+    /// its time.
     fn is_settled(&self, zxid: Zxid) -> bool {
         // A snapshot is named after a committed transaction.
         let mut names = self
@@ -318,7 +333,8 @@ impl<'a> Replay<'a> {
         });
     }
 
-    /// Marks a possibly uncommitted end of the previous epoch as not confirmed. Call this when no further digest can verify the current tree.
+    /// Marks a possibly uncommitted end of the previous epoch as not confirmed. Call this when no
+    /// further digest can verify the current tree.
     fn settle_unchecked_epoch(&mut self) {
         let start = self.unchecked_epoch.take();
         let forked = start.filter(|start| start.may_have_forked);
@@ -333,7 +349,8 @@ impl<'a> Replay<'a> {
         self.summary.digests_checked += 1;
 
         if logged == self.applier.tree.digest() {
-            // A snapshot can be fuzzy for longer than its content shows. If a digest matches again, the earlier mismatches were only due to that.
+            // A snapshot can be fuzzy for longer than its content shows. If a digest matches again,
+            // the earlier mismatches were only due to that.
             if let Some(since) = self.unproven_since.take()
                 && self.defect.take().is_some()
             {
@@ -352,7 +369,8 @@ impl<'a> Replay<'a> {
         let since = self.unproven_since.unwrap_or(current).min(first_unchecked);
         self.mark(since..current + 1, Certainty::WrongDigest);
 
-        // The new leader has a different tree, so the previous epoch may have records that were never committed.
+        // The new leader has a different tree, so the previous epoch may have records that were
+        // never committed.
         if let Some(EpochStart {
             step,
             after_snapshot,
@@ -382,7 +400,8 @@ impl<'a> Replay<'a> {
         }
     }
 
-    /// Advances past the snapshots before the transaction `next`. A snapshot is only loaded if it can correct the replayed tree, or is ahead of it.
+    /// Advances past the snapshots before the transaction `next`. A snapshot is only loaded if it
+    /// can correct the replayed tree, or is ahead of it.
     fn pass_snapshots(&mut self, next: Option<Zxid>) {
         while let Some((file, rest)) = self.snapshots.split_first()
             && next.is_none_or(|next| file.zxid < next)
@@ -416,7 +435,9 @@ impl<'a> Replay<'a> {
         let zxid = new.snapshot.zxid;
         let digest = new.tree.digest();
         if zxid > self.last_zxid {
-            // A member writes a snapshot named after transaction 0 of an epoch when it joins a new leader. That name does not show whether records are missing, but an equal digest shows that none are.
+            // A member writes a snapshot named after transaction 0 of an epoch when it joins a new
+            // leader. That name does not show whether records are missing, but an equal digest
+            // shows that none are.
             if counter(zxid) == 0 && self.defect.is_none() && digest == self.applier.tree.digest() {
                 self.last_zxid = zxid;
                 self.records_lost &= next.is_none_or(|next| epoch(next) != epoch(zxid));
@@ -435,7 +456,8 @@ impl<'a> Replay<'a> {
         self.push(zxid, new.time, SessionId(0), StepKind::TreeReplaced);
         self.time_estimated = time_estimated;
 
-        // If no log follows the snapshot, only its own digest can prove that nothing changed while it was written.
+        // If no log follows the snapshot, only its own digest can prove that nothing changed while
+        // it was written.
         let has_log = next.is_some_and(|next| follows(zxid, next));
         if !has_log && new.snapshot.digest != Some((zxid, digest)) {
             self.mark(index..index + 1, Certainty::Fuzzy);
@@ -499,7 +521,8 @@ impl<'a> Replay<'a> {
         self.mark(start..end, Certainty::NotConfirmed);
     }
 
-    /// The first step that a leader without a quorum can have logged, in the epoch that ends before `end`.
+    /// The first step that a leader without a quorum can have logged, in the epoch that ends before
+    /// `end`.
     fn last_seconds_of_epoch(&self, end: usize) -> usize {
         let Some(last) = end.checked_sub(1).map(|index| self.steps.get(index)) else {
             return end;

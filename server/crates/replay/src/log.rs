@@ -1,4 +1,5 @@
-//! Reads the records of one `log.*` file, as `FileTxnLog` writes them: a header, records with checksums, then zeros.
+//! Reads the records of one `log.*` file, as `FileTxnLog` writes them: a header, records with
+//! checksums, then zeros.
 
 use std::fs::File;
 use std::io;
@@ -19,7 +20,8 @@ pub(crate) const PREFIX_BYTES: usize = 12;
 pub(crate) const MIN_PAYLOAD_BYTES: usize = 32;
 pub(crate) const END_OF_RECORD: u8 = b'B';
 const READ_AHEAD_BYTES: usize = 128 * 1024;
-/// The search for intact records gives up on a file after checking this many bytes with wrong checksums. Without a limit, the search would take quadratic time.
+/// The search for intact records gives up on a file after checking this many bytes with wrong
+/// checksums. Without a limit, the search would take quadratic time.
 const MAX_REJECTED_BYTES: usize = 64 * 1024 * 1024;
 
 /// A record with the right checksum.
@@ -81,7 +83,8 @@ impl LogReader {
             _ => return Err(DamageKind::Malformed),
         };
 
-        // The record's last byte is checked first, so that the window only grows if the file really is that long.
+        // The record's last byte is checked first, so that the window only grows if the file really
+        // is that long.
         let record = Record {
             offset,
             payload_bytes,

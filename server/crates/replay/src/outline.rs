@@ -1,4 +1,5 @@
-//! Finds the few files that are needed to replay one moment, using their names and the first record of each log.
+//! Finds the few files that are needed to replay one moment, using their names and the first record
+//! of each log.
 
 use std::ops::ControlFlow;
 
@@ -11,7 +12,8 @@ use crate::{
     TransactionStream,
 };
 
-/// How far past a moment the logs are searched for a clock that was set back. If the moment is given as a time, all logs are searched instead.
+/// How far past a moment the logs are searched for a clock that was set back. If the moment is
+/// given as a time, all logs are searched instead.
 const CLOCK_LOOKAHEAD_MS: u64 = 10_000;
 
 /// A moment in the files.
@@ -45,7 +47,8 @@ impl<'a> Outline<'a> {
         self.starts.first().copied()
     }
 
-    /// Returns the zxid of the last transaction, with the latest time that was logged. It reads only the newest log, or all logs if the clock went back between two of them.
+    /// Returns the zxid of the last transaction, with the latest time that was logged. It reads
+    /// only the newest log, or all logs if the clock went back between two of them.
     pub fn end(&self) -> Option<LogMoment> {
         let start = if self.is_clock_steady() {
             self.starts.last()
@@ -66,7 +69,8 @@ impl<'a> Outline<'a> {
         }
     }
 
-    /// Like [`Self::select`], but the steps between the snapshot and the margin are not kept, which is faster.
+    /// Like [`Self::select`], but the steps between the snapshot and the margin are not kept, which
+    /// is faster.
     pub fn select_only(&self, moment: Moment, margin: u32, options: LoadOptions) -> LoadOptions {
         let zxid = match moment {
             Moment::End => {
@@ -87,7 +91,8 @@ impl<'a> Outline<'a> {
             Moment::End => options.until,
             _ => Zxid(zxid.0.saturating_add(margin.into())),
         };
-        // If the margin reaches into the previous epoch, no steps are dropped, because the length of that epoch is unknown.
+        // If the margin reaches into the previous epoch, no steps are dropped, because the length
+        // of that epoch is unknown.
         let kept_from = if counter(zxid) > margin {
             Zxid(zxid.0 - i64::from(margin))
         } else {
@@ -103,7 +108,8 @@ impl<'a> Outline<'a> {
         }
     }
 
-    /// Returns the range of zxids that must be read to list the transactions of a period. It has one extra log on each side, so that gaps and unconfirmed transactions are detected.
+    /// Returns the range of zxids that must be read to list the transactions of a period. It has
+    /// one extra log on each side, so that gaps and unconfirmed transactions are detected.
     pub fn logs_of(&self, first: LogMoment, last: LogMoment) -> (Zxid, Zxid) {
         let starts = if self.is_clock_steady() {
             &self.starts[..]
@@ -127,7 +133,8 @@ impl<'a> Outline<'a> {
         )
     }
 
-    /// Returns the zxid of the last snapshot that is at least `distance` transactions before `moment`, and was complete by `moment`. Returns 0 if only the oldest snapshot is left.
+    /// Returns the zxid of the last snapshot that is at least `distance` transactions before
+    /// `moment`, and was complete by `moment`. Returns 0 if only the oldest snapshot is left.
     fn snapshot_before(&self, moment: Zxid, mut distance: u32) -> Zxid {
         let mut zxid = moment;
         for file in self.listing.snapshots().iter().skip(1).rev() {
@@ -166,7 +173,8 @@ impl<'a> Outline<'a> {
 }
 
 impl DataDirectory {
-    /// Like [`Self::load`], for the options that [`Outline::select`] returns. It falls back to earlier snapshots if they can make the moment more certain.
+    /// Like [`Self::load`], for the options that [`Outline::select`] returns. It falls back to
+    /// earlier snapshots if they can make the moment more certain.
     ///
     /// # Errors
     /// Fails in the same cases as [`Self::load`].
@@ -179,7 +187,8 @@ impl DataDirectory {
         let mut is_ambiguous = false;
         let mut repeated_until = None;
 
-        // The times are checked in parallel with the replay. Reading them is much faster than a replay, and hardly ever finds a clock that went back.
+        // The times are checked in parallel with the replay. Reading them is much faster than a
+        // replay, and hardly ever finds a clock that went back.
         let directory = std::thread::scope(|scope| {
             scope.spawn(|| {
                 is_ambiguous = matches!(moment, Moment::Time(time) if occurs_twice(listing, time));
@@ -211,7 +220,8 @@ impl DataDirectory {
         let mut has_tried_another = false;
 
         loop {
-            // A snapshot at the end of an epoch is skipped, because only the earlier transactions show whether that epoch has lost its end.
+            // A snapshot at the end of an epoch is skipped, because only the earlier transactions
+            // show whether that epoch has lost its end.
             while options.since > Zxid(0) && ends_epoch(listing, options.since) {
                 options.since = previous_snapshot(listing, options.since);
             }
@@ -259,7 +269,8 @@ impl DataDirectory {
 
         match self.certainty(position) {
             Certainty::Fuzzy => Some(snapshot) == self.index.first_replacement(),
-            // Only one other snapshot is tried, because the server's character set can make all digests differ.
+            // Only one other snapshot is tried, because the server's character set can make all
+            // digests differ.
             Certainty::WrongDigest => !has_tried_another,
             _ => false,
         }
@@ -276,7 +287,8 @@ fn start_of(listing: &DirectoryListing, log: &LogFile) -> Option<LogMoment> {
 }
 
 fn ends_epoch(listing: &DirectoryListing, zxid: Zxid) -> bool {
-    // If a later log continues the epoch, there is no need to read a whole log just for its last records.
+    // If a later log continues the epoch, there is no need to read a whole log just for its last
+    // records.
     let continues_epoch = |other: Zxid| other > zxid && epoch(other) == epoch(zxid);
     let mut later = listing
         .logs()
@@ -290,7 +302,8 @@ fn ends_epoch(listing: &DirectoryListing, zxid: Zxid) -> bool {
     next.is_some_and(|next| epoch(next.zxid) != epoch(zxid))
 }
 
-/// Checks whether the clock goes back soon after `zxid`. Returns the last nearby transaction whose time is before that of the transaction that follows `zxid`, if there is one.
+/// Checks whether the clock goes back soon after `zxid`. Returns the last nearby transaction whose
+/// time is before that of the transaction that follows `zxid`, if there is one.
 fn last_with_earlier_time(listing: &DirectoryListing, zxid: Zxid) -> Option<Zxid> {
     let mut later = moments(listing, Zxid(zxid.0.checked_add(1)?));
     let next = later.next()?;
@@ -306,7 +319,8 @@ fn occurs_twice(listing: &DirectoryListing, time: Timestamp) -> bool {
     next.is_some_and(|next| times.any(|later| later < next))
 }
 
-/// Returns the zxid and time of each transaction from `from` on. The times are as they were logged, so they can go back.
+/// Returns the zxid and time of each transaction from `from` on. The times are as they were logged,
+/// so they can go back.
 fn moments(listing: &DirectoryListing, from: Zxid) -> impl Iterator<Item = LogMoment> + use<> {
     let mut stream = TransactionStream::open(listing, from);
 

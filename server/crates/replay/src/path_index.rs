@@ -1,4 +1,5 @@
-//! An index that finds the blocks of a table that mention a path. It is stored on the disk as a sequence of sorted runs.
+//! An index that finds the blocks of a table that mention a path. It is stored on the disk as a
+//! sequence of sorted runs.
 
 use std::hash::BuildHasher as _;
 use std::io;

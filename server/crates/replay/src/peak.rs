@@ -1,4 +1,7 @@
-//! Finds when a deleted subtree was largest. A recursive delete fails if a client adds a znode in the meantime, and the next attempt only deletes the rest. In the log, a failed attempt looks like normal work, so the operator is offered both moments: the peak, and the start of the final delete.
+//! Finds when a deleted subtree was largest. A recursive delete fails if a client adds a znode in
+//! the meantime, and the next attempt only deletes the rest. In the log, a failed attempt looks
+//! like normal work, so the operator is offered both moments: the peak, and the start of the final
+//! delete.
 
 use std::ops::RangeInclusive;
 
@@ -13,13 +16,15 @@ const LOOKBACK_MS: i64 = 3_600_000;
 struct PeakFinder<'a> {
     top: &'a ZnodePath,
     range: RangeInclusive<Position>,
-    /// The position of the last visited change, and how many more znodes the subtree had before that change than at the start of its deletion.
+    /// The position of the last visited change, and how many more znodes the subtree had before
+    /// that change than at the start of its deletion.
     current: (Position, i64),
     peak: (Position, i64),
 }
 
 impl DataDirectory {
-    /// Returns the peak of each deleted subtree, if it has one. A peak within a gap is omitted, because that tree cannot be exported.
+    /// Returns the peak of each deleted subtree, if it has one. A peak within a gap is omitted,
+    /// because that tree cannot be exported.
     pub(crate) fn peaks(
         &self,
         deletions: &[SubtreeDeletion],
@@ -78,7 +83,8 @@ impl<'a> PeakFinder<'a> {
             return;
         }
 
-        // The peak is only updated between steps, because no tree exists between the parts of a multi.
+        // The peak is only updated between steps, because no tree exists between the parts of a
+        // multi.
         if change.position != self.current.0 {
             self.update_peak();
         }

@@ -6,7 +6,8 @@ use std::{mem, panic, thread};
 const BATCH_ITEMS: usize = 1_024;
 const MAX_QUEUED_BATCHES: usize = 16;
 
-/// Runs `produce` on this thread and `consume` on a new thread, and returns both results. `consume` receives, in order, the items that `produce` passes to its callback.
+/// Runs `produce` on this thread and `consume` on a new thread, and returns both results. `consume`
+/// receives, in order, the items that `produce` passes to its callback.
 pub fn pipe<T: Send, P, C: Send>(
     produce: impl FnOnce(&mut dyn FnMut(T)) -> P,
     consume: impl FnOnce(&mut dyn Iterator<Item = T>) -> C + Send,

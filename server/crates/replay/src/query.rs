@@ -64,11 +64,13 @@ pub struct SubtreeDeletion {
 
 /// Groups deletes into recursive ones, while it goes back through the changes.
 ///
-/// ZooKeeper has no recursive delete, so its start is inferred. It includes the earlier deletes of the same session in the
-/// subtree, back to another write of that session there, or to a pause of more than a minute.
+/// ZooKeeper has no recursive delete, so its start is inferred. It includes the earlier deletes of
+/// the same session in the subtree, back to another write of that session there, or to a pause of
+/// more than a minute.
 #[derive(Debug, Default)]
 pub(crate) struct DeletionFinder {
-    /// The deletions whose start has not been found yet, each with the time of its earliest delete so far.
+    /// The deletions whose start has not been found yet, each with the time of its earliest delete
+    /// so far.
     open: HashMap<ZnodePath, (SubtreeDeletion, Timestamp), RandomState>,
     /// The size of `open` after the last search for pauses.
     swept_size: usize,
@@ -77,7 +79,8 @@ pub(crate) struct DeletionFinder {
 }
 
 impl DeletionFinder {
-    /// Processes the next older change. Returns whether it is a delete that belongs to none of the deletions being tracked.
+    /// Processes the next older change. Returns whether it is a delete that belongs to none of the
+    /// deletions being tracked.
     pub(crate) fn visit(&mut self, change: &Change) -> bool {
         let mut is_separate = matches!(change.kind, Effect::Deleted(_));
         if self.open.is_empty() {
@@ -94,7 +97,8 @@ impl DeletionFinder {
                 _ if change.time.millis_until(*since) > MAX_DELETE_PAUSE_MS => true,
                 Effect::Created | Effect::Deleted(_) if top == path => true,
                 _ if change.session != deletion.session => false,
-                // The session's own ephemeral znodes are ignored, because it can take and release a lock in the subtree at any time.
+                // The session's own ephemeral znodes are ignored, because it can take and release a
+                // lock in the subtree at any time.
                 Effect::Created if change.ephemeral_owner.is_some() => false,
                 Effect::Deleted(DeleteCause::Owner) => false,
                 Effect::Deleted(_) => {
@@ -113,7 +117,8 @@ impl DeletionFinder {
         is_separate
     }
 
-    /// Starts tracking the deletion that ends with `change`, in order to find its start. `change` must be the change that was visited last.
+    /// Starts tracking the deletion that ends with `change`, in order to find its start. `change`
+    /// must be the change that was visited last.
     pub(crate) fn follow(&mut self, change: &Change) {
         if self.open.len() > 2 * self.swept_size {
             let paused = self
@@ -176,7 +181,8 @@ impl Sum {
 }
 
 impl DataDirectory {
-    /// Returns the changes that match the filter, the newest first. The iterator lazily scans all changes in the filter's range.
+    /// Returns the changes that match the filter, the newest first. The iterator lazily scans all
+    /// changes in the filter's range.
     pub fn changes<'a>(&'a self, filter: &ChangeFilter) -> impl Iterator<Item = Change> + use<'a> {
         let ChangeFilter {
             path: top,
@@ -285,7 +291,9 @@ impl DataDirectory {
         last_deletions(changes, 1, |change| change.path == *path).pop()
     }
 
-    /// Returns the last deletion of each of up to `limit` paths that `matches` accepts. If `matches` accepts a path, it must accept its descendants too. Paths whose parent does not match come first, and each of the two groups is sorted newest first.
+    /// Returns the last deletion of each of up to `limit` paths that `matches` accepts. If
+    /// `matches` accepts a path, it must accept its descendants too. Paths whose parent does not
+    /// match come first, and each of the two groups is sorted newest first.
     pub fn search_deletions(
         &self,
         until: Position,
@@ -307,7 +315,8 @@ impl DataDirectory {
             )
         };
 
-        // The topmost matches are searched first, because the many released locks below a path would crowd out the deletion of that path itself.
+        // The topmost matches are searched first, because the many released locks below a path
+        // would crowd out the deletion of that path itself.
         let mut found = search(&is_top);
         for other in search(&|_| true) {
             if found.len() < limit && !found.contains(&other) {

@@ -20,20 +20,23 @@ pub(crate) const GZIP_MAGIC: &[u8] = b"\x1f\x8b";
 /// The magic number of snappy-java's own framing format. Two version numbers follow it.
 pub(crate) const SNAPPY_MAGIC: &[u8] = b"\x82SNAPPY\0";
 const SNAPPY_HEADER_BYTES: usize = 16;
-/// An upper bound for snappy's compression ratio: its longest copy instruction expands 3 bytes to 64.
+/// An upper bound for snappy's compression ratio: its longest copy instruction expands 3 bytes
+/// to 64.
 const MAX_SNAPPY_RATIO: usize = 22;
 const READ_AHEAD_BYTES: usize = 128 * 1024;
 
 const OPEN_ACL_ID: i64 = -1;
 /// The size of a znode's ACL id and stored Stat.
 const ZNODE_NUMBERS_BYTES: usize = 68;
-/// The size of a seal, which ends each section of a snapshot, and consists of a checksum and the string `/`.
+/// The size of a seal, which ends each section of a snapshot, and consists of a checksum and the
+/// string `/`.
 const SEAL_BYTES: usize = 13;
 pub(crate) const END_OF_SEAL: &[u8] = b"\0\0\0\x01/";
 const DIGEST_BLOCK_BYTES: usize = 20 + SEAL_BYTES;
 const ZXID_BLOCK_BYTES: usize = 8 + SEAL_BYTES;
 
-/// A tree that a server wrote while it went on applying transactions. Each znode is from some moment between `zxid` and `exact_from`.
+/// A tree that a server wrote while it went on applying transactions. Each znode is from some
+/// moment between `zxid` and `exact_from`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Snapshot {
     /// The zxid in the file's name. A replay begins with the next transaction.
@@ -44,9 +47,11 @@ pub struct Snapshot {
     pub sessions: Vec<(SessionId, i32)>,
     /// The ACLs by their ids. ACLs that were first used while the snapshot was written are missing.
     pub acls: HashMap<i64, Vec<AclEntry>>,
-    /// A zxid, and the digest of the tree after that transaction. The zxid is 0 in a snapshot that was received from the leader.
+    /// A zxid, and the digest of the tree after that transaction. The zxid is 0 in a snapshot that
+    /// was received from the leader.
     pub digest: Option<(Zxid, u64)>,
-    /// The server's last transaction when it finished writing the file. ZooKeeper stores this since 3.9.
+    /// The server's last transaction when it finished writing the file. ZooKeeper stores this since
+    /// 3.9.
     pub last_zxid: Option<Zxid>,
 }
 
@@ -62,7 +67,8 @@ pub struct SnapshotZnode<'a> {
     pub stat: StoredStat,
 }
 
-/// A znode's stat as ZooKeeper stores it (`StatPersisted`). Clients see different values for `cversion` and the owner.
+/// A znode's stat as ZooKeeper stores it (`StatPersisted`). Clients see different values for
+/// `cversion` and the owner.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct StoredStat {
     pub czxid: Zxid,
@@ -74,7 +80,8 @@ pub struct StoredStat {
     /// The number of children that were ever created.
     pub cversion: i32,
     pub aversion: i32,
-    /// The stored owner: a session id, 0 for a persistent znode, `i64::MIN` for a container, or `0xff0000` followed by 40 bits of TTL.
+    /// The stored owner: a session id, 0 for a persistent znode, `i64::MIN` for a container, or
+    /// `0xff0000` followed by 40 bits of TTL.
     pub owner: i64,
 }
 
@@ -87,10 +94,12 @@ impl SnapshotZnode<'_> {
 }
 
 impl Snapshot {
-    /// Reads a snapshot, and passes each znode to `visit`, parents first. The compression is detected from the first bytes of the file.
+    /// Reads a snapshot, and passes each znode to `visit`, parents first. The compression is
+    /// detected from the first bytes of the file.
     ///
     /// # Errors
-    /// Returns the first defect in the file. The caller must then discard the visited znodes, because they are only verified by the checksums at the end.
+    /// Returns the first defect in the file. The caller must then discard the visited znodes,
+    /// because they are only verified by the checksums at the end.
     pub fn read(file: &SnapshotFile, visit: impl FnMut(SnapshotZnode<'_>)) -> Result<Self, Damage> {
         let source = unpack(file).map_err(|error| Damage::new(&file.path, 0, error.into()))?;
         let mut input = Input {
@@ -108,14 +117,15 @@ impl Snapshot {
             .map_err(|kind| Damage::new(&file.path, input.field_offset, kind))
     }
 
-    /// Guesses [`Self::exact_from`] from the last block of the file, whose checksum is not verified. `None` if the file is packed, or
-    /// has no such block, as before ZooKeeper 3.6.
+    /// Guesses [`Self::exact_from`] from the last block of the file, whose checksum is not
+    /// verified. `None` if the file is packed, or has no such block, as before ZooKeeper 3.6.
     pub fn peek_exact_from(file: &SnapshotFile) -> Option<Zxid> {
         let mut tail = [0; SEAL_BYTES + DIGEST_BLOCK_BYTES];
         let offset = file.bytes.checked_sub(tail.len() as u64)?;
         read_exact_at(&File::open(&file.path).ok()?, &mut tail, offset).ok()?;
 
-        // The last block holds either a zxid or a digest. Both kinds follow a seal, and begin with a zxid.
+        // The last block holds either a zxid or a digest. Both kinds follow a seal, and begin with
+        // a zxid.
         let (_, block) = [ZXID_BLOCK_BYTES, DIGEST_BLOCK_BYTES]
             .map(|length| tail.split_at(tail.len() - length))
             .into_iter()
@@ -235,7 +245,8 @@ impl Input {
         }
         self.seal()?;
 
-        // The digest block and the zxid block can each be switched off, so only the remaining length shows which of them follow.
+        // The digest block and the zxid block can each be switched off, so only the remaining
+        // length shows which of them follow.
         let rest = self.fill(DIGEST_BLOCK_BYTES + ZXID_BLOCK_BYTES + 1)?;
         let digest = if rest >= DIGEST_BLOCK_BYTES {
             self.digest_block()?
@@ -274,7 +285,8 @@ impl Input {
         Ok(entries)
     }
 
-    /// Reads the next znode, or returns `None` at the end of the list. The root is stored with an empty path, and the path `/` marks the end.
+    /// Reads the next znode, or returns `None` at the end of the list. The root is stored with an
+    /// empty path, and the path `/` marks the end.
     fn znode(&mut self) -> Result<Option<SnapshotZnode<'_>>, DamageKind> {
         let path = match str::from_utf8(self.buffer()?) {
             Ok("/") => return Ok(None),
@@ -352,7 +364,8 @@ impl Input {
         Ok(&self.buffer[start..self.position])
     }
 
-    /// Returns how many bytes are ready: fewer than `wanted` only at the end. The buffer grows only by bytes that exist.
+    /// Returns how many bytes are ready: fewer than `wanted` only at the end. The buffer grows only
+    /// by bytes that exist.
     fn fill(&mut self, wanted: usize) -> Result<usize, DamageKind> {
         self.field_offset = self.buffer_offset + self.position as u64;
 

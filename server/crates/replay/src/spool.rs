@@ -8,7 +8,8 @@ use std::thread::{self, JoinHandle};
 
 use zooscope_host::file::{read_exact_at, write_all_at};
 
-/// The size of the write buffer. It is small in debug builds, so that the small files of the tests also reach the disk.
+/// The size of the write buffer. It is small in debug builds, so that the small files of the tests
+/// also reach the disk.
 const WRITE_BUFFER_BYTES: usize = if cfg!(debug_assertions) {
     32 * 1024
 } else {
@@ -17,11 +18,13 @@ const WRITE_BUFFER_BYTES: usize = if cfg!(debug_assertions) {
 const PAGE_BYTES: u64 = 16 * 1024;
 const CACHED_PAGES: usize = 64;
 
-/// An append-only temporary file. It has no name, so nothing is left behind after a crash. The first error is kept for [`Self::check`].
+/// An append-only temporary file. It has no name, so nothing is left behind after a crash. The
+/// first error is kept for [`Self::check`].
 #[derive(Debug)]
 pub(crate) struct Spool {
     file: Arc<File>,
-    /// The background thread that is writing the last chunk, and then returns its buffer. Writing accounts for a quarter of the time of a replay.
+    /// The background thread that is writing the last chunk, and then returns its buffer. Writing
+    /// accounts for a quarter of the time of a replay.
     writer: Mutex<Option<JoinHandle<io::Result<Vec<u8>>>>>,
     written: u64,
     unwritten: Vec<u8>,
@@ -76,7 +79,8 @@ impl Spool {
         }
     }
 
-    /// Waits for the background write, and returns its buffer. Afterwards, [`Self::check`] also reflects the result of that write.
+    /// Waits for the background write, and returns its buffer. Afterwards, [`Self::check`] also
+    /// reflects the result of that write.
     pub(crate) fn finish_writing(&self) -> Option<Vec<u8>> {
         let mut writer = self.writer.lock().ok()?;
         let result = writer.take()?.join().ok()?;
@@ -87,7 +91,8 @@ impl Spool {
         self.written + self.unwritten.len() as u64
     }
 
-    /// Reads `length` bytes from `offset` into `bytes`, replacing its contents. The result is shorter at the end of the file, and empty after an error.
+    /// Reads `length` bytes from `offset` into `bytes`, replacing its contents. The result is
+    /// shorter at the end of the file, and empty after an error.
     pub(crate) fn read(&self, offset: u64, length: u64, bytes: &mut Vec<u8>) {
         self.finish_writing();
         let end = offset.saturating_add(length).min(self.len());

@@ -1,4 +1,6 @@
-//! Predicts whether ZooKeeper 3.9.6 would start from a directory, by following `FileTxnSnapLog.restore` and `QuorumPeer.loadDataBase`. The verdict applies to the files as they are. Each reported obstacle assumes that the obstacles before it have been fixed.
+//! Predicts whether ZooKeeper 3.9.6 would start from a directory, by following
+//! `FileTxnSnapLog.restore` and `QuorumPeer.loadDataBase`. The verdict applies to the files as they
+//! are. Each reported obstacle assumes that the obstacles before it have been fixed.
 
 mod epochs;
 mod logs;
@@ -25,7 +27,8 @@ const MAX_OBSTACLES: usize = 20;
 /// The very first zxid of a standalone server, and that of an ensemble.
 const FIRST_ZXIDS: [Zxid; 2] = [Zxid(1), Zxid(0x1_0000_0001)];
 
-/// Checks whether each server would start, and reports at most 20 obstacles per server. It streams the newest usable snapshot and the logs after it.
+/// Checks whether each server would start, and reports at most 20 obstacles per server. It streams
+/// the newest usable snapshot and the logs after it.
 pub fn check_start(listing: &DirectoryListing) -> Vec<StartCheck> {
     let mut checks = Vec::new();
     let mut lists = Vec::new();
@@ -55,7 +58,8 @@ fn check_server(server: &Server) -> Checked<(StartCheck, Option<MemberList>)> {
     Ok((check_files(server, files, &epochs, snapshots)?, members))
 }
 
-/// Adds a conflict between the members' lists of servers to a result. If the verdict is already worse than such a conflict, it is kept.
+/// Adds a conflict between the members' lists of servers to a result. If the verdict is already
+/// worse than such a conflict, it is kept.
 fn add_conflict(check: &mut StartCheck, conflict: Obstacle) {
     if let Some(
         &(StartHeadline::Starts { last }
@@ -93,7 +97,8 @@ fn check_files(
         None => None,
     };
 
-    // If the server can load its logs, no rollback is suggested, because that would only lose more transactions.
+    // If the server can load its logs, no rollback is suggested, because that would only lose more
+    // transactions.
     if let Some(replay) = replay
         && !replay.reads_missing_acl
         && snapshots.loaded == snapshots.intact

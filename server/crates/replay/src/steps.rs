@@ -1,4 +1,5 @@
-//! The timeline of a replay. The steps are stored on the disk, but their certainty is kept in memory, because later transactions can change it.
+//! The timeline of a replay. The steps are stored on the disk, but their certainty is kept in
+//! memory, because later transactions can change it.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -55,7 +56,8 @@ pub enum StepKind {
 #[derive(Debug)]
 pub(crate) struct Steps {
     pub(crate) table: Table,
-    /// The steps at which the certainty changes. Each value applies from its step until the next entry.
+    /// The steps at which the certainty changes. Each value applies from its step until the next
+    /// entry.
     certainties: BTreeMap<usize, Certainty>,
     /// The estimated times of the steps for snapshots and holes, which have no logged time.
     estimated_times: BTreeMap<usize, Timestamp>,
@@ -213,7 +215,8 @@ impl Steps {
         }
     }
 
-    /// Sets the certainty of a range of steps to `new`, wherever `replaces` accepts the current certainty.
+    /// Sets the certainty of a range of steps to `new`, wherever `replaces` accepts the current
+    /// certainty.
     pub(crate) fn mark(
         &mut self,
         steps: Range<usize>,
@@ -246,7 +249,8 @@ impl Steps {
         repeats.for_each(drop);
     }
 
-    /// Adjusts the estimated times. A hole begins just after the previous step. An empty first snapshot, whose time would be 1970, gets the time of the next step.
+    /// Adjusts the estimated times. A hole begins just after the previous step. An empty first
+    /// snapshot, whose time would be 1970, gets the time of the next step.
     pub(crate) fn settle_times(&mut self) {
         let followed = self.estimated_times.range(..self.len().saturating_sub(1));
         let indices: Vec<_> = followed.map(|(index, _)| *index).rev().collect();
@@ -264,7 +268,8 @@ impl Steps {
         }
     }
 
-    /// Marks the steps whose times are ambiguous because the clock was set back: the steps after the jump, and the earlier steps whose times the clock then passed again.
+    /// Marks the steps whose times are ambiguous because the clock was set back: the steps after
+    /// the jump, and the earlier steps whose times the clock then passed again.
     pub(crate) fn mark_repeated_times(&mut self) {
         let Some(last_behind) = self.last_behind else {
             return;

@@ -1,11 +1,18 @@
-//! Merges the logs of all members into one sequence in zxid order, and reports where that sequence is incomplete or may not have been committed.
+//! Merges the logs of all members into one sequence in zxid order, and reports where that sequence
+//! is incomplete or may not have been committed.
 //!
-//! A zxid consists of the leader's epoch and a counter, which starts at 1 in each epoch. Within an epoch, the counters have no holes, so a missing transaction is easy to detect. The end of an epoch is harder, because a leader can log transactions that are never committed:
+//! A zxid consists of the leader's epoch and a counter, which starts at 1 in each epoch. Within an
+//! epoch, the counters have no holes, so a missing transaction is easy to detect. The end of an
+//! epoch is harder, because a leader can log transactions that are never committed:
 //!
-//! - If a member's log goes straight from the last transaction to the start of a later epoch, the old epoch is complete. Whatever other members logged beyond that point is *uncommitted*, and is left out.
-//! - Otherwise, the last seconds of the epoch are *unconfirmed*, unless a snapshot or a quorum of logs contains them. The stream returns those transactions, and reports the doubt afterwards.
+//! - If a member's log goes straight from the last transaction to the start of a later epoch, the
+//!   old epoch is complete. Whatever other members logged beyond that point is *uncommitted*, and
+//!   is left out.
+//! - Otherwise, the last seconds of the epoch are *unconfirmed*, unless a snapshot or a quorum of
+//!   logs contains them. The stream returns those transactions, and reports the doubt afterwards.
 //!
-//! Damage is handled for each member separately: its reader reports the damage and continues at the next intact record. Damage leads to a gap only if no other member has the lost records.
+//! Damage is handled for each member separately: its reader reports the damage and continues at the
+//! next intact record. Damage leads to a gap only if no other member has the lost records.
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -17,7 +24,8 @@ use crate::listing::DirectoryListing;
 use crate::log::{FIRST_RECORD_OFFSET, LogReader, Record};
 use crate::transaction::Transaction;
 
-/// How long a leader keeps logging after it loses its quorum: `syncLimit` × `tickTime` in ZooKeeper's `zoo_sample.cfg`.
+/// How long a leader keeps logging after it loses its quorum: `syncLimit` × `tickTime` in
+/// ZooKeeper's `zoo_sample.cfg`.
 pub(crate) const UNCONFIRMED_SECONDS: i64 = 10;
 /// Three members are a quorum in any ensemble of up to five.
 const QUORUM: usize = 3;
@@ -26,26 +34,32 @@ const QUORUM: usize = 3;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Entry<'a> {
     Transaction(Transaction<'a>),
-    /// The transactions between `after` and `before` are missing. If the two zxids are in different epochs, it is unknown whether any are missing.
+    /// The transactions between `after` and `before` are missing. If the two zxids are in different
+    /// epochs, it is unknown whether any are missing.
     Gap {
         after: Zxid,
         before: Zxid,
     },
-    /// A log is damaged, and the stream continues at its next intact record. A gap follows only if no other member has the skipped records.
+    /// A log is damaged, and the stream continues at its next intact record. A gap follows only if
+    /// no other member has the skipped records.
     Damage(Damage),
-    /// A former leader logged the transactions from `first` to `last`, but another member began the next epoch without them. The stream leaves them out.
+    /// A former leader logged the transactions from `first` to `last`, but another member began the
+    /// next epoch without them. The stream leaves them out.
     Uncommitted {
         first: Zxid,
         last: Zxid,
     },
-    /// The stream has already returned the transactions from `first` to `last`, but nothing proves that they were committed. This entry comes at the end of the stream, and before a gap between two epochs.
+    /// The stream has already returned the transactions from `first` to `last`, but nothing proves
+    /// that they were committed. This entry comes at the end of the stream, and before a gap
+    /// between two epochs.
     Unconfirmed {
         first: Zxid,
         last: Zxid,
     },
 }
 
-/// Reads each transaction of a data directory once, in constant memory. It also reads records that a running server appends meanwhile.
+/// Reads each transaction of a data directory once, in constant memory. It also reads records that
+/// a running server appends meanwhile.
 #[derive(Debug)]
 pub struct TransactionStream {
     listing: DirectoryListing,
@@ -57,11 +71,13 @@ pub struct TransactionStream {
 #[derive(Debug, Default)]
 struct Sequence {
     from: Zxid,
-    /// The zxid of the last merged transaction. It is cleared when a gap is reported, so that the gap is reported only once.
+    /// The zxid of the last merged transaction. It is cleared when a gap is reported, so that the
+    /// gap is reported only once.
     last: Option<Zxid>,
     /// Whether the merge has reached `from`. Earlier transactions are read, but not returned.
     has_started: bool,
-    /// The first and last zxid of the uncommitted records that were skipped and are not reported yet.
+    /// The first and last zxid of the uncommitted records that were skipped and are not reported
+    /// yet.
     uncommitted: Option<(Zxid, Zxid)>,
     /// The most recent seconds that have unconfirmed transactions, each with its first zxid.
     unconfirmed: VecDeque<(i64, Zxid)>,
@@ -70,7 +86,8 @@ struct Sequence {
 /// The read position in the logs of one member.
 #[derive(Debug)]
 struct Cursor {
-    /// The member's unfinished logs, as indices into the listing. The first of them is the current log.
+    /// The member's unfinished logs, as indices into the listing. The first of them is the current
+    /// log.
     files: Range<usize>,
     /// The offset of the next record in the current log, or 0 if the header has not been read yet.
     offset: u64,
@@ -103,13 +120,15 @@ impl Head {
 }
 
 impl TransactionStream {
-    /// Opens a stream that begins with the first transaction at or after `from`. No gap is reported before that transaction.
+    /// Opens a stream that begins with the first transaction at or after `from`. No gap is reported
+    /// before that transaction.
     pub fn open(listing: &DirectoryListing, from: Zxid) -> Self {
         let mut members = Vec::new();
         let mut start = 0;
 
         for logs in listing.logs().chunk_by(|a, b| a.member == b.member) {
-            // A log is named after its first record, so `from` is in the last log whose name is not above it.
+            // A log is named after its first record, so `from` is in the last log whose name is not
+            // above it.
             let skipped = logs
                 .partition_point(|log| log.zxid <= from)
                 .saturating_sub(1);
@@ -139,7 +158,8 @@ impl TransactionStream {
         }
     }
 
-    /// Returns how many bytes of the logs have been read or skipped, out of [`DirectoryListing::log_bytes`].
+    /// Returns how many bytes of the logs have been read or skipped, out of
+    /// [`DirectoryListing::log_bytes`].
     pub fn bytes_read(&self) -> u64 {
         let unread = self.members.iter().map(|member| {
             let logs = self
@@ -157,7 +177,10 @@ impl TransactionStream {
 
     /// Returns the next entry, or `None` at the end of the stream.
     ///
-    /// Each pass of the loop reads the next record of every member, and picks the one with the lowest zxid. That record is skipped if it was never committed. Otherwise, any problem that precedes it is reported first. A report leaves the record in place, so the next call picks it again, and returns it once nothing is left to report.
+    /// Each pass of the loop reads the next record of every member, and picks the one with the
+    /// lowest zxid. That record is skipped if it was never committed. Otherwise, any problem that
+    /// precedes it is reported first. A report leaves the record in place, so the next call picks
+    /// it again, and returns it once nothing is left to report.
     pub fn next_entry(&mut self) -> Option<Entry<'_>> {
         loop {
             for member in &mut self.members {
@@ -210,7 +233,8 @@ impl TransactionStream {
         }
     }
 
-    /// Returns the first zxid of a later epoch, if the member's log goes straight to it from the last merged transaction. Such a log shows that the old epoch ended with that transaction.
+    /// Returns the first zxid of a later epoch, if the member's log goes straight to it from the
+    /// last merged transaction. Such a log shows that the old epoch ended with that transaction.
     fn next_epoch_start(&self, member: &MemberReader) -> Option<Zxid> {
         let next = member.head?.zxid;
         let last = self.sequence.last?;
@@ -222,7 +246,9 @@ impl TransactionStream {
             return None;
         }
 
-        // A snapshot between the two zxids means that the member missed transactions. The exception is a snapshot of another member that is named after transaction 0 of an epoch, as a new leader's snapshot can be.
+        // A snapshot between the two zxids means that the member missed transactions. The exception
+        // is a snapshot of another member that is named after transaction 0 of an epoch, as a new
+        // leader's snapshot can be.
         let id = member.id(&self.listing)?;
         let mut between = self
             .listing
@@ -236,7 +262,8 @@ impl TransactionStream {
 
     /// Returns whether some member began a later epoch without the transaction `zxid`.
     fn is_uncommitted(&self, zxid: Zxid) -> bool {
-        // A member counts only if its snapshots are among the files. Otherwise, it may have received the transaction in a snapshot from the leader.
+        // A member counts only if its snapshots are among the files. Otherwise, it may have
+        // received the transaction in a snapshot from the leader.
         self.members.iter().any(|member| {
             self.next_epoch_start(member)
                 .is_some_and(|next| zxid < next)
@@ -254,7 +281,8 @@ impl TransactionStream {
 
     /// Returns the entry to report if `next` does not directly follow the last merged transaction.
     ///
-    /// A gap between two epochs can take two calls: the first reports the unconfirmed end of the old epoch, and the second reports the gap.
+    /// A gap between two epochs can take two calls: the first reports the unconfirmed end of the
+    /// old epoch, and the second reports the gap.
     fn check_continuity(&mut self, next: Zxid) -> Option<Entry<'static>> {
         if !self.sequence.has_started {
             return None;
@@ -288,7 +316,8 @@ impl TransactionStream {
         })
     }
 
-    /// Stops reading a member that has a different transaction under the zxid of `head`, and reports this as damage. Such a member's files are from another cluster.
+    /// Stops reading a member that has a different transaction under the zxid of `head`, and
+    /// reports this as damage. Such a member's files are from another cluster.
     fn drop_conflicting_member(&mut self, head: Head) -> Option<Entry<'static>> {
         let member = self
             .members
@@ -302,7 +331,8 @@ impl TransactionStream {
         Some(Entry::Damage(damage))
     }
 
-    /// Moves all members past the transaction `head`, and updates which transactions are unconfirmed.
+    /// Moves all members past the transaction `head`, and updates which transactions are
+    /// unconfirmed.
     fn consume_transaction(&mut self, head: Head) {
         let mut copies = 0;
         for member in &mut self.members {
@@ -323,12 +353,14 @@ impl TransactionStream {
             return;
         }
 
-        // A standalone server stays in epoch 0 and keeps everything that it has logged, so only its newest transaction is unconfirmed.
+        // A standalone server stays in epoch 0 and keeps everything that it has logged, so only its
+        // newest transaction is unconfirmed.
         if epoch(head.zxid) == 0 {
             sequence.unconfirmed.clear();
         }
 
-        // Older transactions count as committed, because a leader without a quorum would have stopped logging by now.
+        // Older transactions count as committed, because a leader without a quorum would have
+        // stopped logging by now.
         let second = head.time.0 / 1000;
         if sequence
             .unconfirmed
@@ -347,7 +379,8 @@ impl TransactionStream {
         let (_, first) = self.sequence.unconfirmed.drain(..).next()?;
         let last = self.sequence.last?;
 
-        // A snapshot is named after a committed transaction, which confirms the earlier ones of its epoch.
+        // A snapshot is named after a committed transaction, which confirms the earlier ones of its
+        // epoch.
         let names = self
             .listing
             .snapshots()
@@ -378,7 +411,8 @@ impl MemberReader {
         }
     }
 
-    /// Reads on until `head` holds the member's next record, or until its last log ends. After an error, the cursor is past the damage, so the next call makes progress.
+    /// Reads on until `head` holds the member's next record, or until its last log ends. After an
+    /// error, the cursor is past the damage, so the next call makes progress.
     fn read_head(&mut self, listing: &DirectoryListing) -> Result<(), Damage> {
         while self.head.is_none() {
             let Some([log, later @ ..]) = listing.logs().get(self.cursor.files.clone()) else {
@@ -394,7 +428,8 @@ impl MemberReader {
             };
 
             if let Err(kind) = result {
-                // The rest of the log is skipped if it is unreadable, or if no intact record follows.
+                // The rest of the log is skipped if it is unreadable, or if no intact record
+                // follows.
                 if matches!(kind, DamageKind::Unreadable(_)) || self.cursor.offset == offset {
                     self.finish_log();
                 }
@@ -405,9 +440,11 @@ impl MemberReader {
         Ok(())
     }
 
-    /// Reads the next piece of the current log: the header, a record, or the zeros at the end. `next_log` is the zxid in the name of the member's next log.
+    /// Reads the next piece of the current log: the header, a record, or the zeros at the end.
+    /// `next_log` is the zxid in the name of the member's next log.
     ///
-    /// After an error, the cursor is where reading can continue. If the cursor has not moved, the caller skips the rest of the log.
+    /// After an error, the cursor is where reading can continue. If the cursor has not moved, the
+    /// caller skips the rest of the log.
     fn read_next(&mut self, next_log: Option<Zxid>) -> Result<(), DamageKind> {
         let cursor = &mut self.cursor;
         let Some(reader) = &mut self.reader else {
@@ -421,7 +458,8 @@ impl MemberReader {
 
         let record = match reader.record(cursor.offset) {
             Ok(Some(record)) => record,
-            // Zeros are the regular end of a log if the next log continues with the next zxid, or if only zeros follow.
+            // Zeros are the regular end of a log if the next log continues with the next zxid, or
+            // if only zeros follow.
             Ok(None)
                 if is_successor(cursor.last, next_log)
                     || reader.skip_zeros(cursor.offset)?.is_none() =>
@@ -464,7 +502,9 @@ impl MemberReader {
     }
 }
 
-/// Reads a bad record again, because a running server may have completed it in the meantime. If the record is still bad, this returns the damage, and moves `offset` to the next intact record if there is one.
+/// Reads a bad record again, because a running server may have completed it in the meantime. If the
+/// record is still bad, this returns the damage, and moves `offset` to the next intact record if
+/// there is one.
 fn read_again(reader: &mut LogReader, offset: &mut u64) -> Result<Record, DamageKind> {
     reader.invalidate();
     let kind = match reader.record(*offset) {

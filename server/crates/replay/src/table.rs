@@ -1,4 +1,5 @@
-//! A table of rows on the disk, ordered by position. Only the start of each block is kept in memory.
+//! A table of rows on the disk, ordered by position. Only the start of each block is kept in
+//! memory.
 
 use std::io;
 use std::ops::Range;
@@ -10,7 +11,8 @@ use serde::{Deserialize, Serialize};
 use crate::spool::Spool;
 
 const BLOCK_BYTES: u64 = 8 * 1024;
-/// The size of a row's header, which holds the row's length, and its position relative to the first position of the block.
+/// The size of a row's header, which holds the row's length, and its position relative to the first
+/// position of the block.
 const HEADER_BYTES: usize = 6;
 
 /// Identifies the state after one step of a replay. Positions are consecutive numbers from 0.
@@ -41,7 +43,8 @@ pub(crate) struct Cursor<'a> {
     rows: Vec<(Position, Range<usize>)>,
 }
 
-/// An output buffer for postcard that copies numbers byte by byte. Postcard's own buffers call `memcpy` for each number.
+/// An output buffer for postcard that copies numbers byte by byte. Postcard's own buffers call
+/// `memcpy` for each number.
 struct RowBuffer<'a>(&'a mut Vec<u8>);
 
 impl Flavor for RowBuffer<'_> {
@@ -139,7 +142,8 @@ impl Table {
 }
 
 impl Cursor<'_> {
-    /// Decodes a row, or returns `None` past the last row or after an error. `T` may consist of only the first fields of the row.
+    /// Decodes a row, or returns `None` past the last row or after an error. `T` may consist of
+    /// only the first fields of the row.
     pub(crate) fn get<'a, T: Deserialize<'a>>(&'a mut self, row: usize) -> Option<(Position, T)> {
         let (position, range) = self.locate(row)?;
 

@@ -1,4 +1,5 @@
-//! The payload of a log record, decoded without allocating. The layouts are those of `zookeeper.jute` in ZooKeeper 3.9.5.
+//! The payload of a log record, decoded without allocating. The layouts are those of
+//! `zookeeper.jute` in ZooKeeper 3.9.5.
 
 use std::iter;
 
@@ -28,7 +29,8 @@ mod code {
 pub(crate) const DIGEST_VERSION: i32 = 2;
 const DIGEST_BYTES: usize = 12;
 
-/// One logged write, failed write, or start or end of a session. It borrows from the reader's buffer.
+/// One logged write, failed write, or start or end of a session. It borrows from the reader's
+/// buffer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Transaction<'a> {
     pub zxid: Zxid,
@@ -39,7 +41,8 @@ pub struct Transaction<'a> {
     /// The client's number for its request. 0 in the `CloseSession` of a session that expired.
     pub cxid: i32,
     pub operation: Operation<'a>,
-    /// The digest of the tree after this transaction. It is absent before ZooKeeper 3.6, and for failed writes.
+    /// The digest of the tree after this transaction. It is absent before ZooKeeper 3.6, and for
+    /// failed writes.
     pub digest: Option<u64>,
     pub place: Place,
 }
@@ -53,7 +56,8 @@ pub struct Place {
     pub offset: u64,
 }
 
-/// The operation of a transaction, or of one part of a multi. Paths are only checked to start with `/`. Null data is represented as empty data with `is_null` set.
+/// The operation of a transaction, or of one part of a multi. Paths are only checked to start with
+/// `/`. Null data is represented as empty data with `is_null` set.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Operation<'a> {
     Create {
@@ -62,15 +66,18 @@ pub enum Operation<'a> {
         is_null: bool,
         acl: Acl<'a>,
         mode: CreateMode,
-        /// The number of children ever created in the parent, including this one. ZooKeeper 3.3 did not log it.
+        /// The number of children ever created in the parent, including this one. ZooKeeper 3.3 did
+        /// not log it.
         parent_creates: Option<i32>,
     },
     Delete {
         path: &'a str,
-        /// Whether the server removed the znode by itself, as an empty container or an expired TTL znode.
+        /// Whether the server removed the znode by itself, as an empty container or an expired TTL
+        /// znode.
         by_server: bool,
     },
-    /// Replaces a znode's data. A reconfiguration also appears as this, on `/zookeeper/config`. `version` is the new version.
+    /// Replaces a znode's data. A reconfiguration also appears as this, on `/zookeeper/config`.
+    /// `version` is the new version.
     SetData {
         path: &'a str,
         data: &'a [u8],
@@ -95,7 +102,8 @@ pub enum Operation<'a> {
     CreateSession {
         timeout_ms: i32,
     },
-    /// Ends a session. The list of its ephemeral znodes is always empty before ZooKeeper 3.6, and with `closeSessionTxn.enabled=false`.
+    /// Ends a session. The list of its ephemeral znodes is always empty before ZooKeeper 3.6, and
+    /// with `closeSessionTxn.enabled=false`.
     CloseSession {
         ephemerals: Paths<'a>,
     },
@@ -137,7 +145,8 @@ impl<'a> Transaction<'a> {
                 timeout_ms: input.i32()?,
             },
             code::CLOSE_SESSION => {
-                // The list of paths is optional. A digest without a list begins like a list of two paths, but two paths would need more bytes.
+                // The list of paths is optional. A digest without a list begins like a list of two
+                // paths, but two paths would need more bytes.
                 let has_list = !input.0.is_empty() && decode_digest(input).is_none();
                 let paths = if has_list {
                     input.list(Jute::path)?
@@ -172,7 +181,8 @@ impl<'a> Transaction<'a> {
         single.into_iter().chain(parts.iter())
     }
 
-    /// Returns the `KeeperException.Code` if this write or multi failed. Nothing was applied in that case, although the record of a multi still contains the parts before the failed one.
+    /// Returns the `KeeperException.Code` if this write or multi failed. Nothing was applied in
+    /// that case, although the record of a multi still contains the parts before the failed one.
     pub fn error(&self) -> Option<i32> {
         let codes = self.parts().filter_map(|part| match part {
             Operation::Error { code } => Some(code),
@@ -185,7 +195,8 @@ impl<'a> Transaction<'a> {
 }
 
 impl<'a> Operation<'a> {
-    /// Returns the path of the affected znode, or `None` for a multi, a failed write, or the start or end of a session.
+    /// Returns the path of the affected znode, or `None` for a multi, a failed write, or the start
+    /// or end of a session.
     pub fn path(&self) -> Option<&'a str> {
         match *self {
             Self::Create { path, .. }

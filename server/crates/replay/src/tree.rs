@@ -1,4 +1,5 @@
-//! The newest tree of a replay, without its data. It keeps ZooKeeper's digest, and passes each new version to the index.
+//! The newest tree of a replay, without its data. It keeps ZooKeeper's digest, and passes each new
+//! version to the index.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::hash::BuildHasher as _;
@@ -12,7 +13,8 @@ use crate::znode::{AclId, Version, ancestors, is_unlogged};
 
 #[derive(Debug, Default)]
 pub(crate) struct Tree {
-    /// The slot of each znode, stored with the hash of its path, so that the table can grow without reading the paths.
+    /// The slot of each znode, stored with the hash of its path, so that the table can grow without
+    /// reading the paths.
     slots: HashTable<(PathHash, Slot)>,
     hasher: foldhash::quality::RandomState,
     nodes: Vec<Node>,
@@ -39,12 +41,14 @@ struct Node {
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Content {
     pub(crate) version: Version,
-    /// The CRC of the znode's path and data. It is stored so that the digest can be updated without the data when only the children change.
+    /// The CRC of the znode's path and data. It is stored so that the digest can be updated without
+    /// the data when only the children change.
     crc: u32,
 }
 
 impl PathHash {
-    /// Repeats the hash in both halves of a `u64`, because the hash table uses both the lowest and the highest bits.
+    /// Repeats the hash in both halves of a `u64`, because the hash table uses both the lowest and
+    /// the highest bits.
     fn widen(self) -> u64 {
         u64::from(self.0) << 32 | u64::from(self.0)
     }
@@ -123,7 +127,8 @@ impl Tree {
         index.add_version(slot, &self.nodes[slot as usize].path, Some(content.version));
     }
 
-    /// Creates a znode, or returns `false` if its parent is missing. After a fuzzy snapshot, the znode may already exist, and the parent's stat may already include this or later changes.
+    /// Creates a znode, or returns `false` if its parent is missing. After a fuzzy snapshot, the
+    /// znode may already exist, and the parent's stat may already include this or later changes.
     pub(crate) fn create(
         &mut self,
         path: ZnodePath,
@@ -157,7 +162,8 @@ impl Tree {
         true
     }
 
-    /// Deletes a znode with its whole subtree. A deleted znode can only have children if they came from a fuzzy snapshot, and later records create those again.
+    /// Deletes a znode with its whole subtree. A deleted znode can only have children if they came
+    /// from a fuzzy snapshot, and later records create those again.
     pub(crate) fn delete(&mut self, path: &ZnodePath, zxid: Zxid, index: &mut Index) {
         let Some((parent_slot, mut parent)) = self.parent(path) else {
             return;
@@ -188,7 +194,8 @@ impl Tree {
         }
     }
 
-    /// Adds a znode of a snapshot, unless it exists or has no parent. [`Self::publish`] must follow.
+    /// Adds a znode of a snapshot, unless it exists or has no parent. [`Self::publish`] must
+    /// follow.
     pub(crate) fn restore(&mut self, path: ZnodePath, content: Content) {
         let parent = self.parent(&path).map(|(slot, _)| slot);
         if (parent.is_none() && !path.is_root()) || self.slot(path.as_str()).is_some() {
@@ -203,7 +210,8 @@ impl Tree {
         self.set_content(slot, Some(content));
     }
 
-    /// Writes a restored tree to the index as the current tree. Until now, the ACL ids of its znodes were indices into `acls`; they are translated here.
+    /// Writes a restored tree to the index as the current tree. Until now, the ACL ids of its
+    /// znodes were indices into `acls`; they are translated here.
     pub(crate) fn publish(&mut self, acls: &[Option<AclId>], index: &mut Index) {
         index.clear_tree();
 

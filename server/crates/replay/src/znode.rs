@@ -5,7 +5,8 @@ use zooscope_protocol::{AclEntry, SessionId, Stat, Timestamp, ZnodePath, Zxid};
 
 use crate::{CreateMode, StoredStat};
 
-/// The special value of the stored owner that marks a container. This value and that for TTL znodes come from ZooKeeper's `EphemeralType`.
+/// The special value of the stored owner that marks a container. This value and that for TTL znodes
+/// come from ZooKeeper's `EphemeralType`.
 const CONTAINER_OWNER: i64 = i64::MIN;
 const TTL_OWNER: i64 = -1 << 56;
 const TTL_MASK: i64 = (1 << 40) - 1;
@@ -17,7 +18,8 @@ pub struct Znode<'a> {
     pub data: Vec<u8>,
     /// Whether the data is null, which clients distinguish from empty data. If so, `data` is empty.
     pub is_null: bool,
-    /// The znode's ACL, including password hashes. It is `None` if a fuzzy snapshot refers to an ACL that is missing from its ACL table.
+    /// The znode's ACL, including password hashes. It is `None` if a fuzzy snapshot refers to an
+    /// ACL that is missing from its ACL table.
     pub acl: Option<&'a [AclEntry]>,
     pub stat: Stat,
     pub mode: CreateMode,
@@ -79,7 +81,8 @@ struct CompactStat {
 }
 
 impl Version {
-    /// Returns the stat as clients see it, which differs from the stored stat in `cversion` and the owner.
+    /// Returns the stat as clients see it, which differs from the stored stat in `cversion` and the
+    /// owner.
     pub fn stat(&self) -> Stat {
         let stored = self.stored;
         Stat {
@@ -88,7 +91,8 @@ impl Version {
             ctime: stored.ctime,
             mtime: stored.mtime,
             version: stored.version,
-            // ZooKeeper stores the number of created children, but clients see the number of creates plus deletes.
+            // ZooKeeper stores the number of created children, but clients see the number of
+            // creates plus deletes.
             cversion: stored.cversion.wrapping_mul(2).wrapping_sub(self.children),
             aversion: stored.aversion,
             ephemeral_owner: self.session().map_or(0, |session| session.0),

@@ -126,7 +126,8 @@ impl SmallLog {
     }
 }
 
-/// Writes a member's folder. Each transaction starts a session, one second after the one before. The stream only uses the names of snapshots.
+/// Writes a member's folder. Each transaction starts a session, one second after the one before.
+/// The stream only uses the names of snapshots.
 fn write_member(
     parent: &Path,
     name: &str,
@@ -177,7 +178,8 @@ fn each_way_to_name_a_directory_finds_its_files() {
     fs::create_dir_all(config.parent().unwrap()).unwrap();
     fs::write(&config, settings).unwrap();
 
-    // This configuration has paths relative to the installation, and uses the other separators that Java properties allow.
+    // This configuration has paths relative to the installation, and uses the other separators that
+    // Java properties allow.
     let relative = server.join("config/zookeeper.properties");
     fs::create_dir(server.join("config")).unwrap();
     fs::write(&relative, "dataDir: ./data\r\n dataLogDir datalog\r\n").unwrap();

@@ -1,4 +1,5 @@
-//! Replays recorded data directories, whole and damaged, and compares them with what their live servers showed.
+//! Replays recorded data directories, whole and damaged, and compares them with what their live
+//! servers showed.
 
 #[path = "support/fixture.rs"]
 mod fixture;
@@ -142,7 +143,8 @@ fn is_trusted(directory: &DataDirectory, position: Position) -> bool {
     )
 }
 
-/// Compares every `stride`th tree, counted from the end, with the same tree in `intact`. Trees that are marked as uncertain are skipped.
+/// Compares every `stride`th tree, counted from the end, with the same tree in `intact`. Trees that
+/// are marked as uncertain are skipped.
 fn assert_no_wrong_tree(
     directory: &DataDirectory,
     intact: &DataDirectory,
@@ -665,7 +667,8 @@ impl Random {
     }
 }
 
-/// Damages a file. Returns `true` if its checksums were repaired afterwards, in which case a reader cannot be expected to notice the damage.
+/// Damages a file. Returns `true` if its checksums were repaired afterwards, in which case a reader
+/// cannot be expected to notice the damage.
 fn mutate(bytes: &mut Vec<u8>, random: &mut Random) -> bool {
     let is_log = bytes.starts_with(b"ZKLG");
     let records = if is_log { payloads(bytes) } else { Vec::new() };

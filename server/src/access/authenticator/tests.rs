@@ -134,7 +134,8 @@ async fn login_time_does_not_reveal_user_names() {
         }
     }
 
-    // Other load can only slow a trial down, so the fastest trial is the best measure of the work itself.
+    // Other load can only slow a trial down, so the fastest trial is the best measure of the work
+    // itself.
     let [known, unknown] = times.map(|times| times.into_iter().fold(f64::INFINITY, f64::min));
     assert!(
         (0.6..1.67).contains(&(known / unknown)),

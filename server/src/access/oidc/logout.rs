@@ -1,4 +1,5 @@
-//! Logout tokens, with which the provider ends a user's sessions (OpenID Connect Back-Channel Logout 1.0).
+//! Logout tokens, with which the provider ends a user's sessions (OpenID Connect Back-Channel
+//! Logout 1.0).
 //!
 //! <https://openid.net/specs/openid-connect-backchannel-1_0.html>
 
@@ -15,7 +16,8 @@ use crate::clock;
 const LOGOUT_EVENT: &str = "http://schemas.openid.net/event/backchannel-logout";
 const MAX_TOKEN_BYTES: usize = 4 * 1024;
 const MAX_AGE_SECONDS: i64 = 300;
-/// The rate limit for logout tokens. Anyone can send tokens, and verifying their signatures is expensive.
+/// The rate limit for logout tokens. Anyone can send tokens, and verifying their signatures is
+/// expensive.
 const MAX_TOKENS_PER_SECOND: u32 = 20;
 const MAX_REMEMBERED_TOKENS: usize = 10_000;
 
@@ -28,7 +30,8 @@ pub(super) struct LogoutTokens {
 }
 
 impl Provider {
-    /// Verifies a logout token. Returns the subject to sign out, in the form that [`crate::access::Principal`] uses.
+    /// Verifies a logout token. Returns the subject to sign out, in the form that
+    /// [`crate::access::Principal`] uses.
     pub async fn verify_logout_token(&self, token: &str) -> Result<String, Error> {
         if token.len() > MAX_TOKEN_BYTES {
             return Err(Error::Token("too long".to_owned()));

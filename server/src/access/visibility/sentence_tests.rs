@@ -27,7 +27,8 @@ const MASKS: [&str; 6] = [
     "/app/*/*1",
     "/app/jobs/**",
 ];
-/// Values that also occur as words in the console's messages, or that look like the quotes and paths in them.
+/// Values that also occur as words in the console's messages, or that look like the quotes and
+/// paths in them.
 const WORDS: [&str; 9] = [
     "client",
     "the",
@@ -87,7 +88,8 @@ fn at(path: &str) -> ZnodePath {
 }
 
 impl Scene {
-    /// Builds the revision of this scene. `rewrite` can replace each text that messages may quote, and also gets the path of its znode.
+    /// Builds the revision of this scene. `rewrite` can replace each text that messages may quote,
+    /// and also gets the path of its znode.
     fn revision(&self, rewrite: impl Fn(&ZnodePath, &str) -> String) -> Arc<Revision> {
         let mut tree = Tree::default();
         for (number, contender) in self.contenders.iter().enumerate() {
@@ -191,7 +193,8 @@ fn answers(revision: &Arc<Revision>, reader: &Visibility) -> Value {
     let answer = |action: &Action| match plan(revision, "test", action) {
         Ok(mut plan) => {
             plan.redact(reader);
-            // The digest is left out: it includes the server's secret, so it cannot be used to guess masked values.
+            // The digest is left out: it includes the server's secret, so it cannot be used to
+            // guess masked values.
             plan.digest.clear();
             json!(plan)
         }
@@ -284,7 +287,8 @@ fn eviction_does_not_reveal_hidden_znodes() {
     );
 }
 
-/// Removes the session id after each masked name. Findings add that id, because masked names cannot tell clients apart.
+/// Removes the session id after each masked name. Findings add that id, because masked names cannot
+/// tell clients apart.
 fn without_masked_sessions(sentence: &str) -> String {
     let mut parts = sentence.split("(masked) (session ");
     let mut result = parts.next().unwrap_or_default().to_owned();
@@ -299,10 +303,12 @@ fn without_masked_sessions(sentence: &str) -> String {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 64, ..ProptestConfig::default() })]
 
-    /// Compares the messages for a restricted reader with those that an unrestricted reader gets for a tree in which each masked value is literally `(masked)`.
+    /// Compares the messages for a restricted reader with those that an unrestricted reader gets
+    /// for a tree in which each masked value is literally `(masked)`.
     #[test]
     fn masks_change_only_the_masked_values(scene in scene(), reader in masks()) {
-        // If a session has more znodes than this, the console replaces a name that all contenders share, such as `(masked)`, with another name.
+        // If a session has more znodes than this, the console replaces a name that all contenders
+        // share, such as `(masked)`, with another name.
         let count = |session| scene.contenders.iter().filter(|contender| contender.session == session).count();
         prop_assume!((1..=SESSIONS).all(|session| count(session) <= 4));
 
@@ -321,7 +327,8 @@ proptest! {
         }
     }
 
-    /// Compares the answers for two trees that differ only in masked values. Searching the JSON for these values would not work, because a masked value can be an ordinary word.
+    /// Compares the answers for two trees that differ only in masked values. Searching the JSON for
+    /// these values would not work, because a masked value can be an ordinary word.
     #[test]
     fn answers_do_not_depend_on_masked_values(scene in scene(), reader in masks()) {
         let original = scene.revision(|_, text| text.to_owned());

@@ -1,11 +1,13 @@
-//! Compares a planned change with the current state of its znode, for the reviewer and for the runner.
+//! Compares a planned change with the current state of its znode, for the reviewer and for the
+//! runner.
 
 use zooscope_changes::{Change, ChangeKind};
 use zooscope_cluster::zookeeper::Error;
 use zooscope_protocol::action::refusal::{ExecutionRefusal, TransactionRefusal, TreeRefusal};
 use zooscope_protocol::{Refusal, Stat};
 
-/// Returns the reason why a change no longer applies to its znode, given the result of reading that znode. Its children are not considered.
+/// Returns the reason why a change no longer applies to its znode, given the result of reading that
+/// znode. Its children are not considered.
 pub(in crate::actions) fn conflict(
     change: &Change,
     stat: Result<&Stat, &Error>,

@@ -1,4 +1,5 @@
-//! Fills in the defaults of a requested action, so that planning it again later gives the same plan.
+//! Fills in the defaults of a requested action, so that planning it again later gives the same
+//! plan.
 
 use zooscope_model::{Revision, views};
 use zooscope_protocol::action::job::JobAction;
@@ -10,7 +11,8 @@ use super::passwords::hash_passwords;
 use crate::actions::caller::Caller;
 use crate::clock;
 
-/// Replaces `now` by the current time, and sets the directory for dead letters from the configuration.
+/// Replaces `now` by the current time, and sets the directory for dead letters from the
+/// configuration.
 pub(super) fn resolve_defaults(
     caller: &Caller,
     revision: &Revision,

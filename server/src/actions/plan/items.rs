@@ -1,4 +1,5 @@
-//! Plans a job on the items of a queue: selects the items and plans each of them. Refused items are left out.
+//! Plans a job on the items of a queue: selects the items and plans each of them. Refused items are
+//! left out.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -27,7 +28,8 @@ use crate::access::policy::Requirements;
 use crate::access::{Need, Permission, Visibility, permission};
 use crate::actions::caller::Caller;
 
-/// The size limit of a batch. It is the 512 KiB that servers before 3.6 accept, minus room for ACLs and the commit marker.
+/// The size limit of a batch. It is the 512 KiB that servers before 3.6 accept, minus room for ACLs
+/// and the commit marker.
 const MAX_BATCH_BYTES: usize = 480 * 1024;
 
 /// The input from which a job and its plan are made.
@@ -45,7 +47,8 @@ struct JobDraft {
     steps: Vec<Step>,
 }
 
-/// Plans a job on the selected items. The user must already have been checked for the `permissions`, on the queue or on one of the items.
+/// Plans a job on the selected items. The user must already have been checked for the
+/// `permissions`, on the queue or on one of the items.
 pub(super) async fn plan_item_job(
     caller: &Caller,
     revision: Arc<Revision>,
@@ -187,7 +190,8 @@ fn plan_item(
     action: &Action,
 ) -> Result<(Action, Plan, Requirements), Refusal> {
     let action = resolve_defaults(caller, revision, action)?;
-    // The permission is checked first, so that a refusal reveals nothing about paths that the caller cannot see.
+    // The permission is checked first, so that a refusal reveals nothing about paths that the
+    // caller cannot see.
     check_action(caller, &action)?;
     let plan = plan(revision, &caller.digest_salt(), &action)?;
     let requirements = check_plan(caller, &plan)?;
@@ -283,18 +287,21 @@ fn estimated_bytes(revision: &Revision, path: &ZnodePath) -> usize {
         .tree
         .get(path)
         .map_or(0, |znode| znode.stat().data_length);
-    // The path appears in several writes, and the `origin` znode of a dead letter takes up to 4 KiB.
+    // The path appears in several writes, and the `origin` znode of a dead letter takes up to 4
+    // KiB.
     usize::try_from(data).unwrap_or(0) + 6 * path.as_str().len() + 4_096
 }
 
-/// Returns how many of the next items go into one transaction, which is at least one. Batches are small, because a consumer that takes one item delays all other items of its batch.
+/// Returns how many of the next items go into one transaction, which is at least one. Batches are
+/// small, because a consumer that takes one item delays all other items of its batch.
 pub(in crate::actions) fn next_batch<'a>(items: impl Iterator<Item = &'a JobItem>) -> usize {
     let mut total = 0;
     let mut directory = None;
 
     let fitting = items.take(Batch::MAX_ACTIONS).take_while(|item| {
         total += item.bytes;
-        // A batch stays in one directory, so that the permit for its items covers the whole transaction.
+        // A batch stays in one directory, so that the permit for its items covers the whole
+        // transaction.
         let parent = item.action.path().and_then(ZnodePath::parent);
         let is_same_directory = *directory.get_or_insert_with(|| parent.clone()) == parent;
         total <= MAX_BATCH_BYTES && is_same_directory

@@ -1,4 +1,5 @@
-//! Jobs: one action on many items or znodes, in batches. Each batch is a transaction with its own audit entries.
+//! Jobs: one action on many items or znodes, in batches. Each batch is a transaction with its own
+//! audit entries.
 //!
 //! A job continues if the browser is closed, but not if the server stops.
 
@@ -29,7 +30,8 @@ pub(in crate::actions) struct PlannedJob {
     pub(in crate::actions) needs: Vec<Need>,
     pub(in crate::actions) requirements: Requirements,
     pub(in crate::actions) regions: Vec<Region>,
-    /// The visibility of the job's owner. For an import, a copy or a move, source and target were compared with it.
+    /// The visibility of the job's owner. For an import, a copy or a move, source and target were
+    /// compared with it.
     pub(super) planned_with: Visibility,
     /// The number of items that the job keeps in memory, including the refused ones.
     size: usize,
@@ -103,7 +105,8 @@ impl PlannedJob {
         }
     }
 
-    /// Returns the result of `decide`, cached for each policy, role and permission. `decide` checks all paths of the job, which is too slow to repeat for every progress request.
+    /// Returns the result of `decide`, cached for each policy, role and permission. `decide` checks
+    /// all paths of the job, which is too slow to repeat for every progress request.
     pub(in crate::actions) fn cached_decision(
         &self,
         policy: &Arc<Policy>,
@@ -130,7 +133,8 @@ impl PlannedJob {
         is_allowed
     }
 
-    /// Returns what the reader may see of the job. If the job has paths in two clusters, the rules of both apply.
+    /// Returns what the reader may see of the job. If the job has paths in two clusters, the rules
+    /// of both apply.
     pub(in crate::actions) fn visibility(&self, app: &App, reader: &Principal) -> Visibility {
         let clusters: BTreeSet<&str> = self.needs.iter().map(|need| &*need.cluster).collect();
 
@@ -156,7 +160,9 @@ impl PlannedJob {
     }
 }
 
-/// Whether a reader may see that this znode is left out of the job. A znode that is left out because it differs from its source is not shown if its data is masked, since that would reveal something about the data.
+/// Whether a reader may see that this znode is left out of the job. A znode that is left out
+/// because it differs from its source is not shown if its data is masked, since that would reveal
+/// something about the data.
 pub(in crate::actions) fn shows_excluded(znode: &ExcludedZnode, visibility: &Visibility) -> bool {
     let path = &znode.path;
     let is_difference = || znode.refusal == TreeRefusal::TargetDiffers { path: path.into() }.into();

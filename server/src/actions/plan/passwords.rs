@@ -1,4 +1,5 @@
-//! Hashes the passwords in new ACLs, and counts the entries that could be guesses of the console's own ZooKeeper password.
+//! Hashes the passwords in new ACLs, and counts the entries that could be guesses of the console's
+//! own ZooKeeper password.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -9,7 +10,8 @@ use zooscope_protocol::{AclEntry, Action, Refusal};
 
 use crate::actions::caller::Caller;
 
-/// Returns the ID of an ACL entry in the scheme `digest`. As in ZooKeeper's `DigestAuthenticationProvider`, the hash covers the user name as well as the password.
+/// Returns the ID of an ACL entry in the scheme `digest`. As in ZooKeeper's
+/// `DigestAuthenticationProvider`, the hash covers the user name as well as the password.
 pub fn digest_id(user: &str, password: &str) -> String {
     let hash = Sha1::digest(format!("{user}:{password}"));
     format!("{user}:{}", STANDARD.encode(hash))
@@ -20,7 +22,8 @@ pub(super) fn hash_passwords(acl: Vec<AclEntry>) -> Result<Vec<AclEntry>, Refusa
     acl.into_iter().map(hash_password).collect()
 }
 
-/// Counts each ACL entry that names one of the console's own ZooKeeper users as a password guess, whether it is right or not. Call this before the ACL is examined.
+/// Counts each ACL entry that names one of the console's own ZooKeeper users as a password guess,
+/// whether it is right or not. Call this before the ACL is examined.
 pub(super) fn count_guesses(caller: &Caller, acl: &[AclEntry]) -> Result<(), Refusal> {
     let config = &caller.cluster.config;
     let is_own = |name: &str| {

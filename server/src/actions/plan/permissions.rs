@@ -38,7 +38,8 @@ pub(super) fn check_action(caller: &Caller, action: &Action) -> Result<(), Refus
     authorizer.check(&caller.principal, &permissions, &paths, caller.name())?;
 
     match action {
-        // Writing identical data is refused, so a caller who could write masked data could use that refusal to guess it.
+        // Writing identical data is refused, so a caller who could write masked data could use that
+        // refusal to guess it.
         Action::SetData(SetData { target, .. })
             if !caller.visibility().can_see_data(&target.path) =>
         {
@@ -48,7 +49,8 @@ pub(super) fn check_action(caller: &Caller, action: &Action) -> Result<(), Refus
     }
 }
 
-/// Denies an action on an item whose claims are hidden from the caller. Otherwise the refusal for a taken item would reveal its consumer.
+/// Denies an action on an item whose claims are hidden from the caller. Otherwise the refusal for a
+/// taken item would reveal its consumer.
 pub(super) fn check_claims(
     caller: &Caller,
     revision: &Revision,

@@ -1,4 +1,5 @@
-//! The data that a plan shows for its review. It is not part of the digest: the plan identifies each znode by its version.
+//! The data that a plan shows for its review. It is not part of the digest: the plan identifies
+//! each znode by its version.
 
 use zooscope_model::{Revision, Znode};
 use zooscope_protocol::action::{Create, Preview, SetData};
@@ -7,7 +8,8 @@ use zooscope_protocol::{Action, Bytes, Plan, Step, ZnodePath};
 
 use crate::actions::caller::Caller;
 
-/// Returns the unredacted data to show in a plan, or `None` unless the action is about the data of one znode.
+/// Returns the unredacted data to show in a plan, or `None` unless the action is about the data of
+/// one znode.
 pub(super) async fn preview(
     caller: &Caller,
     revision: &Revision,
@@ -32,7 +34,8 @@ pub(super) async fn preview(
         | Action::GiveBack(_)
         | Action::DeadLetter(_)
         | Action::Replay(_) => {
-            // A returning item may have a different znode by now than the one that the action names.
+            // A returning item may have a different znode by now than the one that the action
+            // names.
             let path = &plan.work.identities.first()?.path;
             (path, Some(mirrored_data(readable(path)?)), None)
         }
@@ -47,7 +50,8 @@ pub(super) async fn preview(
     }))
 }
 
-/// Reads the complete data of a znode, which a diff needs. If this version cannot be read from ZooKeeper, returns the beginning of the data that the mirror has.
+/// Reads the complete data of a znode, which a diff needs. If this version cannot be read from
+/// ZooKeeper, returns the beginning of the data that the mirror has.
 async fn whole_data(caller: &Caller, path: &ZnodePath, znode: &Znode) -> ShownData {
     let mirrored = mirrored_data(znode);
     if !mirrored.is_truncated() {
@@ -70,7 +74,8 @@ fn mirrored_data(znode: &Znode) -> ShownData {
     }
 }
 
-/// Returns the path prefix of the item that a step creates. Masks are matched against this path, not against the path of the queue.
+/// Returns the path prefix of the item that a step creates. Masks are matched against this path,
+/// not against the path of the queue.
 fn item_prefix(step: &Step) -> Option<&ZnodePath> {
     match step {
         Step::Create { prefix, .. } => Some(prefix),

@@ -1,4 +1,5 @@
-//! Refuses to change protected znodes unless the policy allows the action by name, and finds the rules that would allow it.
+//! Refuses to change protected znodes unless the policy allows the action by name, and finds the
+//! rules that would allow it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::iter::successors;
@@ -27,13 +28,16 @@ struct RefusedZnodes<'a> {
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct RuleGroup {
     top: ZnodePath,
-    /// The depth of the root znodes of the group's applications. A rule that reaches above this depth is too broad.
+    /// The depth of the root znodes of the group's applications. A rule that reaches above this
+    /// depth is too broad.
     root_depth: Option<usize>,
 }
 
-/// Fails if no rule allows the change of a protected znode by name. The refusal suggests the missing rules.
+/// Fails if no rule allows the change of a protected znode by name. The refusal suggests the
+/// missing rules.
 ///
-/// A rule forbids all actions that it does not name, so each suggested rule also names the operation's other `needs` at its path.
+/// A rule forbids all actions that it does not name, so each suggested rule also names the
+/// operation's other `needs` at its path.
 pub(super) fn check_protection(
     caller: &Caller,
     protected: &[ProtectedZnodes],
@@ -124,7 +128,9 @@ fn missing_rules(caller: &Caller, mut refused: RefusedZnodes<'_>, needs: &[Need]
     }
 }
 
-/// Returns the group that shares a suggested rule with `path`. Several applications are grouped only inside a subtree that is changed as a whole, so that the rule leaves neighbouring applications protected.
+/// Returns the group that shares a suggested rule with `path`. Several applications are grouped
+/// only inside a subtree that is changed as a whole, so that the rule leaves neighbouring
+/// applications protected.
 fn group_of(revision: &Revision, path: &ZnodePath, changed: &BTreeSet<&ZnodePath>) -> RuleGroup {
     let root = revision.application_top(path);
     let root_depth = root.as_ref().map(ZnodePath::depth);

@@ -1,4 +1,5 @@
-//! The subtrees on which a job works. Two jobs cannot run at the same time if one writes where the other reads or writes.
+//! The subtrees on which a job works. Two jobs cannot run at the same time if one writes where the
+//! other reads or writes.
 
 use zooscope_protocol::{Refusal, ZnodePath};
 
@@ -21,7 +22,8 @@ impl Region {
     }
 }
 
-/// Whether one region contains the other. Two clusters can be the same ensemble, even with different chroots. If the console cannot tell whether they are, it assumes so.
+/// Whether one region contains the other. Two clusters can be the same ensemble, even with
+/// different chroots. If the console cannot tell whether they are, it assumes so.
 pub(in crate::actions) async fn overlap(
     caller: &Caller,
     one: &Region,

@@ -18,7 +18,8 @@ const RETURN_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long to wait for the watches of a lock. Two queries may be needed, one second apart.
 const HOLDER_CHECK_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Returns the newest revision. If the action depends on sessions or watches, the data about them is refreshed first.
+/// Returns the newest revision. If the action depends on sessions or watches, the data about them
+/// is refreshed first.
 pub(in crate::actions) async fn fresh_revision(caller: &Caller, action: &Action) -> Arc<Revision> {
     let depends_on_sessions = |action: &Action| matches!(action, Action::GiveBack(_));
     match action {
@@ -89,7 +90,8 @@ pub(super) async fn refresh_watchers(caller: &Caller, action: &Action) {
     }
 }
 
-/// Waits until the mirror shows all confirmed writes, see [`zooscope_cluster::Mirror::refresh`]. Fails unless the mirror is live.
+/// Waits until the mirror shows all confirmed writes, see [`zooscope_cluster::Mirror::refresh`].
+/// Fails unless the mirror is live.
 pub(super) async fn catch_up(caller: &Caller, reread: Reread<'_>) -> Result<(), Refusal> {
     let is_current = caller.mirror.refresh(reread).await;
     check_live(&*caller.mirror.outwait_lapse().await)?;
@@ -100,12 +102,14 @@ pub(super) async fn catch_up(caller: &Caller, reread: Reread<'_>) -> Result<(), 
     }
 }
 
-/// Like [`fresh_revision`], but first waits for a briefly stale mirror to recover. Fails if the mirror may still be out of date.
+/// Like [`fresh_revision`], but first waits for a briefly stale mirror to recover. Fails if the
+/// mirror may still be out of date.
 pub(in crate::actions) async fn live_revision(
     caller: &Caller,
     action: &Action,
 ) -> Result<Arc<Revision>, Refusal> {
-    // Sessions and watches are not queried while the mirror is stale, so it must recover before they are refreshed.
+    // Sessions and watches are not queried while the mirror is stale, so it must recover before
+    // they are refreshed.
     caller.mirror.outwait_lapse().await;
 
     let mut revision = fresh_revision(caller, action).await;
@@ -117,7 +121,8 @@ pub(in crate::actions) async fn live_revision(
     Ok(revision)
 }
 
-/// Fails if the ACL in ZooKeeper no longer has the planned version. The mirror may not know of the change, because a changed ACL fires no watch.
+/// Fails if the ACL in ZooKeeper no longer has the planned version. The mirror may not know of the
+/// change, because a changed ACL fires no watch.
 pub(super) async fn check_acl_version(
     caller: &Caller,
     path: &ZnodePath,
@@ -137,7 +142,8 @@ pub(super) async fn check_acl_version(
     }
 }
 
-/// Fails if the mirror leaves out the children of this directory, because a job could not select among them.
+/// Fails if the mirror leaves out the children of this directory, because a job could not select
+/// among them.
 pub(in crate::actions) fn check_children_mirrored(
     tree: &Tree,
     directory: &ZnodePath,

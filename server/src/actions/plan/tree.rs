@@ -1,5 +1,5 @@
-//! `zooscope-changes` plans an undo, an import, a copy, a move, and the deletion or ACL change of a subtree as a list of changes.
-//! This module gathers its input and checks the policy.
+//! `zooscope-changes` plans an undo, an import, a copy, a move, and the deletion or ACL change of a
+//! subtree as a list of changes. This module gathers its input and checks the policy.
 
 mod creation;
 mod draft;

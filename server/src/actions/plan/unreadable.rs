@@ -1,6 +1,9 @@
-//! Plans the deletion of a znode that the console may not read, and checks that it is still the planned one.
+//! Plans the deletion of a znode that the console may not read, and checks that it is still the
+//! planned one.
 //!
-//! Since 3.8.4 and 3.9.2, ZooKeeper withholds the czxid of such a znode. A znode can only be recreated after it was deleted, so the console compares the parent's count of deleted children instead.
+//! Since 3.8.4 and 3.9.2, ZooKeeper withholds the czxid of such a znode. A znode can only be
+//! recreated after it was deleted, so the console compares the parent's count of deleted children
+//! instead.
 
 use zooscope_changes::{Payloads, Saving};
 use zooscope_cluster::zookeeper::{CommitError, Error, SessionHandle, Write};
@@ -13,7 +16,8 @@ use zooscope_protocol::{Action, Plan, Refusal, Stat, Step, Target, ZnodePath, Zx
 use crate::actions::caller::Caller;
 use crate::actions::session::{open_session, request_refusal};
 
-/// Returns the target of an action that deletes a znode which the console may not read. `revision` must not be redacted, because masked znodes look unreadable in a redacted one.
+/// Returns the target of an action that deletes a znode which the console may not read. `revision`
+/// must not be redacted, because masked znodes look unreadable in a redacted one.
 pub(super) fn unreadable_target<'a>(revision: &Revision, action: &'a Action) -> Option<&'a Target> {
     let Action::Delete(target) = action else {
         return None;
@@ -64,12 +68,14 @@ pub(in crate::actions) async fn verify_unreadable(
     Err(ExecutionRefusal::SiblingDeleted { parent }.into())
 }
 
-/// Returns the czxid of a parent and its count of deleted children. Neither changes when a child is created, as happens when the console creates the parent of the commit markers.
+/// Returns the czxid of a parent and its count of deleted children. Neither changes when a child is
+/// created, as happens when the console creates the parent of the commit markers.
 fn deletions(parent: &Stat) -> (Zxid, u32) {
     (parent.czxid, parent.children_deleted())
 }
 
-/// Checks that the znode is still unreadable, and that its stat matches the plan. If ZooKeeper withholds that stat, returns the stat of the parent instead.
+/// Checks that the znode is still unreadable, and that its stat matches the plan. If ZooKeeper
+/// withholds that stat, returns the stat of the parent instead.
 async fn identify(session: &SessionHandle, znode: &ExpectedZnode) -> Result<Option<Stat>, Refusal> {
     let path = &znode.path;
     match session.data(path).await {
@@ -107,7 +113,8 @@ async fn read_stat(
     }
 }
 
-/// Asks whether ZooKeeper would delete the znode, with a transaction that cannot succeed because it deletes the znode twice.
+/// Asks whether ZooKeeper would delete the znode, with a transaction that cannot succeed because it
+/// deletes the znode twice.
 async fn check_deletion(session: &SessionHandle, path: &ZnodePath) -> Result<(), Refusal> {
     let delete = || Write::Delete(path.clone(), Step::ANY_VERSION);
 

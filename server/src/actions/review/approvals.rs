@@ -1,4 +1,5 @@
-//! Approvals by a second person. An approval covers one plan with one reason and ticket, and can be used once.
+//! Approvals by a second person. An approval covers one plan with one reason and ticket, and can be
+//! used once.
 
 use std::collections::BTreeSet;
 
@@ -73,7 +74,8 @@ pub(super) async fn check_approver_rules(
         .await
 }
 
-/// Checks that a user may decide this request. `digest` identifies the plan that the approver has read.
+/// Checks that a user may decide this request. `digest` identifies the plan that the approver has
+/// read.
 pub(super) fn check_decision(
     request: &Operation,
     approver: &Principal,
@@ -111,7 +113,8 @@ pub(super) fn decision_detail(request: &Operation, verdict: Verdict, reason: &st
     }
 }
 
-/// Whether planning the requested action again would give a different plan. This does not apply to jobs, which skip changed items instead.
+/// Whether planning the requested action again would give a different plan. This does not apply to
+/// jobs, which skip changed items instead.
 pub(super) async fn has_changed(caller: &Caller, operation: &Operation) -> bool {
     let Some(ReviewedPlan::Action(plan, _)) = &operation.plan else {
         return false;

@@ -1,4 +1,5 @@
-//! Shows the reviewer of a job its planned changes and the data that they will write. This comes from the job itself, because the source may have changed since the plan.
+//! Shows the reviewer of a job its planned changes and the data that they will write. This comes
+//! from the job itself, because the source may have changed since the plan.
 
 use zooscope_changes::{Change, ChangeKind, Data, TreeJob};
 use zooscope_cluster::zookeeper::Error;
@@ -13,7 +14,8 @@ use crate::actions::caller::Caller;
 use crate::actions::plan::conflict::conflict;
 use crate::app::read_refusal;
 
-/// Returns the content that one change of a job will write. `visibility` must combine the reader's rules for all clusters of the job.
+/// Returns the content that one change of a job will write. `visibility` must combine the reader's
+/// rules for all clusters of the job.
 pub(super) async fn change_content_of(
     caller: &Caller,
     job: &TreeJob,
@@ -86,7 +88,8 @@ async fn read_node(
     }
 }
 
-/// Returns the data and the ACL that a znode will have after a change. `source_data` is the data of the source znode, or `None` if the source has changed since the plan.
+/// Returns the data and the ACL that a znode will have after a change. `source_data` is the data of
+/// the source znode, or `None` if the source has changed since the plan.
 fn written_content(
     change: &Change,
     before: Option<&ZnodeContent>,

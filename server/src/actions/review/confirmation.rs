@@ -1,4 +1,5 @@
-//! Decides how much a user must confirm, in proportion to the risk of a plan. The policy may demand more.
+//! Decides how much a user must confirm, in proportion to the risk of a plan. The policy may demand
+//! more.
 
 use zooscope_protocol::action::operation::Requirements;
 use zooscope_protocol::action::{Effect, EffectCode, Warning, WarningCode};
@@ -59,7 +60,9 @@ impl<'a> Outline<'a> {
 
 /// Returns what the user must provide to execute a plan.
 ///
-/// This starts with the requirements of the policy, and adds those that follow from the risk. It then decides whether one click is enough, which is only the case if nothing else is required, and whether an undo is offered.
+/// This starts with the requirements of the policy, and adds those that follow from the risk. It
+/// then decides whether one click is enough, which is only the case if nothing else is required,
+/// and whether an undo is offered.
 pub(super) fn requirements(caller: &Caller, plan: &ReviewedPlan) -> Requirements {
     let mut required: Requirements = match plan {
         ReviewedPlan::Action(_, requirements) => requirements.clone(),
@@ -69,7 +72,8 @@ pub(super) fn requirements(caller: &Caller, plan: &ReviewedPlan) -> Requirements
     required.reason |= required.approvals > 0;
 
     let outline = Outline::of(plan);
-    // The first write to a cluster is always reviewed, so that the user learns that the console creates marker znodes.
+    // The first write to a cluster is always reviewed, so that the user learns that the console
+    // creates marker znodes.
     let is_first_write = outline.has_effect(EffectCode::CreatesMarkerDirectory);
     let is_harmless =
         outline.kind == ActionKind::Restore || copies_to_empty_path(plan) && !is_first_write;
@@ -82,7 +86,8 @@ pub(super) fn requirements(caller: &Caller, plan: &ReviewedPlan) -> Requirements
     required
 }
 
-/// Whether the user could not reverse the plan after its execution, and so must type its confirmation.
+/// Whether the user could not reverse the plan after its execution, and so must type its
+/// confirmation.
 pub(super) fn is_final(caller: &Caller, plan: &ReviewedPlan) -> bool {
     let outline = Outline::of(plan);
     // In a hand-written queue, a second move may not undo the effects of the first.
@@ -113,7 +118,8 @@ fn can_undo(caller: &Caller, plan: &ReviewedPlan) -> bool {
         && is_allowed_instead(caller, plan, Permission::Restore)
 }
 
-/// Whether the policy grants the user `permission` wherever the plan writes. Callers pass the permission that is needed to reverse the plan.
+/// Whether the policy grants the user `permission` wherever the plan writes. Callers pass the
+/// permission that is needed to reverse the plan.
 fn is_allowed_instead(caller: &Caller, plan: &ReviewedPlan, permission: Permission) -> bool {
     let policy = caller.app.authorizer.configured_policy();
     let decide = || {
@@ -140,7 +146,8 @@ fn allows_at_writes(
     // Protected znodes need a rule that names the permission.
     let is_protected = Outline::of(plan).warns(WarningCode::Protection);
 
-    // The undo of a job treats all of its subtrees as protected if one of them is, so each of them needs such a rule.
+    // The undo of a job treats all of its subtrees as protected if one of them is, so each of them
+    // needs such a rule.
     if is_protected && let ReviewedPlan::Job(job) = plan {
         let mut paths = job.item_paths();
         if !paths

@@ -35,14 +35,16 @@ pub(in crate::actions) struct Operation {
     pub(in crate::actions) results: Arc<JobResults>,
     pub(in crate::actions) state: State,
     pub(super) lifetime: Lifetime,
-    /// The lifetime of the first request for approval of this plan. Later requests expire at the same time, so that they cannot keep an old plan alive.
+    /// The lifetime of the first request for approval of this plan. Later requests expire at the
+    /// same time, so that they cannot keep an old plan alive.
     pub(super) first_request: Option<Lifetime>,
 }
 
 /// The time in which an operation can be started.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Lifetime {
-    /// The moment of expiry on the monotonic clock. The timestamps are only for display, because the wall clock can jump.
+    /// The moment of expiry on the monotonic clock. The timestamps are only for display, because
+    /// the wall clock can jump.
     pub(super) deadline: Instant,
     pub(super) since: Timestamp,
     pub(super) until: Timestamp,
@@ -75,7 +77,8 @@ impl Operation {
         }
     }
 
-    /// Returns a new operation for the same plan, which expires no later than this one. Returns `None` if the plan was dropped.
+    /// Returns a new operation for the same plan, which expires no later than this one. Returns
+    /// `None` if the plan was dropped.
     pub(super) fn planned_again(&self) -> Option<Self> {
         Some(Self {
             id: random_id(),
@@ -93,7 +96,8 @@ impl Operation {
         }
     }
 
-    /// Whether the operation works on this cluster. A copy or a move also involves the cluster of its source.
+    /// Whether the operation works on this cluster. A copy or a move also involves the cluster of
+    /// its source.
     pub(super) fn involves(&self, cluster: &str) -> bool {
         let mut needs = self.job().into_iter().flat_map(|job| &job.needs);
         self.cluster == cluster || needs.any(|need| need.cluster == cluster)
@@ -117,7 +121,8 @@ impl Operation {
         self.job().is_some() && self.state.run().is_some()
     }
 
-    /// Whether the operation concerns other users too, and therefore appears in lists and in the stream.
+    /// Whether the operation concerns other users too, and therefore appears in lists and in the
+    /// stream.
     pub(super) fn is_listed(&self) -> bool {
         self.state.is_request() || self.is_started_job()
     }

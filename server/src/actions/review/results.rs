@@ -13,7 +13,8 @@ use super::state::{Report, State};
 use crate::access::Visibility;
 use crate::actions::plan::job::{PlannedJob, shows_excluded};
 
-/// The limit on cached tallies. Few are needed, because each role has only one visibility until the policy is reloaded.
+/// The limit on cached tallies. Few are needed, because each role has only one visibility until the
+/// policy is reloaded.
 const MAX_TALLIES: usize = 8;
 
 #[derive(Debug, Default)]
@@ -25,7 +26,8 @@ struct Results {
     all: Vec<JobResult>,
     /// The indexes of the results whose items were not done.
     problems: Vec<usize>,
-    /// The running counts for each visibility. The stream asks for the progress after each batch and for each browser, and this cache lets each result be counted only once.
+    /// The running counts for each visibility. The stream asks for the progress after each batch
+    /// and for each browser, and this cache lets each result be counted only once.
     tallies: HashMap<Visibility, Tally>,
 }
 

@@ -22,7 +22,8 @@ pub(in crate::actions) enum State {
     AwaitingApproval(Request),
     Approved(DecidedRequest),
     Rejected(DecidedRequest),
-    /// An execution request is checking the plan and the permissions. Other requests cannot use the plan or its approval meanwhile.
+    /// An execution request is checking the plan and the permissions. Other requests cannot use the
+    /// plan or its approval meanwhile.
     Checking {
         key: IdempotencyKey,
         approval: Option<DecidedRequest>,
@@ -50,10 +51,12 @@ pub(super) enum Event {
     Discard,
 }
 
-/// The key by which a repeated execution request is recognised. It is unique among the operations of one user.
+/// The key by which a repeated execution request is recognised. It is unique among the operations
+/// of one user.
 pub(in crate::actions) type IdempotencyKey = String;
 
-/// A request for approval. The approval covers only this reason and ticket, and the digest of the plan.
+/// A request for approval. The approval covers only this reason and ticket, and the digest of the
+/// plan.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(in crate::actions) struct Request {
     pub(in crate::actions) reason: String,
@@ -118,7 +121,8 @@ pub(super) fn transition(state: &State, event: Event) -> Result<State, Refusal> 
         (State::Checking { approval, .. }, Event::Abort) => {
             approval.map_or(State::Planned, State::Approved)
         }
-        // Both states fall back to a plain plan: starting has used up the approval, and a rejection is reported to the owner only once.
+        // Both states fall back to a plain plan: starting has used up the approval, and a rejection
+        // is reported to the owner only once.
         (State::Running(_) | State::Rejected(_), Event::Abort) => State::Planned,
 
         (State::Checking { approval: None, .. }, Event::Ask(request)) => {
@@ -249,7 +253,8 @@ mod tests {
         }
     }
 
-    /// Returns each state with the name that it has in `TABLE`. A `+` in the name means that the state has an approval.
+    /// Returns each state with the name that it has in `TABLE`. A `+` in the name means that the
+    /// state has an approval.
     fn states() -> Vec<(&'static str, State)> {
         let checking = |approval| State::Checking {
             key: "k".into(),

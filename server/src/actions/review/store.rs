@@ -1,4 +1,5 @@
-//! Keeps all operations in memory, with their limits and their expiry. They are lost when the server stops.
+//! Keeps all operations in memory, with their limits and their expiry. They are lost when the
+//! server stops.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -21,18 +22,21 @@ use crate::clock;
 // Above these limits, the operation that has not changed for the longest time is removed.
 const MAX_PLANNED_ACTIONS: usize = 1_000;
 const MAX_FINISHED_ACTIONS: usize = 1_000;
-/// The limit on planned large actions, each of which holds several copies of up to 16 MB of data. The same number may also wait for approval.
+/// The limit on planned large actions, each of which holds several copies of up to 16 MB of data.
+/// The same number may also wait for approval.
 const MAX_LARGE_ACTIONS: usize = 4;
 const MAX_JOBS: usize = 20;
 const MAX_JOB_ITEMS: usize = 500_000;
 
-// Open requests for approval and running jobs are never removed, so new ones are refused above these limits.
+// Open requests for approval and running jobs are never removed, so new ones are refused above
+// these limits.
 const MAX_REQUESTS: usize = 1_000;
 const MAX_REQUESTS_PER_USER: usize = 20;
 const MAX_REQUESTED_JOBS: usize = MAX_JOBS / 2;
 const MAX_REQUESTED_JOB_ITEMS: usize = MAX_JOB_ITEMS / 2;
 const MAX_REQUESTED_JOBS_PER_USER: usize = 3;
-/// One user may request only half of the items, which leaves room for the largest job of another user.
+/// One user may request only half of the items, which leaves room for the largest job of another
+/// user.
 const MAX_REQUESTED_JOB_ITEMS_PER_USER: usize = MAX_REQUESTED_JOB_ITEMS / 2;
 const MAX_RUNNING_JOBS: usize = 4;
 
@@ -68,17 +72,20 @@ pub(in crate::actions) struct Owner<'a> {
 #[derive(Debug)]
 pub(in crate::actions) enum Admission {
     New(Reservation),
-    /// An earlier request with the same idempotency key has finished this action, or started this job.
+    /// An earlier request with the same idempotency key has finished this action, or started this
+    /// job.
     Repeated(Arc<Operation>),
 }
 
-/// The exclusive right of one execution to use an operation. If the reservation is dropped without an outcome, a single action can be executed again.
+/// The exclusive right of one execution to use an operation. If the reservation is dropped without
+/// an outcome, a single action can be executed again.
 #[derive(Debug)]
 pub(in crate::actions) struct Reservation {
     store: Arc<Store>,
     pub(in crate::actions) operation: Arc<Operation>,
     pub(in crate::actions) plan: ReviewedPlan,
-    /// Whether the reservation has ended. The operation may then belong to another reservation, so dropping this one must not change it.
+    /// Whether the reservation has ended. The operation may then belong to another reservation, so
+    /// dropping this one must not change it.
     has_ended: bool,
 }
 
@@ -90,7 +97,8 @@ pub(super) enum Asked {
 }
 
 impl Store {
-    /// Adds an operation. It replaces the owner's earlier operation with the same plan, unless that one has started or has become a request for approval.
+    /// Adds an operation. It replaces the owner's earlier operation with the same plan, unless that
+    /// one has started or has become a request for approval.
     pub(in crate::actions) fn add(&self, operation: Operation) {
         self.with(|operations| {
             operations.discard_planned_copies(&operation);
@@ -102,7 +110,8 @@ impl Store {
         self.with(|operations| operations.matching(matches).cloned().collect())
     }
 
-    /// Applies an event to an operation. Fails if the operation does not exist, or if its state does not allow the event.
+    /// Applies an event to an operation. Fails if the operation does not exist, or if its state
+    /// does not allow the event.
     pub(super) fn apply(&self, id: &str, event: Event) -> Result<Arc<Operation>, Refusal> {
         self.with(|operations| operations.apply(id, event))
     }
@@ -112,7 +121,8 @@ impl Store {
         self.with(|operations| operations.discard(|_| true));
     }
 
-    /// Like [`Self::discard_all`], but only for these clusters. Fails if an operation is running in one of them.
+    /// Like [`Self::discard_all`], but only for these clusters. Fails if an operation is running in
+    /// one of them.
     pub(in crate::actions) fn discard_in(&self, clusters: &[&str]) -> Result<(), Refusal> {
         self.with(|operations| {
             for cluster in clusters {
@@ -132,7 +142,8 @@ impl Store {
 
     /// Reserves the caller's plan with this digest, or the plan of the operation with this ID.
     ///
-    /// Fails if the operation is unknown or rejected, or if the idempotency key is in use or belongs to another plan.
+    /// Fails if the operation is unknown or rejected, or if the idempotency key is in use or
+    /// belongs to another plan.
     pub(in crate::actions) fn reserve(
         self: &Arc<Self>,
         owner: Owner<'_>,
@@ -155,7 +166,8 @@ impl Store {
             let chosen = operations.choose(owner, &digest, &request.into())?;
             let operation = operations.apply(&chosen.id, Event::Execute(key.clone()));
 
-            // Executing a rejected request fails below, which tells the owner of the rejection. The request becomes a plain plan, so that the owner can ask again.
+            // Executing a rejected request fails below, which tells the owner of the rejection. The
+            // request becomes a plain plan, so that the owner can ask again.
             if matches!(chosen.state, State::Rejected(_)) {
                 operations.apply(&chosen.id, Event::Abort)?;
             }
@@ -218,7 +230,8 @@ impl Operations {
         self.matching(matches).next().cloned()
     }
 
-    /// Chooses the operation that an execution uses. It prefers an approved or rejected request with the same reason and ticket, and otherwise takes the plain plan.
+    /// Chooses the operation that an execution uses. It prefers an approved or rejected request
+    /// with the same reason and ticket, and otherwise takes the plain plan.
     fn choose(
         &mut self,
         owner: Owner<'_>,
@@ -249,7 +262,8 @@ impl Operations {
             return Ok(chosen);
         }
 
-        // The plain plan may have expired while a request for approval that was made from it is still valid.
+        // The plain plan may have expired while a request for approval that was made from it is
+        // still valid.
         let requested = own(&|known| known.state.is_request());
         let has_run = own(&Operation::is_started_job).is_some();
 
@@ -266,7 +280,8 @@ impl Operations {
         let had_request = operation.state.request().is_some();
         operation.state = transition(&operation.state, event)?;
 
-        // An approver's decision names a request by its ID, so a later request with another reason must get a new ID.
+        // An approver's decision names a request by its ID, so a later request with another reason
+        // must get a new ID.
         if had_request && operation.state == State::Planned {
             self.remove(id);
             operation.id = random_id();
@@ -336,7 +351,8 @@ impl Operations {
             if transition(&operation.state, Event::Discard) == Ok(State::Discarded) {
                 self.remove(&operation.id);
             } else if let Some(entry) = self.by_id.get_mut(&operation.id) {
-                // A running operation continues to its end. It expires now, so that it cannot be executed again if it is refused.
+                // A running operation continues to its end. It expires now, so that it cannot be
+                // executed again if it is refused.
                 Arc::make_mut(&mut entry.operation).lifetime.deadline = Instant::now();
             }
         }
@@ -373,7 +389,8 @@ impl Operations {
         }
     }
 
-    /// Removes the matching operation that has been unchanged for the longest time, but never the one that has just changed. Returns whether an operation was removed.
+    /// Removes the matching operation that has been unchanged for the longest time, but never the
+    /// one that has just changed. Returns whether an operation was removed.
     fn remove_oldest(&mut self, matches: impl Fn(&Operation) -> bool) -> bool {
         let candidates = self
             .by_id
@@ -451,7 +468,8 @@ impl Reservation {
             .with(|operations| operations.check_room_to_start(&self.operation))
     }
 
-    /// Requests approval for `self.plan`. Fails if too many requests are waiting, or if the operation was discarded.
+    /// Requests approval for `self.plan`. Fails if too many requests are waiting, or if the
+    /// operation was discarded.
     pub(super) fn ask(&mut self, request: Request) -> Result<Asked, Refusal> {
         let asked = self.store.with(|operations| {
             let is_same = |known: &Operation| {
@@ -466,7 +484,8 @@ impl Reservation {
             operations.check_room_for_request(&self.operation)?;
             let asked = operations.apply(&self.operation.id, Event::Ask(request))?;
 
-            // The request gets the newest plan, so that the approver reads the current warnings and effects.
+            // The request gets the newest plan, so that the approver reads the current warnings and
+            // effects.
             Ok::<_, Refusal>(Asked::New(operations.put(Operation {
                 plan: Some(self.plan.clone()),
                 ..Operation::clone(&asked)
@@ -477,7 +496,8 @@ impl Reservation {
         Ok(asked)
     }
 
-    /// Marks the operation as running, which uses up the plan and its approval. Fails if too many jobs are running, or if the operation was discarded.
+    /// Marks the operation as running, which uses up the plan and its approval. Fails if too many
+    /// jobs are running, or if the operation was discarded.
     pub(super) fn start(&mut self) -> Result<(), Refusal> {
         self.operation = self.store.with(|operations| {
             operations.check_room_to_start(&self.operation)?;
@@ -532,7 +552,8 @@ impl Drop for Reservation {
             return;
         }
 
-        // The reservation of a running job is dropped only after a panic. Some batches may be done by then, so the job must not start again.
+        // The reservation of a running job is dropped only after a panic. Some batches may be done
+        // by then, so the job must not start again.
         let event = if self.operation.is_started_job() {
             tracing::error!(job = self.operation.digest, "a job crashed");
             Event::Finish(Report::Job {

@@ -35,7 +35,8 @@ enum Access {
 
 /// Returns how much of an operation the reader may see, or `None` if it is hidden.
 ///
-/// Everyone who can see the scope of a started job sees its progress. The plan is visible to its owner and, if approval was requested, to the approvers who can see all of its paths.
+/// Everyone who can see the scope of a started job sees its progress. The plan is visible to its
+/// owner and, if approval was requested, to the approvers who can see all of its paths.
 fn access(operation: &Operation, reader: &Principal, visibility: &Visibility) -> Option<Access> {
     if operation.is_started_job() && !visibility.can_see(&operation.scope) {
         return None;
@@ -127,7 +128,8 @@ fn public_state(state: &State) -> Option<OperationState> {
     })
 }
 
-/// Returns the requests for approval and the started jobs of all clusters, ordered by ID. If `id` is given, returns only that operation, together with its first results.
+/// Returns the requests for approval and the started jobs of all clusters, ordered by ID. If `id`
+/// is given, returns only that operation, together with its first results.
 pub(in crate::actions) fn visible_operations(
     store: &Store,
     app: &App,
@@ -227,7 +229,8 @@ pub(in crate::actions) fn redacted_plan(
             .redacted_plan(&job.visibility(&caller.app, &caller.principal))
             .into(),
     };
-    // `requirements.undo` depends on the caller's role, so it applies only if the caller is the owner. An approver's role does not show whether the owner can undo the plan.
+    // `requirements.undo` depends on the caller's role, so it applies only if the caller is the
+    // owner. An approver's role does not show whether the owner can undo the plan.
     if !requirements.undo && owner == caller.principal.subject {
         withdraw_promise(&mut plan);
     }
@@ -235,7 +238,8 @@ pub(in crate::actions) fn redacted_plan(
     OperationPlanBody { plan, requirements }
 }
 
-/// Removes the effect that promises an undo from the plan that is shown, and warns instead. The stored plan keeps the effect, because another role may be allowed to undo it.
+/// Removes the effect that promises an undo from the plan that is shown, and warns instead. The
+/// stored plan keeps the effect, because another role may be allowed to undo it.
 fn withdraw_promise(plan: &mut OperationPlan) {
     let mut needs_warning = false;
     plan.effects.retain(|effect| match effect.fact() {

@@ -1,4 +1,5 @@
-//! Replaces ACLs. ZooKeeper cannot do that in a transaction, so each ACL takes its own request, and there is no commit marker.
+//! Replaces ACLs. ZooKeeper cannot do that in a transaction, so each ACL takes its own request, and
+//! there is no commit marker.
 
 use futures::StreamExt as _;
 use zooscope_changes::{SavedChange, ZnodeSnapshot, acl_hash};
@@ -23,7 +24,8 @@ pub(super) struct AclChange {
     acl: Vec<AclEntry>,
 }
 
-/// Saves the old ACLs in the audit log, and then replaces them. ACLs that have changed since the plan are skipped. If all have changed, the action is refused.
+/// Saves the old ACLs in the audit log, and then replaces them. ACLs that have changed since the
+/// plan are skipped. If all have changed, the action is refused.
 pub(super) async fn replace_acls(
     session: &SessionHandle,
     changes: &[AclChange],
@@ -138,7 +140,8 @@ pub(super) async fn resolve_acls(
 }
 
 impl AclChange {
-    /// Returns the ACL changes of a plan, or `None` if the plan does anything other than replace ACLs.
+    /// Returns the ACL changes of a plan, or `None` if the plan does anything other than replace
+    /// ACLs.
     pub(super) fn all_of(plan: &Plan) -> Option<Vec<Self>> {
         let change = |(step, znode): (&Step, &ExpectedZnode)| match step {
             Step::SetAcl {
@@ -163,7 +166,8 @@ impl AclChange {
         changes.filter(|changes| !changes.is_empty())
     }
 
-    /// Checks that `stat` belongs to the planned znode and has the planned ACL version. The znode's data may have changed.
+    /// Checks that `stat` belongs to the planned znode and has the planned ACL version. The znode's
+    /// data may have changed.
     pub(super) fn verify(&self, stat: &Stat) -> Result<(), Refusal> {
         if stat.czxid == self.znode.czxid && stat.aversion == self.version {
             return Ok(());
@@ -191,7 +195,9 @@ impl AclChange {
 
     async fn write(&self, session: &SessionHandle) -> Result<(), Failure> {
         let path = &self.znode.path;
-        // ZooKeeper compares only the version of the ACL, which may be the same if the znode was deleted and created again. So the znode is verified first. Unlike `stat`, `acl_and_stat` also works with ADMIN permission alone.
+        // ZooKeeper compares only the version of the ACL, which may be the same if the znode was
+        // deleted and created again. So the znode is verified first. Unlike `stat`, `acl_and_stat`
+        // also works with ADMIN permission alone.
         let (_, stat) = session.acl_and_stat(path).await?;
         self.verify(&stat)?;
 
@@ -205,13 +211,15 @@ impl AclChange {
         }
     }
 
-    /// Finds out from the version of the ACL whether this change was made. Returns `None` if the ACL has changed again or cannot be read.
+    /// Finds out from the version of the ACL whether this change was made. Returns `None` if the
+    /// ACL has changed again or cannot be read.
     async fn was_executed(&self, session: &SessionHandle) -> Result<Option<bool>, Error> {
         let path = &self.znode.path;
         let stat = match session.acl_and_stat(path).await {
             Ok((_, stat)) => Some(stat),
             Err(Error::NoNode) => None,
-            // The console has lost access, by this change or by another. Only older servers still return the stat.
+            // The console has lost access, by this change or by another. Only older servers still
+            // return the stat.
             Err(Error::NoAuth) => match session.stat(path).await {
                 Err(Error::NoAuth) => None,
                 stat => stat?,
@@ -223,7 +231,8 @@ impl AclChange {
         };
 
         if stat.aversion == self.version {
-            // The lost request may still be on its way. Writing the same ACL back raises the version, so that the request can no longer succeed.
+            // The lost request may still be on its way. Writing the same ACL back raises the
+            // version, so that the request can no longer succeed.
             let write_back = async {
                 session
                     .set_acl(path, &session.acl(path).await?, self.version)
@@ -231,7 +240,8 @@ impl AclChange {
             };
 
             return match write_back.await {
-                // If the console lacks ADMIN permission, the lost request fails for the same reason.
+                // If the console lacks ADMIN permission, the lost request fails for the same
+                // reason.
                 Ok(_) | Err(Error::NoAuth) => Ok(Some(false)),
                 Err(error) => Err(error),
             };

@@ -1,10 +1,12 @@
 //! Commit markers show whether a transaction was committed although the connection was lost.
 //!
-//! Each transaction also creates the znode `/zooscope/ops/ID`. To find out the outcome, the console tries to create the same znode
-//! with the data `void`. If that succeeds, the transaction was not committed and never can be. If the znode exists, its data shows
-//! the outcome. Reading is not enough, because the transaction could still be on its way.
+//! Each transaction also creates the znode `/zooscope/ops/ID`. To find out the outcome, the console
+//! tries to create the same znode with the data `void`. If that succeeds, the transaction was not
+//! committed and never can be. If the znode exists, its data shows the outcome. Reading is not
+//! enough, because the transaction could still be on its way.
 //!
-//! If an ACL or a hard quota prevents markers, the console can only check whether the deleted znodes are gone, which is not certain.
+//! If an ACL or a hard quota prevents markers, the console can only check whether the deleted
+//! znodes are gone, which is not certain.
 
 use sha2::{Digest as _, Sha256};
 use zooscope_changes::marker_directory;
@@ -20,7 +22,8 @@ pub(super) const MARKER_LIFETIME_MS: u64 = 24 * 60 * 60 * 1_000;
 /// How many markers are checked for their age after each action.
 const MAX_PRUNED: usize = 50;
 
-/// Returns the ID of an execution, which is used in the audit log and as the name of its marker. A repeated request gets the same ID.
+/// Returns the ID of an execution, which is used in the audit log and as the name of its marker. A
+/// repeated request gets the same ID.
 pub(super) fn execution_id(cluster: &str, digest: &str, key: &str) -> String {
     let mut hash = Sha256::new();
     for part in [cluster, digest, key] {
@@ -49,7 +52,8 @@ pub(super) fn create_marker(id: &str) -> Write {
     }
 }
 
-/// Deletes some expired markers. Each call checks only the markers whose names follow `id`, so that different calls check different markers.
+/// Deletes some expired markers. Each call checks only the markers whose names follow `id`, so that
+/// different calls check different markers.
 pub(super) async fn prune(session: &SessionHandle, id: &str) {
     let Ok(mut names) = session.children(&marker_directory()).await else {
         return;
@@ -68,7 +72,9 @@ pub(super) async fn prune(session: &SessionHandle, id: &str) {
         }
     }
 
-    // The creation time of the newest marker shows the leader's clock. The earlier of that time and the console's time counts, so that one wrong clock cannot expire the markers of actions whose outcome is still unknown.
+    // The creation time of the newest marker shows the leader's clock. The earlier of that time and
+    // the console's time counts, so that one wrong clock cannot expire the markers of actions whose
+    // outcome is still unknown.
     let now = markers
         .iter()
         .map(|(_, stat)| stat.ctime)
@@ -90,10 +96,12 @@ pub(super) fn path(id: &str) -> ZnodePath {
         .unwrap_or_else(|_| marker_directory())
 }
 
-/// Finds out whether a transaction was committed, by trying to create its marker. After a result of `false`, the transaction can never be committed.
+/// Finds out whether a transaction was committed, by trying to create its marker. After a result of
+/// `false`, the transaction can never be committed.
 pub(super) async fn was_committed(session: &SessionHandle, id: &str) -> Result<bool, Error> {
     if !create_parent(session).await? {
-        // The parent was deleted after the transaction, together with its markers. The caller retries until an administrator has created the parent again.
+        // The parent was deleted after the transaction, together with its markers. The caller
+        // retries until an administrator has created the parent again.
         return Err(Error::NoAuth);
     }
 

@@ -1,7 +1,8 @@
 //! Executes one plan, between two entries in the audit log.
 //!
-//! Right before the transaction, a separate ZooKeeper session reads the planned znodes again, and the execution fails if they have changed. ZooKeeper can
-//! check data versions in a transaction, but not czxids or owners. Where these matter, the plan contains `Pin` and `Touch` steps.
+//! Right before the transaction, a separate ZooKeeper session reads the planned znodes again, and
+//! the execution fails if they have changed. ZooKeeper can check data versions in a transaction,
+//! but not czxids or owners. Where these matter, the plan contains `Pin` and `Touch` steps.
 
 use std::time::{Duration, Instant};
 
@@ -35,13 +36,15 @@ use crate::audit::{AuditError, event_note, event_paths, new_action, recorded_pla
 use crate::clock;
 use crate::config::Cluster;
 
-/// How long a request tries to find out an unknown outcome before it leaves that to a background task.
+/// How long a request tries to find out an unknown outcome before it leaves that to a background
+/// task.
 const RESOLVE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a request waits until the mirror shows the result.
 const MIRROR_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a request waits until a holder has released its lock.
 const REVOKE_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long to retry an action on a returning item, which consumers keep claiming and putting back. The plan shows this time to the user.
+/// How long to retry an action on a returning item, which consumers keep claiming and putting back.
+/// The plan shows this time to the user.
 const FREE_ITEM_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// The execution of one authorized plan: a single action, or one batch of a job.
@@ -49,24 +52,28 @@ const FREE_ITEM_TIMEOUT: Duration = Duration::from_secs(15);
 pub(super) struct Execution {
     pub(super) plan: Plan,
     permit: Permit,
-    /// The fields that all audit entries of this execution share. The audit ID is also the name of the commit marker.
+    /// The fields that all audit entries of this execution share. The audit ID is also the name of
+    /// the commit marker.
     pub(super) entry: AuditEntry,
     pub(super) payloads: Payloads,
-    /// The ZooKeeper session of a job, which uses one session for many transactions. If this is `None`, the execution opens its own.
+    /// The ZooKeeper session of a job, which uses one session for many transactions. If this is
+    /// `None`, the execution opens its own.
     pub(super) session: Option<SessionHandle>,
     marker: Marker,
 }
 
 /// Whether the transaction may run without a commit marker.
 ///
-/// Without a marker, a lost outcome is deduced from the znodes that the audit log names. The log names only those of the first attempt, so an action can be retried only with a marker.
+/// Without a marker, a lost outcome is deduced from the znodes that the audit log names. The log
+/// names only those of the first attempt, so an action can be retried only with a marker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Marker {
     /// This is the first attempt, which runs without a marker if none can be created.
     Preferred,
     /// The first attempt ran without a marker, so there will be no second attempt.
     Missing,
-    /// This is a retry. Its znodes differ from those in the audit log, so only the marker can show its outcome.
+    /// This is a retry. Its znodes differ from those in the audit log, so only the marker can show
+    /// its outcome.
     Required,
 }
 
@@ -176,7 +183,9 @@ impl Execution {
 
     /// Records the intent in the audit log, commits the plan, and records the outcome.
     ///
-    /// The intent comes first, so that no change is missing from the log and the outcome can be found out after a crash. Fails only before anything is sent to ZooKeeper: in read-only mode, or if the intent cannot be written. All later failures are in the [`CommitResult`].
+    /// The intent comes first, so that no change is missing from the log and the outcome can be
+    /// found out after a crash. Fails only before anything is sent to ZooKeeper: in read-only mode,
+    /// or if the intent cannot be written. All later failures are in the [`CommitResult`].
     pub(super) async fn execute(&mut self, caller: &Caller) -> Result<CommitResult, Refusal> {
         let Caller { app, cluster, .. } = caller;
         if app.config.read_only {
@@ -187,7 +196,8 @@ impl Execution {
         app.audit.record_intent(&self.entry, &self.plan).await?;
         reach("intent").await;
 
-        // Only one action at a time may change a lock. Otherwise a second release could delete the successor of the verified holder.
+        // Only one action at a time may change a lock. Otherwise a second release could delete the
+        // successor of the verified holder.
         let before = caller.mirror.current();
         let znodes = self.plan.work.identities.iter();
         let locks = znodes
@@ -200,7 +210,8 @@ impl Execution {
             drop(turn);
             commit.gone = wait_for_revoke(caller, &self.plan).await;
         } else if let Err(Failure::Unknown { has_marker }) = result {
-            // The transaction may or may not have been committed. If ZooKeeper cannot tell in time, a background task keeps asking.
+            // The transaction may or may not have been committed. If ZooKeeper cannot tell in time,
+            // a background task keeps asking.
             let action = OpenAction {
                 entry: self.entry.clone(),
                 plan: Some(self.plan.clone()),
@@ -234,7 +245,8 @@ impl Execution {
         Ok(result)
     }
 
-    /// Blames the size of the data if a transaction with large data was lost. A server that receives too large a request closes the connection without giving a reason.
+    /// Blames the size of the data if a transaction with large data was lost. A server that
+    /// receives too large a request closes the connection without giving a reason.
     fn with_likely_cause(&self, result: CommitResult) -> CommitResult {
         match result {
             Err(Failure::Refused { refusal, .. })
@@ -249,7 +261,8 @@ impl Execution {
 
     /// Commits the plan. Most plans get one attempt.
     ///
-    /// An action on a returning item races with the consumers. It is planned and tried again whenever the item is free, until [`FREE_ITEM_TIMEOUT`] has passed.
+    /// An action on a returning item races with the consumers. It is planned and tried again
+    /// whenever the item is free, until [`FREE_ITEM_TIMEOUT`] has passed.
     async fn commit_when_free(&mut self, caller: &Caller) -> CommitResult {
         let Caller {
             app,
@@ -271,7 +284,8 @@ impl Execution {
         loop {
             let revision = caller.mirror.current().id;
 
-            // The item may have a new path since the last attempt, and the permit must cover that path.
+            // The item may have a new path since the last attempt, and the permit must cover that
+            // path.
             caller.check_role()?;
             self.permit = app.authorizer.transfer_permit(
                 principal,
@@ -279,7 +293,8 @@ impl Execution {
                 affected_paths(&self.plan),
             )?;
 
-            // Retry only if a consumer was faster, and only if the first attempt had a commit marker.
+            // Retry only if a consumer was faster, and only if the first attempt had a commit
+            // marker.
             let result = self.commit(&session, caller).await;
             let Err(Failure::Refused { refusal, .. }) = &result else {
                 return result;
@@ -298,7 +313,9 @@ impl Execution {
 
     /// Makes one attempt to commit the plan.
     ///
-    /// This verifies the planned znodes, builds the transaction with its commit marker, and saves the old content in the audit log for an undo. These steps take time, so the znodes are verified once more right before the transaction is sent.
+    /// This verifies the planned znodes, builds the transaction with its commit marker, and saves
+    /// the old content in the audit log for an undo. These steps take time, so the znodes are
+    /// verified once more right before the transaction is sent.
     async fn commit(&mut self, session: &SessionHandle, caller: &Caller) -> CommitResult {
         let audit = &caller.app.audit;
         let plan = &self.plan;
@@ -323,7 +340,8 @@ impl Execution {
             commit_marker::create_parent(session).await? || self.marker == Marker::Required;
         reach("prepared").await;
 
-        // A missing marker is recorded before the commit, because finding out the outcome after a crash depends on whether there is one.
+        // A missing marker is recorded before the commit, because finding out the outcome after a
+        // crash depends on whether there is one.
         let mut transaction = Transaction::build(session, plan, entry, payloads, &znodes).await?;
         if has_marker {
             transaction.push(commit_marker::create_marker(&entry.audit_id), None);
@@ -353,7 +371,9 @@ impl Execution {
             session.commit(&transaction.writes).await
         };
 
-        // If an ACL or a hard quota has refused only the marker, commit again without it. Even a transaction that deletes znodes can be refused, because its own deletions make no room below a hard quota.
+        // If an ACL or a hard quota has refused only the marker, commit again without it. Even a
+        // transaction that deletes znodes can be refused, because its own deletions make no room
+        // below a hard quota.
         if let Err(CommitError::Refused {
             index,
             source: Error::QuotaExceeded | Error::NoAuth,
@@ -376,7 +396,8 @@ impl Execution {
             Ok(created) => {
                 reach("committed").await;
 
-                // Each pruning deletes many markers, so a job prunes only after about one in 16 transactions: those whose ID, a hexadecimal hash, starts with 0.
+                // Each pruning deletes many markers, so a job prunes only after about one in 16
+                // transactions: those whose ID, a hexadecimal hash, starts with 0.
                 if self.session.is_none() || entry.audit_id.starts_with('0') {
                     let session = session.clone();
                     let audit_id = entry.audit_id.clone();
@@ -388,7 +409,8 @@ impl Execution {
                     ..Commit::default()
                 })
             }
-            // The marker exists, so an earlier request with the same key has already reached this point.
+            // The marker exists, so an earlier request with the same key has already reached this
+            // point.
             Err(CommitError::Refused {
                 index,
                 source: Error::NodeExists,
@@ -404,7 +426,8 @@ impl Execution {
         }
     }
 
-    /// Saves the znodes that the transaction will change or delete in the audit log, so that the action can be undone.
+    /// Saves the znodes that the transaction will change or delete in the audit log, so that the
+    /// action can be undone.
     async fn save_changed(
         &self,
         session: &SessionHandle,
@@ -444,7 +467,8 @@ fn has_large_data(plan: &Plan) -> bool {
     })
 }
 
-/// Waits for a revision after `tried` in which no consumer has the item, and plans the action again on it. Fails at the deadline, or if the new plan differs from the reviewed one.
+/// Waits for a revision after `tried` in which no consumer has the item, and plans the action again
+/// on it. Fails at the deadline, or if the new plan differs from the reviewed one.
 async fn wait_until_free(
     caller: &Caller,
     plan: &Plan,
@@ -482,7 +506,8 @@ async fn wait_for_revoke(caller: &Caller, plan: &Plan) -> Option<bool> {
     Some(is_gone(&revision))
 }
 
-/// Whether a revision shows the data that a step has set. Returns `true` for steps that set no data.
+/// Whether a revision shows the data that a step has set. Returns `true` for steps that set no
+/// data.
 fn was_written(revision: &Revision, step: &Step) -> bool {
     match step {
         Step::SetData { path, version, .. } => revision
@@ -493,7 +518,8 @@ fn was_written(revision: &Revision, step: &Step) -> bool {
     }
 }
 
-/// Whether the mirror has seen the creation of a znode. The znode itself may be missing, because a consumer may already have taken it.
+/// Whether the mirror has seen the creation of a znode. The znode itself may be missing, because a
+/// consumer may already have taken it.
 fn was_created(revision: &Revision, plan: &Plan, created: &ZnodePath) -> bool {
     if revision.tree.get(created).is_some() {
         return true;
@@ -509,7 +535,8 @@ fn was_created(revision: &Revision, plan: &Plan, created: &ZnodePath) -> bool {
             .any(|znode| znode.path.parent() == created.parent());
     }
 
-    // A sequence number counts the children that the directory had created before. If the directory's count is higher by now, the mirror has seen the creation.
+    // A sequence number counts the children that the directory had created before. If the
+    // directory's count is higher by now, the mirror has seen the creation.
     let number = created
         .name()
         .get(created.name().len().saturating_sub(10)..)
@@ -550,7 +577,9 @@ impl OpenAction {
         });
     }
 
-    /// Finds out the outcome, and starts over whenever the settings of the clusters change. Gives up if the cluster was removed or now points to another tree, because the marker would not be there.
+    /// Finds out the outcome, and starts over whenever the settings of the clusters change. Gives
+    /// up if the cluster was removed or now points to another tree, because the marker would not be
+    /// there.
     async fn resolve_in_same_tree(&self, app: &App, original: &Cluster) -> CommitResult {
         let mut changes = app.clusters.subscribe();
         let is_same_tree = |cluster: &MirroredCluster| {
@@ -567,7 +596,8 @@ impl OpenAction {
         Err(Failure::Undecidable)
     }
 
-    /// Finds out the outcome, unless the ensemble was replaced since the action. After a restart, the same address may lead to another ZooKeeper than the one that got the transaction.
+    /// Finds out the outcome, unless the ensemble was replaced since the action. After a restart,
+    /// the same address may lead to another ZooKeeper than the one that got the transaction.
     async fn resolve_in_same_ensemble(&self, cluster: &MirroredCluster) -> CommitResult {
         if cluster.same_ensemble_since().await > self.entry.at {
             return Err(Failure::Undecidable);
@@ -589,9 +619,11 @@ impl OpenAction {
         }
     }
 
-    /// Makes one attempt to find out the outcome. An outer error means that ZooKeeper could not be asked.
+    /// Makes one attempt to find out the outcome. An outer error means that ZooKeeper could not be
+    /// asked.
     ///
-    /// For ACL changes, the ACL versions show the outcome. For a transaction, its commit marker does. Without a marker, the deleted znodes give a likely outcome.
+    /// For ACL changes, the ACL versions show the outcome. For a transaction, its commit marker
+    /// does. Without a marker, the deleted znodes give a likely outcome.
     async fn try_resolve(&self, cluster: &Cluster) -> Result<CommitResult, Error> {
         let session = SessionHandle::open_writable(&cluster.action_access, SESSION_TIMEOUT).await?;
         if let Some(changes) = self.plan.as_ref().and_then(AclChange::all_of) {
@@ -607,7 +639,8 @@ impl OpenAction {
             });
         }
 
-        // A transaction deletes all of its znodes or none, so one that still exists shows a failure. A plan that deletes nothing leaves no such evidence.
+        // A transaction deletes all of its znodes or none, so one that still exists shows a
+        // failure. A plan that deletes nothing leaves no such evidence.
         let Some(plan) = self
             .plan
             .as_ref()
@@ -684,7 +717,8 @@ async fn record_result(
         cluster.record_action(path.clone(), note.clone());
     }
 
-    // The recorder decides within a second why a hold has ended, so it is informed before the outcome is written to the audit log.
+    // The recorder decides within a second why a hold has ended, so it is informed before the
+    // outcome is written to the audit log.
     if result.is_ok()
         && let Some(plan) = plan
     {
@@ -702,7 +736,8 @@ async fn record_result(
     }
 }
 
-/// Tells the recorder and the incidents which znodes a successful action has deleted, and which holds it has ended by force.
+/// Tells the recorder and the incidents which znodes a successful action has deleted, and which
+/// holds it has ended by force.
 fn record_removals(
     cluster: &MirroredCluster,
     entry: &AuditEntry,
@@ -728,7 +763,8 @@ fn record_removals(
             .chain(revoked),
     );
 
-    // Giving back a taken item deletes the consumer's claim and not the item, so the deleted znode counts whatever its path is.
+    // Giving back a taken item deletes the consumer's claim and not the item, so the deleted znode
+    // counts whatever its path is.
     let is_return = matches!(plan.work.action, Action::GiveBack(_));
     let deleted = plan.work.deleted_znodes();
     for znode in deleted.filter(|znode| is_return || paths.contains(&znode.path)) {
@@ -772,7 +808,8 @@ pub async fn resolve_open_actions(app: &App) -> Result<(), AuditError> {
     Ok(())
 }
 
-/// Whether an action only deletes dead letters whose items return to their queue. They don't need to be saved.
+/// Whether an action only deletes dead letters whose items return to their queue. They don't need
+/// to be saved.
 fn returns_items(action: &Action) -> bool {
     matches!(single_action(action), Action::Replay(_))
 }

@@ -1,4 +1,5 @@
-//! Runs a job on items batch by batch. Items that have changed are skipped. The job stops if too much fails.
+//! Runs a job on items batch by batch. Items that have changed are skipped. The job stops if too
+//! much fails.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -70,8 +71,8 @@ impl ItemRunner<'_> {
         Ok(())
     }
 
-    /// Executes a batch. If one item causes a refusal, the batch is tried again without it. Returns the actions to try later.
-    /// Fails if the job must stop.
+    /// Executes a batch. If one item causes a refusal, the batch is tried again without it. Returns
+    /// the actions to try later. Fails if the job must stop.
     async fn run_batch(
         &mut self,
         mut revision: Arc<Revision>,
@@ -165,7 +166,8 @@ impl ItemRunner<'_> {
         }
     }
 
-    /// Waits until the mirror shows a deletion, because an undo of that deletion would be planned from the mirror.
+    /// Waits until the mirror shows a deletion, because an undo of that deletion would be planned
+    /// from the mirror.
     async fn wait_for_mirror(&self, execution: &Execution, commit: &Commit) {
         if self.job.planned.plan.work.action != (JobAction::Delete {}) {
             return;
@@ -181,7 +183,8 @@ impl ItemRunner<'_> {
         plan(revision, &self.job.caller.digest_salt(), &action)
     }
 
-    /// Waits until the mirror shows the versions that `Touch` steps have raised. These steps run before the transaction, so they have an effect even if it is refused.
+    /// Waits until the mirror shows the versions that `Touch` steps have raised. These steps run
+    /// before the transaction, so they have an effect even if it is refused.
     async fn revision_after_touch(&self, plan: &Plan) -> Option<Arc<Revision>> {
         let touches = plan.work.steps.iter().filter_map(|step| match step {
             Step::Touch { path, version } => Some((path, *version)),
@@ -211,7 +214,8 @@ impl ItemRunner<'_> {
         )
     }
 
-    /// Removes from the batch the items that have changed since the plan, and returns them. It checks both the mirror and ZooKeeper itself.
+    /// Removes from the batch the items that have changed since the plan, and returns them. It
+    /// checks both the mirror and ZooKeeper itself.
     async fn remove_changed(
         &self,
         revision: &Revision,
@@ -249,7 +253,8 @@ impl ItemRunner<'_> {
         changed
     }
 
-    /// Records that items were skipped, which counts as one failure. Fails after too many failures in a row.
+    /// Records that items were skipped, which counts as one failure. Fails after too many failures
+    /// in a row.
     fn record_failure<'a>(
         &mut self,
         paths: impl IntoIterator<Item = &'a ZnodePath>,
@@ -289,7 +294,8 @@ async fn changed_znodes(session: &SessionHandle, plans: &[Plan]) -> Vec<(ZnodePa
         .await
 }
 
-/// Returns the index of the action that a znode belongs to. The znode may be the item itself, a child of the item, or the item's claim, which has the same name.
+/// Returns the index of the action that a znode belongs to. The znode may be the item itself, a
+/// child of the item, or the item's claim, which has the same name.
 fn affected_index(batch: &[Action], znode: &ZnodePath) -> Option<usize> {
     let parent = znode.parent();
     let index_of = |matches: &dyn Fn(&ZnodePath) -> bool| {

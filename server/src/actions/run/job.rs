@@ -1,4 +1,5 @@
-//! The parts that jobs on items and jobs on trees share: the authorization of each batch, the results, and the reasons to stop.
+//! The parts that jobs on items and jobs on trees share: the authorization of each batch, the
+//! results, and the reasons to stop.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -44,7 +45,9 @@ pub(super) struct BatchState {
     pub(super) consecutive_failures: u32,
     /// How many transactions were begun so far.
     transactions: u32,
-    /// The maximum size of the next batch. It is halved after a transaction that was refused because of one item, and doubled after each success. The reason is that one item that a client changes delays all other items of its batch.
+    /// The maximum size of the next batch. It is halved after a transaction that was refused
+    /// because of one item, and doubled after each success. The reason is that one item that a
+    /// client changes delays all other items of its batch.
     pub(super) batch_limit: usize,
     /// The policy's change count when the job was last checked against it.
     checked_policy: u64,
@@ -95,7 +98,8 @@ impl RunningJob {
             .ok_or(StopReason::NotLive)
     }
 
-    /// Records a refusal for these paths, and returns it as the reason to stop the job. This is for refusals that the next batches would get too.
+    /// Records a refusal for these paths, and returns it as the reason to stop the job. This is for
+    /// refusals that the next batches would get too.
     pub(super) fn give_up<'a>(
         &self,
         paths: impl Iterator<Item = &'a ZnodePath>,
@@ -105,8 +109,8 @@ impl RunningJob {
         StopReason::Refused { refusal }
     }
 
-    /// Prepares a transaction in the cluster of `caller`. Fails if actions were frozen since the job started, or if the role of the
-    /// user or the policy no longer allows the job.
+    /// Prepares a transaction in the cluster of `caller`. Fails if actions were frozen since the
+    /// job started, or if the role of the user or the policy no longer allows the job.
     pub(super) async fn prepare_execution(
         &self,
         caller: &Caller,
@@ -260,7 +264,8 @@ fn result(
     }
 }
 
-/// Returns the result for a refused item. A changed item does not count as failed, because changes are expected in a running queue.
+/// Returns the result for a refused item. A changed item does not count as failed, because changes
+/// are expected in a running queue.
 fn refused_outcome(code: RefusalCode) -> JobOutcome {
     match code {
         RefusalCode::Changed

@@ -1,11 +1,13 @@
 //! Removal markers let consoles see each other's deletions.
 //!
-//! A transaction also creates a marker for each znode that it removes by force. The name depends only on the znode's czxid, so of two
-//! consoles that delete the same znode only one succeeds. Otherwise the slower one could hit a successor with the same path and version.
-//! Each mirror also learns from the marker that the hold did not end by itself.
+//! A transaction also creates a marker for each znode that it removes by force. The name depends
+//! only on the znode's czxid, so of two consoles that delete the same znode only one succeeds.
+//! Otherwise the slower one could hit a successor with the same path and version. Each mirror also
+//! learns from the marker that the hold did not end by itself.
 //!
-//! A name may be taken although the znode still exists: one transaction can create several znodes, and any client can write markers.
-//! The next name is tried then. After several attempts, the transaction is committed without removal markers.
+//! A name may be taken although the znode still exists: one transaction can create several znodes,
+//! and any client can write markers. The next name is tried then. After several attempts, the
+//! transaction is committed without removal markers.
 
 use std::collections::BTreeMap;
 
@@ -20,7 +22,8 @@ use zooscope_protocol::{Plan, ZnodePath, Zxid};
 use super::commit_marker;
 use super::transaction::{Failure, Transaction};
 
-/// The limit on removal markers in one transaction. It is lower than the number of old markers that each action prunes, so that markers do not pile up.
+/// The limit on removal markers in one transaction. It is lower than the number of old markers that
+/// each action prunes, so that markers do not pile up.
 const MAX_MARKERS: usize = 20;
 const MAX_RETRIES: usize = 8;
 
@@ -39,7 +42,8 @@ struct Marker {
 }
 
 impl RemovalMarkers {
-    /// Creates the markers for a plan. A deleted znode gets one if it is the target of the action, a member of a lock, or ephemeral.
+    /// Creates the markers for a plan. A deleted znode gets one if it is the target of the action,
+    /// a member of a lock, or ephemeral.
     pub(super) fn of(plan: &Plan, action: ActionKind, audit_id: &str, revision: &Revision) -> Self {
         let has_target = plan.work.action.target().is_some();
         let target = plan.work.identities.first().filter(|_| has_target);
@@ -67,9 +71,12 @@ impl RemovalMarkers {
         }
     }
 
-    /// Commits a transaction with the removal markers in front of it. The transaction must already end with its commit marker.
+    /// Commits a transaction with the removal markers in front of it. The transaction must already
+    /// end with its commit marker.
     ///
-    /// If a marker causes a refusal, this retries with another name or without removal markers, and verifies the planned znodes again first. The markers are left out of the created paths and the index of a refused write, so the result refers to `transaction` alone.
+    /// If a marker causes a refusal, this retries with another name or without removal markers, and
+    /// verifies the planned znodes again first. The markers are left out of the created paths and
+    /// the index of a refused write, so the result refers to `transaction` alone.
     ///
     /// # Errors
     /// Fails if a marker was refused and the planned znodes have changed since.
@@ -88,7 +95,8 @@ impl RemovalMarkers {
 
             match session.commit(&writes).await {
                 Ok(mut created) => return Ok(Ok(created.split_off(count.min(created.len())))),
-                // The name of a marker is taken. Unless another console has removed the znode, try the next name.
+                // The name of a marker is taken. Unless another console has removed the znode, try
+                // the next name.
                 Err(CommitError::Refused {
                     index,
                     source: Error::NodeExists,
@@ -97,7 +105,8 @@ impl RemovalMarkers {
                         .await?;
                     self.markers[index].attempt += 1;
                 }
-                // The markers cannot be created, or they may be what exceeds a quota or the size limit. Try again without them.
+                // The markers cannot be created, or they may be what exceeds a quota or the size
+                // limit. Try again without them.
                 Err(CommitError::Refused { index, source })
                     if index < count || count > 0 && source == Error::QuotaExceeded =>
                 {
@@ -116,7 +125,8 @@ impl RemovalMarkers {
         Ok(session.commit(&transaction.writes).await)
     }
 
-    /// Fails if the znode of a marker is gone, which means that another console or an earlier request has removed it.
+    /// Fails if the znode of a marker is gone, which means that another console or an earlier
+    /// request has removed it.
     async fn check_still_there(
         &self,
         session: &SessionHandle,
@@ -141,7 +151,8 @@ impl RemovalMarkers {
 }
 
 impl Marker {
-    /// Returns the write that creates the marker. Its name has the same form as that of a commit marker, so that both kinds are pruned alike.
+    /// Returns the write that creates the marker. Its name has the same form as that of a commit
+    /// marker, so that both kinds are pruned alike.
     fn write(&self) -> Write {
         let parts = [self.removal.removed.0.to_string(), self.attempt.to_string()];
         let id = commit_marker::execution_id("", &parts[0], &parts[1]);

@@ -13,7 +13,8 @@ use super::transaction::{
     Failure, Transaction, VerifiedZnodes, missing_identity, pipelined, read_acl,
 };
 
-/// Returns the znodes to save, in the order of the writes, so an undo goes through them backwards. For a deleted ephemeral znode, only the name is saved.
+/// Returns the znodes to save, in the order of the writes, so an undo goes through them backwards.
+/// For a deleted ephemeral znode, only the name is saved.
 pub(super) async fn snapshots(
     session: &SessionHandle,
     plan: &Plan,
@@ -89,14 +90,17 @@ pub(super) async fn snapshots(
     let parents = emptied_parents(session, plan, &snapshots).await;
     snapshots.extend(parents);
 
-    // If only ephemeral znodes are deleted, as in the release of a lock, there is nothing to undo and nothing is saved.
+    // If only ephemeral znodes are deleted, as in the release of a lock, there is nothing to undo
+    // and nothing is saved.
     if !snapshots.is_empty() {
         snapshots.append(&mut ephemerals);
     }
     Ok(snapshots)
 }
 
-/// Returns the ancestors that the transaction leaves empty, the innermost first. ZooKeeper deletes them if they are containers, which is how Curator creates the parents of its locks and queues. Ancestors that cannot be read are left out.
+/// Returns the ancestors that the transaction leaves empty, the innermost first. ZooKeeper deletes
+/// them if they are containers, which is how Curator creates the parents of its locks and queues.
+/// Ancestors that cannot be read are left out.
 async fn emptied_parents(
     session: &SessionHandle,
     plan: &Plan,
@@ -110,7 +114,8 @@ async fn emptied_parents(
     }
 
     let deleted: BTreeSet<&ZnodePath> = plan.work.steps.iter().filter_map(Step::deletes).collect();
-    // Count the children that each directory loses. The key begins with the depth, so that the innermost comes last.
+    // Count the children that each directory loses. The key begins with the depth, so that the
+    // innermost comes last.
     let mut losses = BTreeMap::<(usize, ZnodePath), i32>::new();
     for parent in deleted.iter().filter_map(|path| path.parent()) {
         if !deleted.contains(&parent) {

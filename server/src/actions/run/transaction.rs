@@ -1,4 +1,5 @@
-//! Verifies the znodes of a plan and builds its transaction. The steps `Pin` and `Touch` are executed here, before the transaction.
+//! Verifies the znodes of a plan and builds its transaction. The steps `Pin` and `Touch` are
+//! executed here, before the transaction.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,10 +19,12 @@ use zooscope_protocol::{
 use crate::actions::plan::unreadable::verify_unreadable;
 use crate::actions::session::{ZnodeRead, request_refusal};
 
-/// The size limit for the `origin` znode of a dead letter. The mirror keeps more data of each znode than this, so it always has the complete origin.
+/// The size limit for the `origin` znode of a dead letter. The mirror keeps more data of each znode
+/// than this, so it always has the complete origin.
 const MAX_ORIGIN_BYTES: usize = 4_000;
 const MAX_PIPELINED: usize = 64;
-/// The name of the child that is created and deleted to raise the sequence counter of its parent. No known lock or queue takes this name for a member.
+/// The name of the child that is created and deleted to raise the sequence counter of its parent.
+/// No known lock or queue takes this name for a member.
 pub(super) const COUNTER_CHILD: &str = "zooscope-counter";
 
 /// How an execution ended.
@@ -29,7 +32,8 @@ pub(super) type CommitResult = Result<Commit, Failure>;
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct Commit {
-    /// The old and the new path of each created znode. Both are the same unless the znode was moved.
+    /// The old and the new path of each created znode. Both are the same unless the znode was
+    /// moved.
     pub(super) created: Vec<(ZnodePath, ZnodePath)>,
     pub(super) warning: Option<AuditDetail>,
     /// Whether the holder has released the lock after a `revoke`.
@@ -192,7 +196,9 @@ struct Sources<'a> {
 }
 
 impl Sources<'_> {
-    /// Returns the writes that a step adds to the body of the transaction, which lies between the checks and the deletions of try-locks. `touched` has the data versions that `Touch` steps have left.
+    /// Returns the writes that a step adds to the body of the transaction, which lies between the
+    /// checks and the deletions of try-locks. `touched` has the data versions that `Touch` steps
+    /// have left.
     fn writes(
         &self,
         step: &Step,
@@ -317,9 +323,12 @@ impl Sources<'_> {
 }
 
 impl Transaction {
-    /// Turns the steps of a plan into one transaction. `Pin` and `Touch` steps already write to ZooKeeper here.
+    /// Turns the steps of a plan into one transaction. `Pin` and `Touch` steps already write to
+    /// ZooKeeper here.
     ///
-    /// The transaction has three parts: the version checks, the writes of the steps in their order, and the deletions of the try-locks. A try-lock is a consumer's claim that is created and deleted in the same transaction, which therefore fails if a consumer has the item.
+    /// The transaction has three parts: the version checks, the writes of the steps in their order,
+    /// and the deletions of the try-locks. A try-lock is a consumer's claim that is created and
+    /// deleted in the same transaction, which therefore fails if a consumer has the item.
     pub(super) async fn build(
         session: &SessionHandle,
         plan: &Plan,
@@ -349,7 +358,8 @@ impl Transaction {
                 Step::Check { path, version } => {
                     checks.push((Write::Check(path.clone(), *version), index));
                 }
-                // A transaction cannot check a czxid or an owner. Writing the znode's own data back returns both, and raises the version that the transaction checks.
+                // A transaction cannot check a czxid or an owner. Writing the znode's own data back
+                // returns both, and raises the version that the transaction checks.
                 Step::Touch { path, version } => {
                     let znode = sources.verified(path)?;
                     let stat = session
@@ -361,7 +371,8 @@ impl Transaction {
                     transaction.touched.insert(path.clone(), stat.version);
                 }
                 Step::TryLock { path } => unlock.push((Write::Delete(path.clone(), 0), index)),
-                // A move may also delete the directory of the claims. The try-locks in it must be deleted before it, not at the end.
+                // A move may also delete the directory of the claims. The try-locks in it must be
+                // deleted before it, not at the end.
                 Step::Delete { path, .. } => {
                     body.extend(unlock.extract_if(.., |(write, _): &mut (Write, usize)| {
                         matches!(write, Write::Delete(claim, _) if claim.is_within(path))
@@ -423,7 +434,8 @@ impl Transaction {
         Ok(())
     }
 
-    /// Returns each write together with its step. The commit marker belongs to no step, and is left out.
+    /// Returns each write together with its step. The commit marker belongs to no step, and is left
+    /// out.
     pub(super) fn planned_writes<'a>(
         &'a self,
         plan: &'a Plan,
@@ -438,7 +450,8 @@ impl Transaction {
             .get(self.steps.get(write).copied().flatten()?)
     }
 
-    /// Maps each moved item to its new path, and each new item to itself. `created` are the paths of all created znodes.
+    /// Maps each moved item to its new path, and each new item to itself. `created` are the paths
+    /// of all created znodes.
     pub(super) fn created_paths(
         &self,
         plan: &Plan,
@@ -529,7 +542,8 @@ fn check_acl_complete(acl: &[AclEntry], path: &ZnodePath) -> Result<(), Failure>
     Err(Failure::refused(ExecutionRefusal::AclIncomplete { path: path.into() }).with_path(path))
 }
 
-/// Returns the data of the znode that records where a dead letter comes from. The reason is shortened until the data fits into [`MAX_ORIGIN_BYTES`].
+/// Returns the data of the znode that records where a dead letter comes from. The reason is
+/// shortened until the data fits into [`MAX_ORIGIN_BYTES`].
 fn dead_letter_origin(
     entry: &AuditEntry,
     item: &VerifiedZnode,
@@ -570,7 +584,8 @@ fn dead_letter_origin(
     }
 }
 
-/// Rewrites the data of a parent, so that the transaction can check by its version that it is still the same znode.
+/// Rewrites the data of a parent, so that the transaction can check by its version that it is still
+/// the same znode.
 async fn pin(session: &SessionHandle, path: &ZnodePath, czxid: Zxid) -> Result<Write, Failure> {
     // Retry if another client has written in between.
     for _ in 0..5 {
@@ -597,7 +612,8 @@ async fn pin(session: &SessionHandle, path: &ZnodePath, czxid: Zxid) -> Result<W
     }))
 }
 
-/// Returns the item or other znode that a step is about. For a try-lock, the item is found by its name, which is the same as that of its claim.
+/// Returns the item or other znode that a step is about. For a try-lock, the item is found by its
+/// name, which is the same as that of its claim.
 fn affected_item(plan: &Plan, step: &Step) -> Option<ZnodePath> {
     let path = match step {
         Step::Move { from, .. } | Step::Rename { from, .. } => from,
@@ -610,7 +626,8 @@ fn affected_item(plan: &Plan, step: &Step) -> Option<ZnodePath> {
         Step::Recreate { path, .. } => path,
         Step::RaiseCounter { path, .. } => return path.child(COUNTER_CHILD).ok(),
         Step::TryLock { path } => {
-            // Items of several queues can have this name. The right one is deleted by the next step, so that step is searched first.
+            // Items of several queues can have this name. The right one is deleted by the next
+            // step, so that step is searched first.
             let later = plan
                 .work
                 .steps

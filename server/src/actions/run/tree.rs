@@ -1,6 +1,8 @@
-//! Runs the changes of a job batch by batch. A znode that has changed since the plan is skipped, with the changes that depend on it.
+//! Runs the changes of a job batch by batch. A znode that has changed since the plan is skipped,
+//! with the changes that depend on it.
 //!
-//! The plan may be minutes old, so each batch first reads its sources again, and the copies of the znodes that it moves.
+//! The plan may be minutes old, so each batch first reads its sources again, and the copies of the
+//! znodes that it moves.
 
 mod evidence;
 mod move_notice;
@@ -66,7 +68,8 @@ pub(super) async fn run_tree(job: &RunningJob, tree: &TreeJob) -> Result<(), Sto
     result
 }
 
-/// Waits until the mirrors of all clusters of the job have caught up, so that no page shows a finished job beside a tree that lacks its changes.
+/// Waits until the mirrors of all clusters of the job have caught up, so that no page shows a
+/// finished job beside a tree that lacks its changes.
 async fn wait_for_mirrors(job: &RunningJob, tree: &TreeJob) {
     let clusters: BTreeSet<&str> = tree.parts.iter().map(|part| &*part.cluster).collect();
     for cluster in clusters {
@@ -79,7 +82,8 @@ async fn wait_for_mirrors(job: &RunningJob, tree: &TreeJob) {
 
 impl<'a> TreeRunner<'a> {
     async fn run_parts(&mut self) -> Result<(), StopReason> {
-        // A move is announced before its first batch, so that it copies nothing if it would not be allowed to delete the source.
+        // A move is announced before its first batch, so that it copies nothing if it would not be
+        // allowed to delete the source.
         let announced = self.announce_move().await;
         announced.map_err(|refusal| StopReason::Refused { refusal })?;
 
@@ -89,7 +93,8 @@ impl<'a> TreeRunner<'a> {
         Ok(())
     }
 
-    /// Posts the notice of a move between clusters. Does nothing if the current session for the source cluster has already posted it.
+    /// Posts the notice of a move between clusters. Does nothing if the current session for the
+    /// source cluster has already posted it.
     async fn announce_move(&mut self) -> Result<(), Refusal> {
         let Some(cross_move) = self.cross_move else {
             return Ok(());
@@ -134,7 +139,8 @@ impl<'a> TreeRunner<'a> {
         Ok(())
     }
 
-    /// Makes one attempt at a batch, and removes the changes that are done or skipped from it, which is at least one. The remaining changes must be tried again.
+    /// Makes one attempt at a batch, and removes the changes that are done or skipped from it,
+    /// which is at least one. The remaining changes must be tried again.
     async fn try_batch(
         &mut self,
         caller: &Caller,
@@ -197,7 +203,8 @@ impl<'a> TreeRunner<'a> {
         }
     }
 
-    /// Reads the znodes that the batch depends on, and also returns the session for its transaction.
+    /// Reads the znodes that the batch depends on, and also returns the session for its
+    /// transaction.
     async fn read_evidence(
         &mut self,
         part: &Part,
@@ -227,7 +234,8 @@ impl<'a> TreeRunner<'a> {
         Ok(session)
     }
 
-    /// Skips the changes that depend on a change that was skipped earlier. They do not count as failures.
+    /// Skips the changes that depend on a change that was skipped earlier. They do not count as
+    /// failures.
     fn remove_blocked(&mut self, batch: &mut Vec<&Change>) {
         if self.unwritten.is_empty() && self.not_empty.is_empty() {
             return;
@@ -294,7 +302,8 @@ impl<'a> TreeRunner<'a> {
         }
     }
 
-    /// Removes changes from the batch, and records the reason for each. Fails after too many failures in a row.
+    /// Removes changes from the batch, and records the reason for each. Fails after too many
+    /// failures in a row.
     fn skip(
         &mut self,
         part: &Part,
@@ -326,7 +335,9 @@ impl<'a> TreeRunner<'a> {
 
 /// Extends the skipped changes of a move with their consequences.
 ///
-/// If a znode is copied and deleted in one transaction, skipping the deletion also skips the copy. If the copy was written earlier, the refusal says so, because a consumer may have taken the source in between.
+/// If a znode is copied and deleted in one transaction, skipping the deletion also skips the copy.
+/// If the copy was written earlier, the refusal says so, because a consumer may have taken the
+/// source in between.
 fn with_consequences(part: &Part, batch: &[&Change], skipped: Skipped) -> HashMap<usize, Refusal> {
     let mut all = HashMap::new();
     for (index, mut refusal) in skipped {

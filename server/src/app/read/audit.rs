@@ -69,14 +69,16 @@ impl ConsoleRead for AuditActionRequest {
     }
 }
 
-/// Removes hidden paths and masked names from the detail of an entry. The plan is stored as plain JSON and cannot be redacted, so only unrestricted users get it.
+/// Removes hidden paths and masked names from the detail of an entry. The plan is stored as plain
+/// JSON and cannot be redacted, so only unrestricted users get it.
 pub fn redact_entry(app: &App, principal: &Principal, entry: &mut AuditEntry) {
     let policy = app.authorizer.policy();
     if policy.is_unrestricted(principal.role) {
         return;
     }
 
-    // The automatic masks for application secrets were not chosen by the administrator, so they remove the plan only if it concerns the masked znodes.
+    // The automatic masks for application secrets were not chosen by the administrator, so they
+    // remove the plan only if it concerns the masked znodes.
     let path = entry
         .path
         .as_deref()
@@ -110,7 +112,8 @@ pub fn redact_entry(app: &App, principal: &Principal, entry: &mut AuditEntry) {
     }
 }
 
-/// Returns the subject whose entries the caller may read, or `None` if the caller may read all entries.
+/// Returns the subject whose entries the caller may read, or `None` if the caller may read all
+/// entries.
 fn own_subject(app: &App, principal: &Principal) -> Option<String> {
     let all = app
         .authorizer

@@ -1,4 +1,5 @@
-//! Answers requests about a cluster as a whole: its servers, its events, and the permissions of the caller.
+//! Answers requests about a cluster as a whole: its servers, its events, and the permissions of the
+//! caller.
 
 use std::collections::BTreeSet;
 
@@ -83,7 +84,8 @@ impl Read for PermissionsRequest {
         let is_hidden = !path.is_root() && !source.visible.visibility.can_see(&path);
 
         let permissions = Permission::iter().map(|permission| {
-            // A hidden path is checked as if no rule applied to it, because a refusal would quote the rule that hides it.
+            // A hidden path is checked as if no rule applied to it, because a refusal would quote
+            // the rule that hides it.
             let ignores_rules = is_hidden && !permission.writes();
             let paths = if ignores_rules {
                 BTreeSet::new()

@@ -1,4 +1,5 @@
-//! Answers requests for the console's clusters, recipes and invitations, and for the explanations of findings.
+//! Answers requests for the console's clusters, recipes and invitations, and for the explanations
+//! of findings.
 
 use zooscope_model::built_in_recipes;
 use zooscope_protocol::Refusal;
@@ -24,7 +25,8 @@ impl ConsoleRead for ClustersRequest {
         Ok(clusters.map(body).collect())
     }
 
-    /// Nothing is left to redact, because the status of each cluster comes from its redacted revision.
+    /// Nothing is left to redact, because the status of each cluster comes from its redacted
+    /// revision.
     fn redact(_: &mut Vec<ClusterBody>, _: &Caller<'_>) {}
 }
 

@@ -1,4 +1,5 @@
-//! Answers the requests that only a data directory can answer: the period and the gaps of its files, each change with its session, and totals of the changes.
+//! Answers the requests that only a data directory can answer: the period and the gaps of its
+//! files, each change with its session, and totals of the changes.
 
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
@@ -25,9 +26,11 @@ use crate::access::visibility::VisibleRevision;
 use crate::app::VisibleCluster;
 
 const DEFAULT_DEPTH: u8 = 2;
-/// How long one page may spend looking up the names of ended sessions. Each lookup needs a past revision. After this time, the remaining names are left out.
+/// How long one page may spend looking up the names of ended sessions. Each lookup needs a past
+/// revision. After this time, the remaining names are left out.
 const MAX_NAMING_TIME: Duration = Duration::from_millis(500);
-/// How many transactions before and after a change are searched for the name of the session that made it.
+/// How many transactions before and after a change are searched for the name of the session that
+/// made it.
 const MAX_NAMING_DISTANCE: usize = 250_000;
 
 /// Finds the client names that sessions have written into their lock znodes.
@@ -156,7 +159,8 @@ fn activity(source: &Source, files: &FilesReader) -> FilesActivity {
     activity
 }
 
-/// Returns a page of changes, newest first. The page can have more than `limit` changes, because it never splits a transaction.
+/// Returns a page of changes, newest first. The page can have more than `limit` changes, because it
+/// never splits a transaction.
 fn logged_changes(
     source: &Source,
     files: &FilesReader,
@@ -204,7 +208,8 @@ fn logged_changes(
     page
 }
 
-/// Sums up all changes, and returns the largest total first. Paths are cut off after `depth` segments.
+/// Sums up all changes, and returns the largest total first. Paths are cut off after `depth`
+/// segments.
 fn totals(source: &Source, files: &FilesReader, by: TotalsBy, depth: usize) -> Vec<Total> {
     let directory = files.directory();
     let filter = ChangeFilter::default();
@@ -273,7 +278,8 @@ impl<'a> ClientNames<'a> {
         name
     }
 
-    /// Returns the name that a session had when it created an ephemeral znode near the transaction `near`.
+    /// Returns the name that a session had when it created an ephemeral znode near the transaction
+    /// `near`.
     fn earlier_name(&self, session: SessionId, near: Zxid) -> Option<String> {
         let Self { cluster, files, .. } = self;
         let near = files.directory().at_zxid(near)?.0;

@@ -1,4 +1,5 @@
-//! Answers requests about the recorded past: its period, the changes of locks, their timelines and statistics, the charts and items of queues, and the contention map.
+//! Answers requests about the recorded past: its period, the changes of locks, their timelines and
+//! statistics, the charts and items of queues, and the contention map.
 
 use std::sync::Arc;
 
@@ -89,7 +90,8 @@ impl Read for HistoryStepRequest {
     async fn answer(self, source: Source) -> Result<HistoryStep, Refusal> {
         let recorder = source.unredacted.recorder();
 
-        // A queue that may have hidden items is skipped, because the changes of its depth would reveal when those items came and went.
+        // A queue that may have hidden items is skipped, because the changes of its depth would
+        // reveal when those items came and went.
         let with_hidden_items = self
             .path
             .clone()
@@ -132,7 +134,8 @@ impl Read for LockTimelineRequest {
         let (from, to) = time_range(&source, self.from, self.to)?;
         let lock = self.path;
 
-        // Visibility is checked first, because the refusal for a lock with too many clients would reveal that a hidden lock exists.
+        // Visibility is checked first, because the refusal for a lock with too many clients would
+        // reveal that a hidden lock exists.
         let recorder = source.unredacted.recorder();
         if !source.visible.visibility.can_see(&lock) {
             return Err(not_recorded(&source, &lock, from, to));
@@ -141,7 +144,8 @@ impl Read for LockTimelineRequest {
         let (cluster, path) = (source.unredacted.clone(), lock.clone());
         let reader = Visibility::clone(&source.visible.visibility);
         let sums = in_background(move || {
-            // An error in the sums is ignored, because the timeline of a narrow range can be shown without them.
+            // An error in the sums is ignored, because the timeline of a narrow range can be shown
+            // without them.
             let sums = cluster.summary().summed_range(&path, (from, to), &reader);
             Ok(sums.ok())
         });
@@ -357,7 +361,8 @@ fn present_queue(source: &Source, path: &ZnodePath) -> Option<Box<Queue>> {
     source.visible.revision().get(&query).queue
 }
 
-/// Returns whether the items of a queue may be shown. They are not shown for the queue of a known application, nor if some may be hidden, because the counts include all items.
+/// Returns whether the items of a queue may be shown. They are not shown for the queue of a known
+/// application, nor if some may be hidden, because the counts include all items.
 fn shows_items(source: &Source, queue: &ZnodePath) -> bool {
     source.visible.visibility.can_see_children(queue)
         && present_queue(source, queue).is_none_or(|queue| queue.application.is_none())
@@ -378,7 +383,8 @@ fn time_range(
     }
 }
 
-/// Returns the refusal for a lock that is not in the recording. A hidden lock gets the same refusal as a missing one, and a left-out subtree is named only if the caller may see it.
+/// Returns the refusal for a lock that is not in the recording. A hidden lock gets the same refusal
+/// as a missing one, and a left-out subtree is named only if the caller may see it.
 fn not_recorded(source: &Source, lock: &ZnodePath, from: Timestamp, to: Timestamp) -> Refusal {
     let recorder = source.unredacted.recorder();
     let top = recorder.left_out_top_between(lock, from, to);

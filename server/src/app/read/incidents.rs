@@ -23,7 +23,8 @@ use crate::audit::{
 
 /// The maximum number of entries of the audit log that are read for a page.
 const MAX_ACTIONS: usize = 1_000;
-/// The tolerance for matching actions to an incident. An action may be recorded shortly after the problem has ended.
+/// The tolerance for matching actions to an incident. An action may be recorded shortly after the
+/// problem has ended.
 const ACTION_DELAY_MS: i64 = 10_000;
 
 impl Read for IncidentsRequest {
@@ -92,7 +93,8 @@ pub async fn with_actions(
         .collect()
 }
 
-/// Returns the filter for the audit entries of these incidents. It excludes exports and denied requests, because any viewer could create enough of them to push out the actions.
+/// Returns the filter for the audit entries of these incidents. It excludes exports and denied
+/// requests, because any viewer could create enough of them to push out the actions.
 fn action_filter(cluster: &str, records: &[Arc<IncidentRecord>]) -> Filter {
     let records = || records.iter().map(Arc::as_ref);
     let paths: BTreeSet<&ZnodePath> = records().flat_map(paths).collect();
@@ -117,7 +119,8 @@ fn action_filter(cluster: &str, records: &[Arc<IncidentRecord>]) -> Filter {
     }
 }
 
-/// Reads the matching entries of the audit log as events, oldest first. Also returns whether older entries were left out.
+/// Reads the matching entries of the audit log as events, oldest first. Also returns whether older
+/// entries were left out.
 async fn read_actions(audit: &AuditLog, filter: Filter) -> Result<(Vec<Event>, bool), AuditError> {
     let page = audit.page(filter, MAX_ACTIONS).await?;
 
@@ -145,7 +148,8 @@ fn paths(record: &IncidentRecord) -> impl Iterator<Item = &ZnodePath> {
     record.findings().flat_map(Finding::paths)
 }
 
-/// Returns the earliest time at which an action can belong to an incident: the start of the incident, or the forced release that caused it.
+/// Returns the earliest time at which an action can belong to an incident: the start of the
+/// incident, or the forced release that caused it.
 fn first_action_at(record: &IncidentRecord) -> Timestamp {
     let starts = record.findings().filter_map(|finding| {
         let FindingFact::ReleasedHolderAlive(holder) = finding.statement.fact()? else {
@@ -170,7 +174,8 @@ fn to_event(entry: &AuditEntry, path: Option<ZnodePath>) -> Event {
     Event::of_note(entry.seq, entry.at, path, note)
 }
 
-/// Whether an action is about the znodes of an incident, about the incident itself, or about the whole cluster.
+/// Whether an action is about the znodes of an incident, about the incident itself, or about the
+/// whole cluster.
 fn concerns(action: &Event, record: &IncidentRecord) -> bool {
     if let Some(path) = &action.path {
         return paths(record).any(|own| path.is_within(own));

@@ -1,4 +1,5 @@
-//! Answers requests for the list of problems, for one problem with its incidents, and for the findings.
+//! Answers requests for the list of problems, for one problem with its incidents, and for the
+//! findings.
 
 use zooscope_protocol::Refusal;
 use zooscope_protocol::action::refusal::ReadRefusal;
@@ -60,7 +61,8 @@ impl Read for FindingsRequest {
         };
         let mut list = source.visible.revision_at(self.at).await?.get(&query);
 
-        // An error is ignored, because the state of the servers may not be recorded for this moment, for example in a data directory.
+        // An error is ignored, because the state of the servers may not be recorded for this
+        // moment, for example in a data directory.
         let ensemble = source
             .visible
             .ensemble_at(self.at)

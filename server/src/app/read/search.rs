@@ -35,7 +35,8 @@ impl Read for SearchRequest {
         let cluster = visible.at(self.at, None).await?;
         let runtime = Handle::current();
 
-        // The search continues if the request is dropped, so it runs as a task that the server waits for when it stops.
+        // The search continues if the request is dropped, so it runs as a task that the server
+        // waits for when it stops.
         let search = context.app.tasks.spawn_blocking(move || {
             let _permit = permit;
             let query =
@@ -45,7 +46,8 @@ impl Read for SearchRequest {
 
             let read_data = |path: &ZnodePath| {
                 let read = || runtime.block_on(cluster.read_data(path));
-                // A read error is not returned here, because the result page counts the znodes that could not be read.
+                // A read error is not returned here, because the result page counts the znodes that
+                // could not be read.
                 let (data, _) = self.all_data.then(read)?.ok()?;
                 Some(data.unwrap_or_default())
             };

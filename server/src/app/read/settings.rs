@@ -160,7 +160,8 @@ fn activity(visible: &VisibleCluster, pattern: &PathPattern) -> PathActivity {
         now: visible.now(),
     });
 
-    // Earlier durations are removed if any znode here may be hidden. The locks of a family share their history, and the console does not remember which holder or item a duration came from.
+    // Earlier durations are removed if any znode here may be hidden. The locks of a family share
+    // their history, and the console does not remember which holder or item a duration came from.
     let top = activity
         .family
         .as_ref()
@@ -219,7 +220,8 @@ async fn mutes(source: &Source, incidents: &[Arc<IncidentRecord>]) -> Vec<Listed
         .await;
     let entries = page.map(|page| page.items).unwrap_or_default();
 
-    // A mute is matched to its audit entry by its end time, not by its incident, because a later incident inherits the mute.
+    // A mute is matched to its audit entry by its end time, not by its incident, because a later
+    // incident inherits the mute.
     for mute in &mut mutes {
         let is_its = |entry: &&AuditEntry| matches!(entry.detail.as_ref().and_then(Statement::fact), Some(AuditDetail::Muted { until, .. }) if *until == mute.until);
         mute.author = entries.iter().find(is_its).map(|entry| Author {

@@ -1,4 +1,5 @@
-//! Answers requests about znodes: one znode with its data and ACL, its earlier values, and pages of its children.
+//! Answers requests about znodes: one znode with its data and ACL, its earlier values, and pages of
+//! its children.
 
 use zooscope_cluster::Tombstone;
 use zooscope_model::Record;
@@ -32,7 +33,8 @@ impl Read for NodeRequest {
         node.truncated |= node.data.0.len() > bytes;
         node.data.0.truncate(bytes);
 
-        // The watchers are requested but not awaited, because waiting for the servers would slow down every script that reads many znodes.
+        // The watchers are requested but not awaited, because waiting for the servers would slow
+        // down every script that reads many znodes.
         source.unredacted.demand().request_watchers(&self.path);
         let watchers = source.visible.revision().get(&WatchersQuery(&self.path));
         Ok(NodeBody { node, watchers })
@@ -58,7 +60,8 @@ impl Read for EarlierValuesRequest {
             None => source.unredacted.mirror().values().get(&path),
         };
 
-        // Only values with the same czxid are returned, because other znodes may have existed at this path before.
+        // Only values with the same czxid are returned, because other znodes may have existed at
+        // this path before.
         let newest = current.as_ref().map(|znode| &znode.record);
         let newest = newest.or(values.first()).ok_or_else(missing)?;
         let own = values
@@ -94,7 +97,9 @@ impl Read for DeletedZnodeRequest {
     }
 }
 
-/// Returns the name of the client that owned a deleted znode. Names come from the data of znodes, so they are read from a redacted revision: the current one, or else the last one that had the znode.
+/// Returns the name of the client that owned a deleted znode. Names come from the data of znodes,
+/// so they are read from a redacted revision: the current one, or else the last one that had the
+/// znode.
 async fn owner_name(source: &Source, tombstone: &Tombstone) -> Option<String> {
     let query = SessionQuery(tombstone.stat.owner()?);
     let present = source.visible.revision().get(&query).session;
@@ -117,7 +122,8 @@ impl Read for ChildrenRequest {
             ..ChildRange::first(self.path, limit)
         };
 
-        // Left-out children cause a refusal, because an empty page would tell a script that there are no children.
+        // Left-out children cause a refusal, because an empty page would tell a script that there
+        // are no children.
         if let Some(refusal) = source.visible.left_out(&range.path) {
             return Err(refusal.into());
         }

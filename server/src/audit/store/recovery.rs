@@ -1,6 +1,7 @@
 //! Detects a log that is damaged or has lost entries, and replaces a damaged log.
 //!
-//! A damaged log accepts no more entries, so the console runs without actions until an operator sets the log aside.
+//! A damaged log accepts no more entries, so the console runs without actions until an operator
+//! sets the log aside.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -26,14 +27,19 @@ use crate::audit::AuditError;
 use crate::audit::entry::{Author, Link, last_anchor, last_entry, new_event, query_link};
 use crate::clock;
 
-/// The file that requests to set the log aside. `zooscope audit set-aside` creates it, and the process that has locked the data folder does the work. This way root can make the request without creating a log that the console's user could not open.
+/// The file that requests to set the log aside. `zooscope audit set-aside` creates it, and the
+/// process that has locked the data folder does the work. This way root can make the request
+/// without creating a log that the console's user could not open.
 const REQUEST_FILE: &str = "audit.set-aside";
-/// A marker file that exists while the console refuses to use its log. The reason may be one that a verification of the log cannot detect.
+/// A marker file that exists while the console refuses to use its log. The reason may be one that a
+/// verification of the log cannot detect.
 const DAMAGE_FILE: &str = "audit.unusable";
-/// How long the console waits for the verification of the log when it starts. The verification of a large log continues in the background.
+/// How long the console waits for the verification of the log when it starts. The verification of a
+/// large log continues in the background.
 const VERIFY_WAIT: Duration = Duration::from_secs(1);
 
-/// Asks the console on this folder to set its log aside. A running console does so within a second, and a stopped one at its next start.
+/// Asks the console on this folder to set its log aside. A running console does so within a second,
+/// and a stopped one at its next start.
 ///
 /// # Errors
 /// If the folder is not writable.
@@ -58,7 +64,8 @@ pub fn was_damage_reported(data_dir: &Path) -> bool {
 }
 
 impl Store {
-    /// Opens the log when the console starts. A damaged log is reported as such, and does not cause an error.
+    /// Opens the log when the console starts. A damaged log is reported as such, and does not cause
+    /// an error.
     pub(super) fn load(&self) -> Result<(), AuditError> {
         fs::remove_file(self.folder.join(DAMAGE_FILE)).ok();
         if is_set_aside_pending(&self.folder) {
@@ -76,12 +83,14 @@ impl Store {
         }
     }
 
-    /// Opens the log, and records it if entries were lost. This must happen before any other entry is written, because that would overwrite `audit.head`.
+    /// Opens the log, and records it if entries were lost. This must happen before any other entry
+    /// is written, because that would overwrite `audit.head`.
     fn open_and_record_loss(&self) -> Result<(), AuditError> {
         let head = read_head(&self.folder);
         let is_empty = !self.path.metadata().is_ok_and(|file| file.len() > 0);
 
-        // If the database is empty, its journal is moved away. SQLite would delete that journal, and with it the last entries.
+        // If the database is empty, its journal is moved away. SQLite would delete that journal,
+        // and with it the last entries.
         let has_journal = self.path.with_extension("db-wal").exists();
         if is_empty && has_journal {
             self.move_files(clock::now().0)?;
@@ -95,7 +104,8 @@ impl Store {
         let is_read_only = writer.is_readonly(MAIN_DB) == Ok(true);
         *self.writer.lock() = writer;
 
-        // The file could be opened for writing, so if SQLite treats it as read-only, its header must be damaged.
+        // The file could be opened for writing, so if SQLite treats it as read-only, its header
+        // must be damaged.
         if is_read_only {
             self.report_damage(&io::Error::other("SQLite refuses to write to the file"));
             return Ok(());
@@ -130,7 +140,8 @@ impl Store {
         Ok(writer)
     }
 
-    /// Reports damage if the file was deleted or replaced, because SQLite would keep writing to the old file. The caller must hold the lock of `writer`.
+    /// Reports damage if the file was deleted or replaced, because SQLite would keep writing to the
+    /// old file. The caller must hold the lock of `writer`.
     pub(super) fn check_still_there(&self) {
         let is_gone = match self.path.metadata() {
             Ok(file) => database_identity(&file) != self.identity.load(Ordering::Relaxed),
@@ -141,7 +152,8 @@ impl Store {
         }
     }
 
-    /// Calls `verify` with the data folder on a separate thread, which does not delay the program's exit.
+    /// Calls `verify` with the data folder on a separate thread, which does not delay the program's
+    /// exit.
     pub(in crate::audit) fn verify_in_background<E: std::error::Error + 'static>(
         self: &Arc<Self>,
         verify: fn(&Path) -> Result<(), E>,
@@ -197,7 +209,9 @@ impl Store {
         Ok(())
     }
 
-    /// Renames the damaged log, and starts a new one. The request file is deleted only after the new log has its first entry, so a crash cannot leave a new log that says nothing about the old one.
+    /// Renames the damaged log, and starts a new one. The request file is deleted only after the
+    /// new log has its first entry, so a crash cannot leave a new log that says nothing about the
+    /// old one.
     fn set_aside(&self) -> Result<(), AuditError> {
         let mut writer = self.writer.lock();
         self.generation.fetch_add(1, Ordering::Relaxed);
@@ -205,7 +219,8 @@ impl Store {
         // The old file is closed first, because on closing, SQLite deletes the journal by its name.
         *writer = Connection::open_in_memory().map_err(self.database_error("open"))?;
 
-        // The old log is named after the time of the request, so that a retry after a failure finds the same file.
+        // The old log is named after the time of the request, so that a retry after a failure finds
+        // the same file.
         let request = self.folder.join(REQUEST_FILE);
         let requested = request
             .metadata()
@@ -234,7 +249,8 @@ impl Store {
         Ok(removed.map_err(|source| FileError::new("delete", &request, source))?)
     }
 
-    /// Renames the database with its journal, and returns its new name. Does nothing if a file has that name already.
+    /// Renames the database with its journal, and returns its new name. Does nothing if a file has
+    /// that name already.
     fn move_files(&self, time_ms: i64) -> Result<String, FileError> {
         let name = format!("audit-damaged-{time_ms}.db");
         if self.folder.join(&name).exists() {
@@ -260,7 +276,8 @@ pub(super) fn is_damage(error: &rusqlite::Error) -> bool {
     )
 }
 
-/// Returns whether an error comes from the system, such as a full disk, and not from the file's contents. A new log would not fix such an error.
+/// Returns whether an error comes from the system, such as a full disk, and not from the file's
+/// contents. A new log would not fix such an error.
 fn is_fault_of_system(error: &rusqlite::Error) -> bool {
     matches!(
         error.sqlite_error_code(),

@@ -1,4 +1,5 @@
-//! Formats one line of `zooscope log`, as text or JSON. A log can have millions of lines, so they are written into a buffer without temporary strings.
+//! Formats one line of `zooscope log`, as text or JSON. A log can have millions of lines, so they
+//! are written into a buffer without temporary strings.
 
 use std::io::{self, Write};
 
@@ -50,7 +51,8 @@ pub(super) struct Style {
     pub(super) is_json: bool,
     pub(super) has_data: bool,
     pub(super) has_hashes: bool,
-    /// The width to wrap lines at, if text is printed to a terminal. A pipe gets one line for each change, however long, so that `grep` works.
+    /// The width to wrap lines at, if text is printed to a terminal. A pipe gets one line for each
+    /// change, however long, so that `grep` works.
     pub(super) columns: Option<usize>,
 }
 
@@ -89,7 +91,8 @@ impl Kind {
     }
 }
 
-/// Colours a line for the terminal, and wraps it if it is too long. The kind is the first word that is not a number, and the text after it then moves to the next line.
+/// Colours a line for the terminal, and wraps it if it is too long. The kind is the first word that
+/// is not a number, and the text after it then moves to the next line.
 fn fit(line: &str, kind: Kind, columns: usize) -> String {
     let name: &str = kind.into();
     let (numbers, rest) = line.split_once(name).unwrap_or((line, ""));
@@ -287,7 +290,8 @@ impl Fields<'_> {
     }
 }
 
-/// Returns the name of an error in `KeeperException.Code`. Only the errors that a write can get are known.
+/// Returns the name of an error in `KeeperException.Code`. Only the errors that a write can get are
+/// known.
 fn error_name(code: i32) -> Option<&'static str> {
     Some(match code {
         -5 => "marshalling_error",
@@ -317,7 +321,8 @@ fn write_session(buffer: &mut Vec<u8>, session: i64) -> io::Result<()> {
     buffer.write_all(&digits)
 }
 
-/// Whether all bytes are printable ASCII characters that need no escaping. The loop has no early exit, so that the compiler vectorizes it.
+/// Whether all bytes are printable ASCII characters that need no escaping. The loop has no early
+/// exit, so that the compiler vectorizes it.
 fn is_plain(bytes: &[u8]) -> bool {
     bytes.iter().fold(true, |is_plain, byte| {
         is_plain & (b' '..=b'~').contains(byte) & (*byte != b'"') & (*byte != b'\\')
@@ -337,7 +342,8 @@ fn write_word(buffer: &mut Vec<u8>, bytes: &[u8]) -> io::Result<()> {
     }
 }
 
-/// Writes a value with quotes and escapes, so that text from ZooKeeper cannot control the terminal or imitate another line.
+/// Writes a value with quotes and escapes, so that text from ZooKeeper cannot control the terminal
+/// or imitate another line.
 fn write_quoted(buffer: &mut Vec<u8>, bytes: &[u8]) -> io::Result<()> {
     buffer.push(b'"');
     if is_plain(bytes) {

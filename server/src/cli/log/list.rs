@@ -143,7 +143,8 @@ fn describe_doubt(entry: &Entry<'_>, last_printed: Option<Zxid>) -> Option<Strin
         Entry::Transaction(_) => None,
         Entry::Damage(damage) => Some(damage.to_string()),
         Entry::Gap { after, before } => {
-            // The logs do not record at which zxid an epoch has ended, so a gap between two epochs may be empty.
+            // The logs do not record at which zxid an epoch has ended, so a gap between two epochs
+            // may be empty.
             let is_one_epoch = after.0 >> 32 == before.0 >> 32;
             let verb = if is_one_epoch { "are" } else { "may be" };
             Some(format!(
@@ -164,7 +165,8 @@ fn describe_doubt(entry: &Entry<'_>, last_printed: Option<Zxid>) -> Option<Strin
     }
 }
 
-/// Prints which period the logs cover. Without this note, an empty list would suggest that nothing ever happened.
+/// Prints which period the logs cover. Without this note, an empty list would suggest that nothing
+/// ever happened.
 fn report_coverage(covered: Option<(LogMoment, LogMoment)>) {
     match covered {
         Some((first, last)) => note!(
@@ -235,7 +237,8 @@ impl Printer<'_> {
                 part: is_multi.then_some(index + 1),
             };
 
-            // In a failed multi, the operations after the failing one have only a placeholder error, and are not listed.
+            // In a failed multi, the operations after the failing one have only a placeholder
+            // error, and are not listed.
             if !(has_failed && kind == Kind::Failed) {
                 self.add_line(&line)?;
             }

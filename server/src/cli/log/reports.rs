@@ -33,7 +33,8 @@ struct SumRow {
     created: u64,
     changed: u64,
     deleted: u64,
-    /// The number of failed writes. Only the sums by session have it, because the log does not record the path of a failed write.
+    /// The number of failed writes. Only the sums by session have it, because the log does not
+    /// record the path of a failed write.
     failed: Option<u64>,
     bytes_written: u64,
     bytes_grown: i64,
@@ -146,7 +147,8 @@ fn command_line(command: &str) -> String {
     format!("  {}\n", Tone::Name.paint(one_line(command)))
 }
 
-/// Replays the files for `--since` and `--until`, and prints the period that they cover and any warnings about them. The returned range is `None` if it is empty.
+/// Replays the files for `--since` and `--until`, and prints the period that they cover and any
+/// warnings about them. The returned range is `None` if it is empty.
 fn load(flags: &LogFlags) -> Result<(Arc<DataDirectory>, Option<Positions>), Failure> {
     let listing = DirectoryListing::find(&flags.from)?;
     let outline = Outline::of(&listing);
@@ -184,7 +186,8 @@ fn load(flags: &LogFlags) -> Result<(Arc<DataDirectory>, Option<Positions>), Fai
     Ok((directory, until.map(|until| (from, until))))
 }
 
-/// Returns the rows of `--sum`. Paths are sorted by the growth of their data and then of their number of znodes. Sessions are sorted by their writes.
+/// Returns the rows of `--sum`. Paths are sorted by the growth of their data and then of their
+/// number of znodes. Sessions are sorted by their writes.
 fn sum_up(
     flags: &LogFlags,
     rules: &Rules,

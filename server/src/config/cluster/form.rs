@@ -1,4 +1,5 @@
-//! Turns the form of the frontend into the settings of a cluster, with the checks and the defaults of `[[cluster]]`. It reads no file.
+//! Turns the form of the frontend into the settings of a cluster, with the checks and the defaults
+//! of `[[cluster]]`. It reads no file.
 
 use zooscope_cluster::zookeeper::{
     Authorities, ClientCertificate, ConnectString, Credentials, Pem, TlsOptions,
@@ -14,12 +15,14 @@ use zooscope_protocol::fact::Verbatim;
 use super::{Cluster, ClusterTable, check_name, check_user, parse_cluster};
 use crate::config::Error;
 
-/// The maximum number of servers in a form. A connection test connects to each of them, so this limits its abuse as a port scanner.
+/// The maximum number of servers in a form. A connection test connects to each of them, so this
+/// limits its abuse as a port scanner.
 const MAX_SERVERS: usize = 9;
 const MAX_ADDRESS_BYTES: usize = 2_048;
 
 impl Cluster {
-    /// Builds a cluster from the settings of a form. `key` is the private key of the client certificate.
+    /// Builds a cluster from the settings of a form. `key` is the private key of the client
+    /// certificate.
     pub fn from_form(
         settings: &ClusterSettings,
         password: Option<&Secret>,
@@ -167,7 +170,8 @@ fn tls_label(key: &str) -> &str {
     }
 }
 
-/// Refuses a certificate field that contains a private key. PEM files often contain both, and the API returns certificates to its callers.
+/// Refuses a certificate field that contains a private key. PEM files often contain both, and the
+/// API returns certificates to its callers.
 fn public_pem(field: &str, text: &str) -> Result<Secret, ClusterRefusal> {
     if text.contains("PRIVATE KEY") {
         return Err(invalid(field, "remove the private key from this field"));

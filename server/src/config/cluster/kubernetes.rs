@@ -32,7 +32,8 @@ impl Default for KubernetesTable {
     }
 }
 
-/// Parses the settings for looking up the addresses of clients. `key` is the key of the cluster's table, for error messages.
+/// Parses the settings for looking up the addresses of clients. `key` is the key of the cluster's
+/// table, for error messages.
 pub(super) fn parse_directories(
     key: &str,
     has_proxy: bool,
@@ -42,7 +43,8 @@ pub(super) fn parse_directories(
     let kubernetes = kubernetes.map(|table| table.parse(&format!("{key}.kubernetes"), has_proxy));
 
     Ok(Directories {
-        // Behind a proxy, the clients are in another network, so local DNS would name the wrong machines.
+        // Behind a proxy, the clients are in another network, so local DNS would name the wrong
+        // machines.
         reverse_dns: reverse_dns && !has_proxy,
         kubernetes: kubernetes.transpose()?,
     })
@@ -50,7 +52,8 @@ pub(super) fn parse_directories(
 
 impl KubernetesTable {
     fn parse(self, key: &str, has_proxy: bool) -> Result<Kubernetes, Error> {
-        // Behind a proxy, the API server must be named, because the console's own Kubernetes cluster may have other pods with the same addresses.
+        // Behind a proxy, the API server must be named, because the console's own Kubernetes
+        // cluster may have other pods with the same addresses.
         if has_proxy && self.api_server.is_none() {
             return invalid(
                 format!("{key}.api_server"),

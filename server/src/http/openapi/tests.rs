@@ -1,5 +1,6 @@
-//! The snapshots show the contract of the API without its descriptions: one line for each route, field and variant. Unstable
-//! schemas are not part of the contract, so only their names are listed.
+//! The snapshots show the contract of the API without its descriptions: one line for each route,
+//! field and variant. Unstable schemas are not part of the contract, so only their names are
+//! listed.
 
 use std::collections::BTreeSet;
 
@@ -16,7 +17,8 @@ fn whole_document() -> Value {
     document(&protected_routes(), &public_routes(), "", "zooscope-ID")
 }
 
-/// Returns the variant names in the schema of an enum. The schema lists each documented variant as a separate `const`, and all others in one `enum` array.
+/// Returns the variant names in the schema of an enum. The schema lists each documented variant as
+/// a separate `const`, and all others in one `enum` array.
 fn listed_names(schema: &Value) -> BTreeSet<&str> {
     let own = list(&schema["enum"])
         .chain([&schema["const"]])
@@ -122,7 +124,8 @@ fn body(message: &Value) -> Vec<String> {
     entries(&message["content"]).map(describe).collect()
 }
 
-/// Formats a route as one line of the snapshot. The line leaves out what all routes have in common: headers, and the responses `4XX` and `5XX`.
+/// Formats a route as one line of the snapshot. The line leaves out what all routes have in common:
+/// headers, and the responses `4XX` and `5XX`.
 fn route_line(method: &str, path: &str, operation: &Value) -> String {
     let mut words = vec![method.to_uppercase(), path.to_owned()];
     if operation.get("security").is_some() {
@@ -210,7 +213,8 @@ fn routes_match_snapshot() {
     assert_snapshot("routes", &lines);
 }
 
-/// If you add a line to this snapshot or to the snapshot `routes`, also give that route a role in the test `routes_enforce_roles`.
+/// If you add a line to this snapshot or to the snapshot `routes`, also give that route a role in
+/// the test `routes_enforce_roles`.
 #[test]
 fn routes_outside_the_api_match_snapshot() {
     let RouteGroups {

@@ -1,8 +1,10 @@
 //! Reads the files of zkui and zk-shell. Both list znodes in any order, and may lack their parents.
 //!
-//! - zkui writes a line `PARENT=NAME=VALUE` for each leaf, with `\n` for a line break (`Export.java`, `ZooKeeperUtil.importData`).
-//! - zk-shell 1.3.4 writes one JSON object, from paths to `{"content": BASE64, "acls": […]}` (`JSONProxy` in `copy_util.py`). The
-//!   frontend and the command line send a folder of files in this form.
+//! - zkui writes a line `PARENT=NAME=VALUE` for each leaf, with `\n` for a line break
+//!   (`Export.java`, `ZooKeeperUtil.importData`).
+//! - zk-shell 1.3.4 writes one JSON object, from paths to `{"content": BASE64, "acls": […]}`
+//!   (`JSONProxy` in `copy_util.py`). The frontend and the command line send a folder of files in
+//!   this form.
 
 use std::cell::Cell;
 use std::collections::HashMap;
@@ -31,7 +33,8 @@ struct UnsortedZnodes<'a, 'b> {
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct ShellZnode {
-    /// The znode's data. It is `Some(None)` for null data, and `None` for a directory in an uploaded folder.
+    /// The znode's data. It is `Some(None)` for null data, and `None` for a directory in an
+    /// uploaded folder.
     #[serde(default, deserialize_with = "present")]
     content: Option<Option<Bytes>>,
     #[serde(default)]
@@ -53,7 +56,8 @@ struct ShellIdentity {
 struct ShellFile<'z, 'a, 'b> {
     znodes: &'z mut UnsortedZnodes<'a, 'b>,
     znode_bytes: &'z Cell<u64>,
-    /// The error that has stopped the parser. It is kept here, because serde can pass on a custom error only as text.
+    /// The error that has stopped the parser. It is kept here, because serde can pass on a custom
+    /// error only as text.
     error: &'z mut Option<ReadError>,
 }
 
@@ -72,7 +76,8 @@ pub(super) fn read_zkui(
         }
 
         if let Some(znode) = parse_property(line)? {
-            // The parent is included, so that a file with a single property still has that property's directory as its top.
+            // The parent is included, so that a file with a single property still has that
+            // property's directory as its top.
             znodes.include(&znode.path.parent().unwrap_or_default());
             znodes.add(znode)?;
         }

@@ -1,4 +1,5 @@
-//! Restores what the files of other tools lack: sequence counters, and the owners of the members of locks.
+//! Restores what the files of other tools lack: sequence counters, and the owners of the members of
+//! locks.
 
 use zooscope_changes::LockMembers;
 use zooscope_model::{Record, Revision, Tree, lock_of_member};
@@ -10,7 +11,8 @@ const SEQUENCE_DIGITS: usize = 10;
 /// A placeholder for the session of a lock member, which the file does not record.
 const SOME_SESSION: i64 = 1;
 
-/// Sets the sequence counter of each directory, so that its next sequential child is numbered after the children in the file.
+/// Sets the sequence counter of each directory, so that its next sequential child is numbered after
+/// the children in the file.
 pub(super) fn add_counters(file: &mut TreeFile) {
     let before = file.tree.clone();
     for (path, znode) in before.subtree(&file.top) {
@@ -24,7 +26,8 @@ pub(super) fn add_counters(file: &mut TreeFile) {
     }
 }
 
-/// Marks the members of locks as ephemeral, so that they are neither compared nor imported. A member that is imported as persistent would hold its lock for ever.
+/// Marks the members of locks as ephemeral, so that they are neither compared nor imported. A
+/// member that is imported as persistent would hold its lock for ever.
 pub(super) fn leave_out_lock_members(file: &mut TreeFile) {
     let never = Timestamp::default();
     let first = Revision::first(ClusterInfo::default(), never);
@@ -55,13 +58,15 @@ fn update(tree: &mut Tree, path: &ZnodePath, change: impl FnOnce(&mut Record)) {
     tree.put(path, record);
 }
 
-/// Returns the lowest sequence counter that a parent can have after it has numbered this name. Returns 0 if the name has no sequence number.
+/// Returns the lowest sequence counter that a parent can have after it has numbered this name.
+/// Returns 0 if the name has no sequence number.
 fn counter_after(name: &str) -> i32 {
     let start = name.len().checked_sub(SEQUENCE_DIGITS);
     let digits = start.and_then(|start| name.get(start..));
     let digits = digits.filter(|digits| digits.bytes().all(|byte| byte.is_ascii_digit()));
 
-    // A number of a billion or more is probably a timestamp, and no counter could be raised that far.
+    // A number of a billion or more is probably a timestamp, and no counter could be raised that
+    // far.
     let digits = digits.filter(|digits| digits.starts_with('0'));
     let number = digits.and_then(|digits| digits.parse::<i32>().ok());
     number.map_or(0, |number| number.saturating_add(1))

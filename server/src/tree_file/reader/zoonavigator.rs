@@ -1,6 +1,7 @@
 //! Reads the exports of ZooNavigator: a JSON array of trees, each `{"h": ZNODE, "t": [TREE, …]}`.
 //!
-//! They have no sequence counters, and show ephemeral znodes as persistent. Source: ZooNavigator's `JsonZNodeExport` and `JsonCofree`.
+//! They have no sequence counters, and show ephemeral znodes as persistent. Source: ZooNavigator's
+//! `JsonZNodeExport` and `JsonCofree`.
 
 use std::cell::Cell;
 use std::fmt;
@@ -43,7 +44,8 @@ enum AclPermission {
 struct Parser<'a, 'b> {
     builder: &'a mut FileBuilder<'b>,
     znode_bytes: &'a Cell<u64>,
-    /// The error that has stopped the parser. It is kept here, because serde can pass on a custom error only as text.
+    /// The error that has stopped the parser. It is kept here, because serde can pass on a custom
+    /// error only as text.
     error: Option<ReadError>,
 }
 
@@ -97,7 +99,8 @@ impl Parser<'_, '_> {
             }
             Some(_) => {}
             None if file.entries.is_empty() => file.top = znode.path.clone(),
-            // A second tree with the same parent means that several znodes were selected for the export. Their parent becomes the top.
+            // A second tree with the same parent means that several znodes were selected for the
+            // export. Their parent becomes the top.
             None if znode.path.parent() == file.top.parent() => {
                 file.top = file.top.parent().unwrap_or_default();
             }

@@ -83,7 +83,8 @@ impl Load {
         self.clients.has_churn.store(true, Ordering::Relaxed);
     }
 
-    /// Returns the number of holds and status writes so far. Fails if any job has not gone as planned.
+    /// Returns the number of holds and status writes so far. Fails if any job has not gone as
+    /// planned.
     pub(super) fn finished_jobs(&self) -> Result<u64, Error> {
         match self.clients.first_error.lock().take() {
             Some(error) => Err(error),
@@ -136,7 +137,8 @@ impl Clients {
         }
     }
 
-    /// Takes a lock on a new directory, as the users of Curator do. ZooKeeper deletes the empty containers once a minute.
+    /// Takes a lock on a new directory, as the users of Curator do. ZooKeeper deletes the empty
+    /// containers once a minute.
     async fn hold(&self, number: usize) -> Result<(), Error> {
         let session = self.any_session();
         let lock = format!("/locks/order-{number}");
@@ -166,7 +168,8 @@ impl Clients {
         self.any_session().set_data(&path, &data, version).await
     }
 
-    /// Opens a short session and closes it again. Every second such session registers an ephemeral znode, so that its end causes an event.
+    /// Opens a short session and closes it again. Every second such session registers an ephemeral
+    /// znode, so that its end causes an event.
     async fn visit(&self, number: usize) -> Result<(), Error> {
         let session = Session::open(&self.connect).await?;
         if number.is_multiple_of(2) {

@@ -1,4 +1,5 @@
-//! The ZooKeeper of the fleet, with its tree and its standing sessions, and the counters of its traffic.
+//! The ZooKeeper of the fleet, with its tree and its standing sessions, and the counters of its
+//! traffic.
 
 use std::error::Error;
 use std::fs;
@@ -31,7 +32,8 @@ pub struct Server {
 }
 
 impl Server {
-    /// Starts the server. `home` is the folder of an unpacked ZooKeeper release. The number of znodes is rounded down to thousands.
+    /// Starts the server. `home` is the folder of an unpacked ZooKeeper release. The number of
+    /// znodes is rounded down to thousands.
     pub async fn start(
         home: PathBuf,
         znodes: usize,
@@ -79,7 +81,8 @@ impl Server {
         self.zookeeper.connect()
     }
 
-    /// Returns the size of all replies, as ZooKeeper itself counts it. That counter omits watch events and the answers to four-letter words.
+    /// Returns the size of all replies, as ZooKeeper itself counts it. That counter omits watch
+    /// events and the answers to four-letter words.
     pub(super) async fn reply_bytes(&self) -> Result<u64, Box<dyn Error>> {
         number_after(
             &self.zookeeper.four_letter_word("mntr").await?,
@@ -87,7 +90,8 @@ impl Server {
         )
     }
 
-    /// Returns the number of bytes that the server process has written, minus its transaction log. Java's internal wake-ups add about 20 bytes for each request.
+    /// Returns the number of bytes that the server process has written, minus its transaction log.
+    /// Java's internal wake-ups add about 20 bytes for each request.
     pub fn sent_bytes(&self) -> Result<u64, Box<dyn Error>> {
         let read = |file: &str| fs::read_to_string(format!("/proc/{}/{file}", self.pid));
 
@@ -152,7 +156,8 @@ async fn fill(connect: &str, znodes: usize, random: &mut Random) -> Result<(), B
     Ok(())
 }
 
-/// Pings the sessions in turn to keep them alive. Errors are ignored: a broken session also fails its share of the load, which ends the measurement.
+/// Pings the sessions in turn to keep them alive. Errors are ignored: a broken session also fails
+/// its share of the load, which ends the measurement.
 async fn ping_in_turn(sessions: Arc<[Session]>) {
     let mut ticks = tokio::time::interval(PING_INTERVAL / sessions.len() as u32);
     for session in sessions.iter().cycle() {

@@ -1,4 +1,5 @@
-//! A minimal ZooKeeper client. Thousands of them take little processor time from the programs that are measured.
+//! A minimal ZooKeeper client. Thousands of them take little processor time from the programs that
+//! are measured.
 
 use std::io;
 use std::time::Duration;
@@ -53,7 +54,8 @@ impl Session {
         let stream = BufReader::with_capacity(READ_BUFFER_BYTES, stream);
         let session = Self(Mutex::new(stream));
 
-        // The fields of the connect request are the protocol version, the last zxid, the timeout, the session id, its password, and the flag for read-only mode.
+        // The fields of the connect request are the protocol version, the last zxid, the timeout,
+        // the session id, its password, and the flag for read-only mode.
         let timeout = (SESSION_TIMEOUT.as_millis() as i32).to_be_bytes();
         let request: [&[u8]; 5] = [&[0; 12], &timeout, &[0; 8], &sized(&[0; 16]), &[0]];
         session.exchange(&request.concat()).await?;

@@ -140,7 +140,8 @@ fn option_row(requeue: Requeue, chosen: RwSignal<Choice>, choice: Choice) -> Any
         }
     };
 
-    // The place cannot be changed once a request may have run, because a retry needs the same plan and idempotency key.
+    // The place cannot be changed once a request may have run, because a retry needs the same plan
+    // and idempotency key.
     let is_fixed = move || {
         matches!(
             *dialog.stage.read(),

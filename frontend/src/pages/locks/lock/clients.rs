@@ -1,4 +1,5 @@
-//! The timeline of a lock over a wide range. It shows the waiting time by holder, and for each client its holds and the waiting that it caused and suffered.
+//! The timeline of a lock over a wide range. It shows the waiting time by holder, and for each
+//! client its holds and the waiting that it caused and suffered.
 
 use leptos::prelude::*;
 use zooscope_protocol::history::contention::{ClientFigures, ContentionProfile};
@@ -23,7 +24,8 @@ use crate::timeline::{Layer, bar_axis, value_bars};
 const MAX_CLIENTS: usize = 12;
 const BLAMED_CLASS: &str = "series-blamed";
 
-/// Returns the figures of the clients and the sum of their waiting. They cover the time since the profile's change, or else the whole range.
+/// Returns the figures of the clients and the sum of their waiting. They cover the time since the
+/// profile's change, or else the whole range.
 fn clients(profile: &ContentionProfile) -> (&[ClientFigures], Option<u64>) {
     match profile
         .explanation
@@ -45,7 +47,8 @@ struct Holders {
 }
 
 impl Holders {
-    /// Returns the CSS class of a client's colour. If one client is to blame, it stands out and all others share one colour. Reactive.
+    /// Returns the CSS class of a client's colour. If one client is to blame, it stands out and all
+    /// others share one colour. Reactive.
     fn class_of(self, name: &str) -> &'static str {
         match self.blamed.read().as_deref() {
             Some(blamed) if blamed == name => BLAMED_CLASS,

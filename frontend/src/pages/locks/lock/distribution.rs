@@ -1,4 +1,5 @@
-//! The distributions of a lock's holds and waits, with marks for the holds and waits that are in progress.
+//! The distributions of a lock's holds and waits, with marks for the holds and waits that are in
+//! progress.
 
 use leptos::prelude::*;
 use zooscope_protocol::history::{LockDurations, Percentiles};
@@ -37,7 +38,8 @@ impl Quantity {
             Self::Holds => {
                 let first = line.lock.as_ref().and_then(|lock| lock.time_held());
 
-                // The lanes are read only if the lock has several holders, so that other locks don't pay for computing them.
+                // The lanes are read only if the lock has several holders, so that other locks
+                // don't pay for computing them.
                 let mut starts = match line.holders.len() {
                     0 | 1 => Vec::new(),
                     _ => later_hold_starts(&lanes.read()),
@@ -67,7 +69,8 @@ impl Quantity {
     }
 }
 
-/// Returns when each holder after the first began its hold. Holders whose lane shows no duration are left out.
+/// Returns when each holder after the first began its hold. Holders whose lane shows no duration
+/// are left out.
 fn later_hold_starts(lanes: &[Lane]) -> Vec<Timestamp> {
     lanes
         .iter()

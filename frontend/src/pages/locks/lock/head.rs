@@ -174,7 +174,8 @@ fn present_state(state: LockState) -> AnyView {
     .into_any()
 }
 
-/// Renders the holder and the number of waiters in small print, for a page whose headline says why the lock is slow.
+/// Renders the holder and the number of waiters in small print, for a page whose headline says why
+/// the lock is slow.
 pub(super) fn present_line(state: LockState) -> AnyView {
     let held = memo(move |_| state.lock.read().as_ref()?.time_held());
     let hold = move || view! { " · held for " {duration(move || held.get(), || Level::Ok)} };
@@ -219,7 +220,8 @@ pub(super) fn headline(state: LockState, slowness: Slowness) -> AnyView {
         _ => icon(Icon::LOCK),
     };
 
-    // The release button is left out in three cases: the members of a group hold nothing, each of several holders has its own button, and a release does not help a slow lock.
+    // The release button is left out in three cases: the members of a group hold nothing, each of
+    // several holders has its own button, and a release does not help a slow lock.
     let holder = memo(move |_| lock.read().as_ref()?.holders.first().cloned());
     let has_button = move || {
         let is_single = lock.read().as_ref().is_some_and(|lock| lock.held_by <= 1);
@@ -242,7 +244,8 @@ pub(super) fn headline(state: LockState, slowness: Slowness) -> AnyView {
     .into_any()
 }
 
-/// If the hold times have changed and the change still lasts, returns the median hold before the change. Reactive.
+/// If the hold times have changed and the change still lasts, returns the median hold before the
+/// change. Reactive.
 fn earlier_hold_ms(profile: Profile) -> Option<u64> {
     profile.with(|profile| {
         let explanation = profile.explanation.as_ref()?;
@@ -263,7 +266,8 @@ fn hold_facts(state: LockState, profile: Profile) -> AnyView {
     let is_held = move || state.has_holds();
 
     let held = memo(move |_| lock.read().as_ref()?.time_held().filter(|_| is_held()));
-    // A past moment shows no usual hold. That figure is not recorded, and today's value would contradict the percentiles of the past.
+    // A past moment shows no usual hold. That figure is not recorded, and today's value would
+    // contradict the percentiles of the past.
     let usual = memo(move |_| {
         let usual = text::usual_hold(lock.read().as_ref()?)
             .filter(|_| state.clock.moment.get().is_none() || shows_files())?;

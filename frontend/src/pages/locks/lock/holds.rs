@@ -104,7 +104,8 @@ pub(super) fn recorded_holds(state: LockState, path: String) -> AnyView {
     };
 
     let content = move || {
-        // A hold that still lasts is not described here, because the headline of the page does that.
+        // A hold that still lasts is not described here, because the headline of the page does
+        // that.
         let worst = memo(move |_| {
             let worst = state
                 .recording
@@ -156,7 +157,8 @@ fn last_expiry(timeline: &LockTimeline) -> Option<String> {
     ))
 }
 
-/// Loads the name of the user who force-released a hold. It comes from the audit log, because the recording has no users.
+/// Loads the name of the user who force-released a hold. It comes from the audit log, because the
+/// recording has no users.
 fn fetch_releaser(lock: String, hold: Memo<Option<WorstHold>>) -> Fetch<Option<String>> {
     let router = expect_context::<Router>();
 
@@ -263,7 +265,8 @@ fn hand_over_note(timeline: &LockTimeline) -> Option<AnyView> {
     )))
 }
 
-/// Renders the recorded contenders, the newest first. A click on a row opens the moment when its client got the lock or began to wait.
+/// Renders the recorded contenders, the newest first. A click on a row opens the moment when its
+/// client got the lock or began to wait.
 fn contender_table(state: LockState) -> AnyView {
     type Key = (Timestamp, String);
 

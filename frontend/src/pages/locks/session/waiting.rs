@@ -15,7 +15,8 @@ use crate::timeline::HOUR_MS;
 
 const MAX_LOCKS: u32 = 10;
 
-/// Renders the section about the client's waiting. It renders nothing for a session that has neither a name nor an address.
+/// Renders the section about the client's waiting. It renders nothing for a session that has
+/// neither a name nor an address.
 pub(super) fn waiting_section(session: Memo<Option<Session>>) -> AnyView {
     let name = memo(move |_| {
         let session = session.read();

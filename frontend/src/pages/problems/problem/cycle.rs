@@ -1,4 +1,5 @@
-//! The cycle of a deadlock, drawn as a wait graph. It comes from the problem, so it outlasts the deadlock.
+//! The cycle of a deadlock, drawn as a wait graph. It comes from the problem, so it outlasts the
+//! deadlock.
 
 use leptos::prelude::*;
 use zooscope_protocol::history::problem::ProblemRow;

@@ -1,4 +1,5 @@
-//! The figures of a problem. While a lock is still stuck, the figures come from the lock itself, as they do on the lock's page.
+//! The figures of a problem. While a lock is still stuck, the figures come from the lock itself, as
+//! they do on the lock's page.
 
 use leptos::prelude::*;
 use zooscope_protocol::history::problem::{ProblemDetail, ProblemRow, ProblemState, StepKind};
@@ -72,7 +73,8 @@ fn lock_figures(path: ZnodePath) -> AnyView {
     let lock = view.select(|detail: &LockDetail| {
         let lock = detail.lock.as_deref()?.clone();
 
-        // The members are kept, because their stats decide whether a duration is exact or only a bound.
+        // The members are kept, because their stats decide whether a duration is exact or only a
+        // bound.
         Some(Lock {
             holders: detail.holders.clone(),
             waiters: detail.waiters.clone(),
@@ -132,7 +134,8 @@ fn problem_figures(problem: ProblemMemo) -> AnyView {
     .into_any()
 }
 
-/// Formats the time from `from` to `to`. The result is the text for an unknown value unless `to` is later.
+/// Formats the time from `from` to `to`. The result is the text for an unknown value unless `to` is
+/// later.
 pub(super) fn time_between(from: Option<Timestamp>, to: Option<Timestamp>) -> String {
     let times = from.zip(to).filter(|(from, to)| from < to);
     or_unknown(times.map(|(from, to)| format_duration(from.millis_until(to))))

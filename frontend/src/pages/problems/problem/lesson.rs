@@ -1,4 +1,5 @@
-//! Tells the operator that the console has raised a limit because of an incident, and lets them undo that.
+//! Tells the operator that the console has raised a limit because of an incident, and lets them
+//! undo that.
 
 use leptos::prelude::*;
 use zooscope_protocol::api::command;
@@ -13,7 +14,8 @@ use crate::panels::problem::parts::{ProblemMemo, problem_part};
 use crate::router::Router;
 use crate::state::{Permissions, Toasts};
 
-/// Renders the note about the raised limit. It renders nothing if the console has learned nothing from the incident.
+/// Renders the note about the raised limit. It renders nothing if the console has learned nothing
+/// from the incident.
 pub(super) fn lesson_note(problem: ProblemMemo) -> AnyView {
     let lesson = |problem: &ProblemRow| problem.lesson.zip(problem.incident);
 

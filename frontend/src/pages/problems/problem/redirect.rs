@@ -1,4 +1,5 @@
-//! Redirects the URL of an open problem to the page of its lock or queue, if it is about exactly one. All links to a problem pass through here.
+//! Redirects the URL of an open problem to the page of its lock or queue, if it is about exactly
+//! one. All links to a problem pass through here.
 
 use leptos::prelude::*;
 use zooscope_protocol::FindingScope;
@@ -9,7 +10,9 @@ use crate::panels::problem::subject::sole_subject;
 use crate::router::Router;
 use crate::state::{use_view, views};
 
-/// Redirects to the problem's lock or queue if possible. The returned memo holds the problem once it is certain that no redirect follows. That is decided only once, so the page never changes while the user is reading it.
+/// Redirects to the problem's lock or queue if possible. The returned memo holds the problem once
+/// it is certain that no redirect follows. That is decided only once, so the page never changes
+/// while the user is reading it.
 pub(super) fn redirect_to_subject(problem: ProblemMemo) -> ProblemMemo {
     let router = expect_context::<Router>();
     let stays = RwSignal::new(false);

@@ -59,7 +59,8 @@ impl QueueContext {
             .or_else(|| self.sampled.claim(name)?.item)
     }
 
-    /// Whether the item `name` is a poison item. Without a name, whether the queue has any poison item. Reactive.
+    /// Whether the item `name` is a poison item. Without a name, whether the queue has any poison
+    /// item. Reactive.
     pub(crate) fn is_returning(self, name: Option<&str>) -> bool {
         self.queue.with(|queue| {
             let findings = queue.iter().flat_map(|queue| &queue.findings);
@@ -70,7 +71,8 @@ impl QueueContext {
         })
     }
 
-    /// Returns the item as the action buttons should see it. Actions on a poison item stay enabled while it is taken or requeued, because the server follows it to its new znode.
+    /// Returns the item as the action buttons should see it. Actions on a poison item stay enabled
+    /// while it is taken or requeued, because the server follows it to its new znode.
     pub(crate) fn actionable_item(self, item: Memo<Option<Item>>) -> Memo<Option<Item>> {
         memo(move |before: Option<&Option<Item>>| match item.get() {
             Some(item) if self.is_returning(Some(&item.name)) => Some(Item {
@@ -85,7 +87,8 @@ impl QueueContext {
         })
     }
 
-    /// Returns whether an item is waiting, taken or dead. `item` must come from [`Self::actionable_item`].
+    /// Returns whether an item is waiting, taken or dead. `item` must come from
+    /// [`Self::actionable_item`].
     pub(crate) fn item_state(self, item: Memo<Option<Item>>) -> Memo<ItemState> {
         memo(
             move |_| match item.read().as_ref().and_then(|item| item.taken_by) {

@@ -1,4 +1,5 @@
-//! The top of a queue's page: where it is, its state as a sentence, and the item that causes its problem.
+//! The top of a queue's page: where it is, its state as a sentence, and the item that causes its
+//! problem.
 
 use leptos::prelude::*;
 use zooscope_protocol::text::duration::{Bound, Elapsed, format_usual_claim};
@@ -118,7 +119,8 @@ pub(super) fn headline(picture: QueuePicture, own_problem: ProblemMemo) -> AnyVi
     .into_any()
 }
 
-/// Renders a link to the item that causes the problem. The item may be far down in the table, and on a phone the table is below the fold.
+/// Renders a link to the item that causes the problem. The item may be far down in the table, and
+/// on a phone the table is below the fold.
 fn suspect_link(picture: QueuePicture) -> AnyView {
     let router = expect_context::<Router>();
     let name = memo(move |_| picture.suspect_item());
@@ -154,7 +156,8 @@ fn state_facts(picture: QueuePicture) -> AnyView {
     let queue = picture.sampled.queue;
     let state = memo(move |_| queue.read().as_ref()?.state);
 
-    // The rates are averages, so they hide that the consumers have stopped. The consumers may even have stopped before the console started.
+    // The rates are averages, so they hide that the consumers have stopped. The consumers may even
+    // have stopped before the console started.
     let stall = memo(move |_| {
         Some(Elapsed::running(
             queue.read().as_ref()?.stalled_since?,
@@ -165,7 +168,8 @@ fn state_facts(picture: QueuePicture) -> AnyView {
 
     let detail = memo(move |_| match &*picture.problem.read() {
         Some(problem) if problem.finding.code() == FindingCode::NoConsumer => None,
-        // The number of returns is left out here. The summary rounds it down, which would contradict the exact count under "Left recently".
+        // The number of returns is left out here. The summary rounds it down, which would
+        // contradict the exact count under "Left recently".
         Some(problem)
             if problem.finding.code() == FindingCode::PoisonLoop && !picture.has_claims.get() =>
         {

@@ -27,7 +27,8 @@ pub(super) fn item_panel(context: QueueContext, name: String, story: Option<AnyV
     let item_name = name.clone();
     let claim = memo(move |_| context.sampled.claim(&item_name));
 
-    // The full data is fetched, because the stream has only a preview. The requested path is kept when the item is consumed, so that its data stays on the screen.
+    // The full data is fetched, because the stream has only a preview. The requested path is kept
+    // when the item is consumed, so that its data stays on the screen.
     let requested_path = RwSignal::new(None::<ZnodePath>);
     let at = expect_context::<Stream>().clock.tree_moment;
     let full_data = use_fetch(
@@ -145,7 +146,8 @@ fn item_data(bytes: Vec<u8>, truncated: bool) -> ZnodeData {
     }
 }
 
-/// Returns the beginning of the item's data, which is all that the stream has. The data is empty if the item is gone.
+/// Returns the beginning of the item's data, which is all that the stream has. The data is empty if
+/// the item is gone.
 fn preview_data(item: Option<&Item>) -> ZnodeData {
     let preview = item.map(|item| item.preview.0.clone()).unwrap_or_default();
     let size = item.map_or(0, |item| item.size as usize);

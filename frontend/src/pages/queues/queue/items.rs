@@ -324,7 +324,8 @@ fn item_chips(item: &Item) -> impl IntoView + use<> {
     view! { {taken} {priority} {delay} {messages} {from} }
 }
 
-/// Returns the age of an item. Without a stat that is a lower bound, because the console only knows when it first saw the item.
+/// Returns the age of an item. Without a stat that is a lower bound, because the console only knows
+/// when it first saw the item.
 fn item_age(item: &Item) -> Elapsed {
     let bound = if item.has_stat() {
         Bound::Exact
@@ -369,7 +370,8 @@ pub(super) fn primary_action(context: QueueContext, item: Memo<Option<Item>>) ->
         None => actionable.read().is_some(),
     });
 
-    // A poison item gets no requeue button, because a requeue does not help. Its fix is in the head of the page.
+    // A poison item gets no requeue button, because a requeue does not help. Its fix is in the head
+    // of the page.
     dynamic(move || {
         if is_poison.get() {
             return None;

@@ -60,7 +60,8 @@ fn outcome(item: &LeftItem) -> String {
     }
 }
 
-/// Loads the items that have left the queue. `filter` returns a text that their names must contain, and optionally the ID of a chain of returns. Nothing is loaded while it returns `None`.
+/// Loads the items that have left the queue. `filter` returns a text that their names must contain,
+/// and optionally the ID of a chain of returns. Nothing is loaded while it returns `None`.
 fn use_left_items(
     picture: QueuePicture,
     filter: impl Fn() -> Option<(String, Option<u64>)> + Send + Sync + 'static,
@@ -89,7 +90,8 @@ fn is_live(picture: QueuePicture) -> bool {
     picture.recording.clock.moment.get().is_none()
 }
 
-/// Returns the key of a row. The name alone is not unique, because it can come back, for example after an undo.
+/// Returns the key of a row. The name alone is not unique, because it can come back, for example
+/// after an undo.
 fn row_key(item: &LeftItem) -> (String, i64) {
     (item.name.clone(), item.left.0)
 }
@@ -163,7 +165,8 @@ pub(super) fn left_list(picture: QueuePicture, open_item: Memo<Option<String>>) 
     view! { {dynamic(list)} {dynamic(note)} }.into_any()
 }
 
-/// Returns the sentence that says why an item may have left the queue although the search did not find it. Reactive.
+/// Returns the sentence that says why an item may have left the queue although the search did not
+/// find it. Reactive.
 fn searched_period(left: Fetch<LeftItems>) -> String {
     match left.last_value(|left| left.since).flatten() {
         Some(since) => format!(
@@ -187,7 +190,8 @@ pub(super) fn story(picture: QueuePicture, context: QueueContext, name: String) 
         found.value(|left| left.items.iter().find(|item| item.name == name).cloned())?
     });
 
-    // The record may still change: the user behind an action, or a later return of the item, may become known only afterwards.
+    // The record may still change: the user behind an action, or a later return of the item, may
+    // become known only afterwards.
     let may_change = move || {
         const SETTLING_MS: i64 = 10_000;
         let now = picture.recording.clock.now();

@@ -98,7 +98,8 @@ fn refuse_taken(item: &Item) -> Option<&'static str> {
     item.taken_by.is_some().then_some(text::ITEM_TAKEN)
 }
 
-/// Renders one entry of an item's menu. `item_reason` returns why the action is disabled for this item.
+/// Renders one entry of an item's menu. `item_reason` returns why the action is disabled for this
+/// item.
 fn item_choice(
     context: QueueContext,
     item: Memo<Option<Item>>,

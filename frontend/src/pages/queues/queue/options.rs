@@ -165,7 +165,8 @@ impl Options {
         )
     }
 
-    /// Renders the button of an option. It uses the problem's own fix if possible, because that fix knows whether force is needed and also works for an item that is not loaded.
+    /// Renders the button of an option. It uses the problem's own fix if possible, because that fix
+    /// knows whether force is needed and also works for an item that is not loaded.
     fn button(self, control: ItemControl, action: fn(Target) -> Action) -> AnyView {
         let reviews = expect_context::<Reviews>();
         let context = self.context;

@@ -51,7 +51,8 @@ pub(crate) fn filter_text(router: Router) -> String {
     router.query(FILTER_KEY).trim().to_owned()
 }
 
-/// Whether an item matches the filter `text`, which must be in lower case. The result must agree with the server's filter.
+/// Whether an item matches the filter `text`, which must be in lower case. The result must agree
+/// with the server's filter.
 pub(crate) fn item_matches(item: &Item, text: &str) -> bool {
     let has = |value: &str| value.to_lowercase().contains(text);
     let has_origin = |letter: &DeadLetterOrigin| has(&letter.reason) || has(letter.origin.as_str());

@@ -1,4 +1,5 @@
-//! How long items waited, and how long consumers had them. The oldest claim and the next item are marked.
+//! How long items waited, and how long consumers had them. The oldest claim and the next item are
+//! marked.
 
 use leptos::prelude::*;
 use zooscope_protocol::history::Percentiles;

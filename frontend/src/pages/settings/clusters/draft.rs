@@ -6,7 +6,8 @@ use zooscope_protocol::api::cluster_settings::{
 };
 use zooscope_protocol::{Colour, Environment};
 
-/// The environments that the form offers, each with its colour, its stored label, and its name in the form.
+/// The environments that the form offers, each with its colour, its stored label, and its name in
+/// the form.
 pub(super) const ENVIRONMENTS: [(Colour, &str, &str); 5] = [
     (Colour::Grey, "", "None"),
     (Colour::Green, "development", "Development"),
@@ -15,7 +16,8 @@ pub(super) const ENVIRONMENTS: [(Colour, &str, &str); 5] = [
     (Colour::Violet, "production", "Production"),
 ];
 
-/// Returns the form's choice for an environment. The API allows any colour for any environment, but the form must show "Production" only for production.
+/// Returns the form's choice for an environment. The API allows any colour for any environment, but
+/// the form must show "Production" only for production.
 fn choice_for(environment: &Environment) -> Colour {
     match environment.colour {
         _ if environment.production => Colour::Violet,
@@ -97,7 +99,8 @@ impl Draft {
         self.tls.get() || self.authentication.get() == Authentication::Certificate
     }
 
-    /// Whether the form offers a client certificate. Servers may ask for one in addition to a password.
+    /// Whether the form offers a client certificate. Servers may ask for one in addition to a
+    /// password.
     pub(super) fn offers_certificate(self) -> bool {
         self.has_tls() && self.authentication.get() != Authentication::None
     }
@@ -125,7 +128,8 @@ impl Draft {
         }
     }
 
-    /// Builds the request from the fields. Fields that the form currently hides are left out. Reactive.
+    /// Builds the request from the fields. Fields that the form currently hides are left out.
+    /// Reactive.
     pub(super) fn request(self) -> ClusterForm {
         let trimmed = |field: RwSignal<String>| field.read().trim().to_owned();
         let filled = |text: String| (!text.is_empty()).then_some(text);
@@ -184,7 +188,8 @@ impl Draft {
             .collect()
     }
 
-    /// Returns the chosen environment. The API allows labels that the form does not offer, and such a label is kept until the user chooses another environment.
+    /// Returns the chosen environment. The API allows labels that the form does not offer, and such
+    /// a label is kept until the user chooses another environment.
     fn environment(self) -> Environment {
         let colour = self.colour.get();
         if let Some(saved) = &*self.saved.read_value()

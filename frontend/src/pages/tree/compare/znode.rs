@@ -13,7 +13,8 @@ use crate::pages::tree::transfer::{SelectOption, select_field};
 use crate::router::{Page, Router};
 use crate::state::{Stream, shows_files, use_request};
 
-/// Renders the Compare button, except for a data directory. If there is no other cluster, the button opens the page that compares any two subtrees.
+/// Renders the Compare button, except for a data directory. If there is no other cluster, the
+/// button opens the page that compares any two subtrees.
 pub(crate) fn compare_button(path: ZnodePath) -> AnyView {
     if untrack(shows_files) {
         return ().into_any();

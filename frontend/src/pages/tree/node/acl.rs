@@ -168,7 +168,8 @@ impl EntryFields {
         }
     }
 
-    /// Returns the existing digest if it is still valid for `name`. The hash covers the user name too, so a new name needs a new digest.
+    /// Returns the existing digest if it is still valid for `name`. The hash covers the user name
+    /// too, so a new name needs a new digest.
     fn digest_of(self, name: &str) -> Option<String> {
         let digest = self.digest.get_value();
         let is_same = digest.split_once(':').is_some_and(|(user, _)| user == name);
@@ -232,7 +233,8 @@ fn acl_form(opened: OpenedAcl, close: Callback<()>) -> AnyView {
     review_form(form, move |_| (entry_list(rows), scope).into_any())
 }
 
-/// Builds the ACL from the rows. It fails if a field is empty, or if nobody could change the ACL afterwards. Reactive.
+/// Builds the ACL from the rows. It fails if a field is empty, or if nobody could change the ACL
+/// afterwards. Reactive.
 fn checked_acl(rows: &[EntryFields]) -> Result<Vec<AclEntry>, &'static str> {
     let acl = rows
         .iter()
@@ -277,7 +279,8 @@ fn entry_list(rows: RwSignal<Vec<EntryFields>>) -> impl IntoView {
     }
 }
 
-/// Renders the choice between the znode alone and its whole subtree. The choice is hidden if the znode has no children, or if some of them are left out.
+/// Renders the choice between the znode alone and its whole subtree. The choice is hidden if the
+/// znode has no children, or if some of them are left out.
 fn scope_choice(path: ZnodePath, includes_tree: RwSignal<bool>) -> impl IntoView {
     let view = use_view(move || views::Children(ChildRange::first(path.clone(), 1)));
     let below = view.select(|list: &ChildList| list.descendants);

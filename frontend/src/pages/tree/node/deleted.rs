@@ -1,4 +1,5 @@
-//! The panel for a path that has no znode. It shows when the znode was deleted, its owner and its last value, if the console knows them.
+//! The panel for a path that has no znode. It shows when the znode was deleted, its owner and its
+//! last value, if the console knows them.
 
 use leptos::prelude::*;
 use zooscope_protocol::ZnodePath;
@@ -14,7 +15,8 @@ use crate::state::{Load, capabilities, use_request};
 use crate::text;
 
 pub(super) fn absence(path: ZnodePath) -> AnyView {
-    // A data directory needs no further request, because its logged changes already include the deletion.
+    // A data directory needs no further request, because its logged changes already include the
+    // deletion.
     if capabilities().changes {
         return not_found(&path, text::NO_NODE_IN_FILES_BODY);
     }

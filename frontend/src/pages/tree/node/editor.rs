@@ -1,4 +1,5 @@
-//! The state of the editor of a znode. The user's text stays while the znode changes, and is merged with the changes.
+//! The state of the editor of a znode. The user's text stays while the znode changes, and is merged
+//! with the changes.
 
 mod conflict;
 mod pane;
@@ -52,7 +53,8 @@ pub(super) struct Editor {
     /// The current version, ready to be edited.
     unedited: Memo<Option<Draft>>,
     edit: RwSignal<Option<UnsavedEdit>>,
-    /// The merge of the user's edit with a newer version, or `None` if the znode has not changed since the edit began.
+    /// The merge of the user's edit with a newer version, or `None` if the znode has not changed
+    /// since the edit began.
     merge: Memo<Option<Merge>>,
     choices: RwSignal<Vec<Choice>>,
     result: Memo<Result<Vec<u8>, SaveError>>,
@@ -60,7 +62,8 @@ pub(super) struct Editor {
 }
 
 impl Editor {
-    /// Creates the editor, and resumes the draft that the user has left at `path`, if any. `load_rest` makes `node` load all of its data.
+    /// Creates the editor, and resumes the draft that the user has left at `path`, if any.
+    /// `load_rest` makes `node` load all of its data.
     pub(super) fn new(path: &ZnodePath, node: Memo<Option<Node>>, load_rest: Callback<()>) -> Self {
         let edit = expect_context::<Drafts>().open(path.as_str());
         let view = ViewState::of_node(node);
@@ -132,7 +135,8 @@ impl Editor {
         }
     }
 
-    /// Whether the pane shows the text that can be edited, and not a view such as a hex dump. Reactive.
+    /// Whether the pane shows the text that can be edited, and not a view such as a hex dump.
+    /// Reactive.
     fn shows_draft(self) -> bool {
         if self.is_edited() {
             return true;
@@ -177,7 +181,8 @@ impl Editor {
         });
     }
 
-    /// Changes the draft. The first change starts an edit of the current version. If the text is changed back to that version, the edit ends.
+    /// Changes the draft. The first change starts an edit of the current version. If the text is
+    /// changed back to that version, the edit ends.
     fn change(self, apply: impl FnOnce(&mut Draft)) {
         let start = || {
             Some(UnsavedEdit {
@@ -218,7 +223,8 @@ impl Editor {
             return self.discard();
         }
 
-        // The user may have kept typing after the save. Their own saved version must not cause a conflict.
+        // The user may have kept typing after the save. Their own saved version must not cause a
+        // conflict.
         let is_own =
             |reviewed: &ReviewedEdit| !reviewed.is_merged && reviewed.data == current.data.0;
         if edit.reviewed.as_deref().is_some_and(is_own) {
@@ -228,7 +234,8 @@ impl Editor {
         }
     }
 
-    /// Why the data of this znode cannot be edited, apart from the user's permissions and the state of the cluster. Reactive.
+    /// Why the data of this znode cannot be edited, apart from the user's permissions and the state
+    /// of the cluster. Reactive.
     fn read_only_reason(self, permissions: Permissions) -> Option<String> {
         let node = self.node.read();
         let node = node.as_ref()?;
@@ -312,7 +319,8 @@ fn restore_view(view: ViewState, edit: &UnsavedEdit) {
     }
 }
 
-/// Adapts a draft to the selected format. JSON that is stored on one line is indented only in the JSON format.
+/// Adapts a draft to the selected format. JSON that is stored on one line is indented only in the
+/// JSON format.
 fn in_format(draft: Draft, format: DataFormat) -> Draft {
     match format {
         DataFormat::Text(Language::Json) => draft.with_indentation(),

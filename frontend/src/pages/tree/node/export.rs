@@ -81,7 +81,8 @@ fn export_size(list: &ChildList) -> String {
     }
 }
 
-/// Returns the shell command that downloads the export. `url` is only the path and the query, without the origin.
+/// Returns the shell command that downloads the export. `url` is only the path and the query,
+/// without the origin.
 fn backup_command(user: CurrentUser, url: &str) -> String {
     let origin = window().location().origin().unwrap_or_default();
     let url = quote_for_shell(&format!("{origin}{url}")).into_owned();
@@ -90,7 +91,8 @@ fn backup_command(user: CurrentUser, url: &str) -> String {
         .is_some_and(|session| session.mode != AuthMode::None);
 
     match needs_token {
-        // The token is passed through standard input, because other users can read the arguments of a process.
+        // The token is passed through standard input, because other users can read the arguments of
+        // a process.
         true => format!("echo \"Authorization: Bearer $TOKEN\" | curl -fsSOJ -H @- {url}"),
         false => format!("curl -fsSOJ {url}"),
     }

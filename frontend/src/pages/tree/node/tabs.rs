@@ -35,7 +35,8 @@ impl Tab {
         format!("tab-{}", self.key())
     }
 
-    /// Returns the tab that the URL selects. A link to a single change selects the history tab. Reactive.
+    /// Returns the tab that the URL selects. A link to a single change selects the history tab.
+    /// Reactive.
     pub(super) fn in_url(router: Router) -> Option<Self> {
         let key = router.query("tab");
         let named = TABS

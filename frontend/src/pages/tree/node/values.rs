@@ -24,10 +24,12 @@ use crate::text;
 const MAX_CHANGES: usize = 50;
 const SELECTED_ID: &str = "selected-change";
 
-/// Whether the user has opened or closed each change, keyed by the `mzxid` of its new value. This is kept outside the list, because each write to the znode renders the list again.
+/// Whether the user has opened or closed each change, keyed by the `mzxid` of its new value. This
+/// is kept outside the list, because each write to the znode renders the list again.
 type OpenChanges = RwSignal<HashMap<Zxid, bool>>;
 
-/// Renders the earlier values of a znode. For a deleted znode, they are shown only if the user has come from an event. The URL parameter `change` holds the `previous_zxid` of that event.
+/// Renders the earlier values of a znode. For a deleted znode, they are shown only if the user has
+/// come from an event. The URL parameter `change` holds the `previous_zxid` of that event.
 pub(super) fn values_section(
     path: ZnodePath,
     fetched: FetchedNode,
@@ -164,7 +166,8 @@ fn current_value(node: &Node) -> ZnodeValue {
     }
 }
 
-/// Renders one change as a fold. A deleted znode gets no restore button, because its values cannot be restored.
+/// Renders one change as a fold. A deleted znode gets no restore button, because its values cannot
+/// be restored.
 fn change_fold(
     node: Option<&Node>,
     change: Change<'_>,

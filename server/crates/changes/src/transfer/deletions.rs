@@ -23,7 +23,8 @@ pub(super) struct Deletions {
     pub(super) keeps_top: bool,
 }
 
-/// Plans the deletion of a subtree. Ephemeral znodes are kept, as are the znodes for which `delete` returns `None`, and the ancestors of both.
+/// Plans the deletion of a subtree. Ephemeral znodes are kept, as are the znodes for which `delete`
+/// returns `None`, and the ancestors of both.
 pub(super) fn deletions<P>(
     side: &Side<'_, P>,
     top: &ZnodePath,
@@ -76,7 +77,8 @@ pub(super) fn deletes_inside_lock(state: &ClusterState, deletions: &[Change]) ->
     locks.any(|lock| !deleted.contains(&lock))
 }
 
-/// Refuses a move if the console may not delete its source, because the move would end up as a copy.
+/// Refuses a move if the console may not delete its source, because the move would end up as a
+/// copy.
 pub(super) async fn check_deletable(
     probe: &mut impl Probe,
     deletions: &[Change],

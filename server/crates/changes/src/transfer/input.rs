@@ -28,12 +28,14 @@ pub enum TransferKind {
     Move,
 }
 
-/// The comparison of the source with the target. Both trees are redacted for the caller, and may be older than the current revisions.
+/// The comparison of the source with the target. Both trees are redacted for the caller, and may be
+/// older than the current revisions.
 #[derive(Debug, Clone, Copy)]
 pub struct ComparedTrees<'a> {
     pub source: Subtree<'a>,
     pub target: &'a Tree,
-    /// All differences, identified by their paths in the target. They are in depth-first order, with parents before children.
+    /// All differences, identified by their paths in the target. They are in depth-first order,
+    /// with parents before children.
     pub differences: &'a [ZnodeDifference],
     pub counts: ComparisonCounts,
     pub acls_compared: bool,
@@ -41,10 +43,13 @@ pub struct ComparedTrees<'a> {
 
 /// Tells whether a reader could see more of a znode at its new path than at its old one.
 pub trait Masks: Debug + Sync {
-    /// Returns whether the copy would reveal data that the configured rules mask. Such a znode is left out.
+    /// Returns whether the copy would reveal data that the configured rules mask. Such a znode is
+    /// left out.
     fn reveals_masked(&self, from: &ZnodePath, to: &ZnodePath) -> bool;
 
-    /// Like [`Self::reveals_masked`], but also considers the built-in masks for the secrets of known applications. This only leads to a warning, because the copy of an application gets the same masks as soon as it is complete.
+    /// Like [`Self::reveals_masked`], but also considers the built-in masks for the secrets of
+    /// known applications. This only leads to a warning, because the copy of an application gets
+    /// the same masks as soon as it is complete.
     fn reveals_secret(&self, from: &ZnodePath, to: &ZnodePath) -> bool;
 }
 
@@ -79,7 +84,8 @@ pub trait FileContent: Debug + Sync {
     fn is_placeholder(&self, znode: &Znode) -> bool;
 }
 
-/// The znodes that look like lock members in a file from another tool. The tree that is read from the file marks them as ephemeral.
+/// The znodes that look like lock members in a file from another tool. The tree that is read from
+/// the file marks them as ephemeral.
 #[derive(Debug, Clone)]
 pub struct LockMembers {
     pub count: u32,

@@ -1,10 +1,14 @@
-//! Decides how to undo each saved znode of one cluster, by comparing the znode with its current state.
+//! Decides how to undo each saved znode of one cluster, by comparing the znode with its current
+//! state.
 //!
 //! Planning has three phases:
 //!
 //! 1. [`ClusterUndo::read`] asks ZooKeeper for the current state of the saved znodes.
-//! 2. [`ClusterUndo::plan_transaction`] decides znode by znode, in the order of the undo. Later decisions depend on earlier ones: a child can be recreated only after its parent, and a parent can be deleted only after its children.
-//! 3. [`ClusterUndo::finish`] adds the sequence counters and the warnings, which depend on all decisions.
+//! 2. [`ClusterUndo::plan_transaction`] decides znode by znode, in the order of the undo. Later
+//!    decisions depend on earlier ones: a child can be recreated only after its parent, and a
+//!    parent can be deleted only after its children.
+//! 3. [`ClusterUndo::finish`] adds the sequence counters and the warnings, which depend on all
+//!    decisions.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -27,17 +31,22 @@ use crate::unused_import::is_in_unused_import;
 
 /// Plans the part of an undo that concerns one cluster.
 ///
-/// The methods that decide about a single znode return `None` if the znode is already as it was before the action.
+/// The methods that decide about a single znode return `None` if the znode is already as it was
+/// before the action.
 pub(super) struct ClusterUndo<'a, P> {
     builder: TreeBuilder<'a, P>,
     scope: ZnodePath,
-    /// The data hash and stat of the saved znodes, as ZooKeeper reported them before planning began.
+    /// The data hash and stat of the saved znodes, as ZooKeeper reported them before planning
+    /// began.
     current: HashMap<ZnodePath, DataAnswer>,
-    /// The znodes that the original action deleted, including those that an earlier undo has restored.
+    /// The znodes that the original action deleted, including those that an earlier undo has
+    /// restored.
     deleted: HashSet<ZnodePath>,
-    /// The znodes whose creation or edit has already been decided. Later decisions treat these znodes as missing, because two runs of a job can have created the same path.
+    /// The znodes whose creation or edit has already been decided. Later decisions treat these
+    /// znodes as missing, because two runs of a job can have created the same path.
     decided_writes: HashSet<ZnodePath>,
-    /// The number of children that the undo deletes in each directory. A directory's entry is removed when the undo tries to delete the directory itself.
+    /// The number of children that the undo deletes in each directory. A directory's entry is
+    /// removed when the undo tries to delete the directory itself.
     removed_children: HashMap<ZnodePath, i32>,
     /// The number of znodes that the original action created and that no longer exist.
     pub(super) vanished: u32,
@@ -66,7 +75,8 @@ impl<'a, P: Probe> ClusterUndo<'a, P> {
             if replaces_acl(znode) {
                 with_acl.push(path.clone());
             } else if mirrored.is_some() || !is_deletion(znode) {
-                // A deleted znode that the mirror lacks is not read. If it exists again after all, the execution skips it.
+                // A deleted znode that the mirror lacks is not read. If it exists again after all,
+                // the execution skips it.
                 with_data.push((path.clone(), size));
             }
         }
@@ -85,9 +95,12 @@ impl<'a, P: Probe> ClusterUndo<'a, P> {
         })
     }
 
-    /// Plans the changes that undo one transaction, and adds the znodes that are left out to `draft`.
+    /// Plans the changes that undo one transaction, and adds the znodes that are left out to
+    /// `draft`.
     ///
-    /// For each saved znode, this checks whether anything is left to undo, and then decides on a change. If the transaction may have run on another ensemble, only the changes that create a znode are kept.
+    /// For each saved znode, this checks whether anything is left to undo, and then decides on a
+    /// change. If the transaction may have run on another ensemble, only the changes that create a
+    /// znode are kept.
     pub(super) async fn plan_transaction(
         &mut self,
         mut transaction: SavedTransaction,
@@ -107,7 +120,8 @@ impl<'a, P: Probe> ClusterUndo<'a, P> {
             }
 
             let is_needed = match znode.change {
-                // ZooKeeper deletes a container when it becomes empty. Such a parent must be recreated before its children can be restored.
+                // ZooKeeper deletes a container when it becomes empty. Such a parent must be
+                // recreated before its children can be restored.
                 SavedChange::EmptiedParent => {
                     restores_children
                         && !self.will_exist(&path)
@@ -123,7 +137,8 @@ impl<'a, P: Probe> ClusterUndo<'a, P> {
                 None => {}
                 Some(Decision::LeaveOut(refusal)) => draft.leave_out(&path, refusal),
                 Some(Decision::Write(change)) if transaction.ran_here => changes.push(change),
-                // Creating a znode destroys nothing, so it is allowed even if the ensemble may be a different one. This lets a deletion be undone on an ensemble that was rebuilt.
+                // Creating a znode destroys nothing, so it is allowed even if the ensemble may be a
+                // different one. This lets a deletion be undone on an ensemble that was rebuilt.
                 Some(Decision::Write(change)) if change.expected().is_none() => {
                     draft.warn([Warning::EnsembleUnconfirmed]);
                     changes.push(change);
@@ -135,7 +150,8 @@ impl<'a, P: Probe> ClusterUndo<'a, P> {
             }
         }
 
-        // The part gets the narrowest scope, because a user who has deleted a selection may have no permission for the common ancestor of the whole selection.
+        // The part gets the narrowest scope, because a user who has deleted a selection may have no
+        // permission for the common ancestor of the whole selection.
         let own_scope = common_ancestor(changes.iter().map(|change| &change.path));
         let scope = own_scope.as_ref().unwrap_or(&self.scope);
 
@@ -163,7 +179,8 @@ impl<'a, P: Probe> ClusterUndo<'a, P> {
             return Ok(reverted.transpose().map(Decision::from_check));
         }
 
-        // The znode was deleted. It is recreated, unless it was inside a lock that has continued without it.
+        // The znode was deleted. It is recreated, unless it was inside a lock that has continued
+        // without it.
         let Some(lock) = self.surviving_lock(&znode) else {
             draft.warn(self.stopped_consumers(&znode));
             return self.recreate(znode).await;
@@ -182,7 +199,8 @@ impl<'a, P: Probe> ClusterUndo<'a, P> {
         Ok(Some(Decision::leave_out(refusal)))
     }
 
-    /// Returns a warning that the consumers stop, if the znode is an item of a Curator queue and was deleted together with the queue's directory.
+    /// Returns a warning that the consumers stop, if the znode is an item of a Curator queue and
+    /// was deleted together with the queue's directory.
     fn stopped_consumers(&self, znode: &ZnodeSnapshot) -> Option<Warning> {
         let is_item = znode.path.name().starts_with("queue-")
             && znode.data.as_ref()?.starts_with(&Item::CURATOR_FRAME);
@@ -191,7 +209,8 @@ impl<'a, P: Probe> ClusterUndo<'a, P> {
             .then_some(Warning::ConsumersStop { library })
     }
 
-    /// Returns what ZooKeeper reported for a znode, unless a write to that znode has already been decided.
+    /// Returns what ZooKeeper reported for a znode, unless a write to that znode has already been
+    /// decided.
     fn undecided_state(&self, path: &ZnodePath) -> Option<&DataAnswer> {
         if self.decided_writes.contains(path) {
             return None;
@@ -205,7 +224,8 @@ impl<'a, P: Probe> ClusterUndo<'a, P> {
         self.builder.creates(path) || current.is_some_and(|answer| *answer != Answer::Missing)
     }
 
-    /// Returns the lock that contained this deleted znode, and whose clients have continued without it. Returns `None` if the whole lock was deleted.
+    /// Returns the lock that contained this deleted znode, and whose clients have continued without
+    /// it. Returns `None` if the whole lock was deleted.
     fn surviving_lock(&self, znode: &ZnodeSnapshot) -> Option<ZnodePath> {
         let parent = znode.path.parent()?;
         if self.will_exist(&znode.path) || self.builder.creates(&parent) {
@@ -231,7 +251,8 @@ impl<'a, P: Probe> ClusterUndo<'a, P> {
         self.builder.create(path, data, znode.acl).await.map(Some)
     }
 
-    /// Undoes an edit or a creation, provided that the znode still has the data that the action wrote. An error is the reason to leave the znode out, and does not end the planning.
+    /// Undoes an edit or a creation, provided that the znode still has the data that the action
+    /// wrote. An error is the reason to leave the znode out, and does not end the planning.
     fn revert_write(
         &mut self,
         znode: ZnodeSnapshot,
@@ -262,7 +283,8 @@ impl<'a, P: Probe> ClusterUndo<'a, P> {
             _ => return Err(changed_again(&path, is_creation)),
         };
 
-        // An ephemeral znode must also be the very znode that was saved, and not a later one with the same data.
+        // An ephemeral znode must also be the very znode that was saved, and not a later one with
+        // the same data.
         let is_as_written = match change {
             SavedChange::Created { written } | SavedChange::DataReplaced { written } => {
                 hash == written && (expected.owner().is_none() || expected.czxid == stat.czxid)
@@ -288,7 +310,8 @@ impl<'a, P: Probe> ClusterUndo<'a, P> {
         self.builder.check_write(Change::new(path, kind)).map(Some)
     }
 
-    /// Plans the deletion of a znode that the action created. Fails unless the deletion of all its children is already planned.
+    /// Plans the deletion of a znode that the action created. Fails unless the deletion of all its
+    /// children is already planned.
     fn delete_created(&mut self, path: ZnodePath, expected: Stat) -> Result<Change, Refusal> {
         let removed_children = self.removed_children.remove(&path).unwrap_or(0);
         if expected.num_children > removed_children {
@@ -318,7 +341,8 @@ impl<'a, P: Probe> ClusterUndo<'a, P> {
             return Ok(None);
         }
 
-        // The current ACL is the action's if its version directly follows the saved one, or if its hash matches what the action wrote.
+        // The current ACL is the action's if its version directly follows the saved one, or if its
+        // hash matches what the action wrote.
         let is_next_version = expected.czxid == znode.stat.czxid
             && expected.aversion == znode.stat.aversion.wrapping_add(1);
         let is_as_written = znode.change == SavedChange::AclReplaced { written: current };
@@ -332,12 +356,14 @@ impl<'a, P: Probe> ClusterUndo<'a, P> {
         Ok(Some(Decision::from_check(self.builder.check_write(change))))
     }
 
-    /// Completes the draft after all transactions are planned: adds the changes that raise sequence counters, and the warnings about directories that lose or gain children.
+    /// Completes the draft after all transactions are planned: adds the changes that raise sequence
+    /// counters, and the warnings about directories that lose or gain children.
     pub(super) async fn finish(mut self, draft: &mut TreeDraft) -> Result<(), Refusal> {
         let counters = self.builder.counters().await?;
         let mut existing_raises = self.builder.raises_of_existing(&counters);
 
-        // The counters of existing directories are raised at the start of this cluster's first part. The counter of a new directory is raised right after its creation.
+        // The counters of existing directories are raised at the start of this cluster's first
+        // part. The counter of a new directory is raised right after its creation.
         let parts = draft.job.parts.iter_mut();
         for part in parts.filter(|part| part.cluster == self.builder.side.cluster) {
             let changes = std::mem::take(&mut part.changes);
@@ -354,7 +380,8 @@ impl<'a, P: Probe> ClusterUndo<'a, P> {
         Ok(())
     }
 
-    /// Warns if the undo deletes children from a remaining directory that belongs to an application.
+    /// Warns if the undo deletes children from a remaining directory that belongs to an
+    /// application.
     fn warn_about_removed_children(&self, draft: &mut TreeDraft) {
         let mut parents = Vec::from_iter(self.removed_children.keys());
         parents.sort();
@@ -376,7 +403,8 @@ impl<'a, P: Probe> ClusterUndo<'a, P> {
         let mut directories: Vec<_> = self.builder.directories.into_iter().collect();
         directories.sort_by(|a, b| a.0.cmp(&b.0));
         for (path, directory) in directories {
-            // A directory that the action deleted gets neither warning. An interrupted undo may have restored a part of it, which can look like a queue.
+            // A directory that the action deleted gets neither warning. An interrupted undo may
+            // have restored a part of it, which can look like a queue.
             if !self.deleted.contains(&path) {
                 draft.warn(directory.protection);
                 draft.warn(directory.likely_queue);
@@ -390,7 +418,8 @@ impl<'a, P: Probe> ClusterUndo<'a, P> {
 
 /// Returns whether a znode may still need to be undone, given what earlier undos have written.
 fn is_pending(znode: &ZnodeSnapshot, transaction: &SavedTransaction) -> bool {
-    // The outcome of a batch does not show which of its ACLs were replaced, so ACLs are always compared with their current state.
+    // The outcome of a batch does not show which of its ACLs were replaced, so ACLs are always
+    // compared with their current state.
     replaces_acl(znode) || !transaction.undone.contains(&znode.path)
 }
 

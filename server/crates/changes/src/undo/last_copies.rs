@@ -1,4 +1,5 @@
-//! Guards against data loss when a copy or a move is undone. The undo destroys the copies, which hold the only remaining data if the originals are gone by then.
+//! Guards against data loss when a copy or a move is undone. The undo destroys the copies, which
+//! hold the only remaining data if the originals are gone by then.
 
 use std::collections::HashSet;
 use std::fmt::Debug;
@@ -25,12 +26,14 @@ pub struct UndoneTransfer<'a> {
     pub from: &'a ZnodePath,
     pub to: &'a ZnodePath,
     pub source_cluster: &'a str,
-    /// The tree of the source cluster. It is read last, because an original may be deleted while the planner reads the copies.
+    /// The tree of the source cluster. It is read last, because an original may be deleted while
+    /// the planner reads the copies.
     pub source_tree: &'a dyn LiveTree,
     pub source_access: &'a dyn Access,
 }
 
-/// The warnings if the undo of a copy deletes or replaces znodes whose sources are gone or left out.
+/// The warnings if the undo of a copy deletes or replaces znodes whose sources are gone or left
+/// out.
 pub(super) fn last_copies_warnings(copied: UndoneTransfer<'_>, draft: &TreeDraft) -> Vec<Warning> {
     let source_tree = copied.source_tree.newest();
     let is_missing = |source: &ZnodePath| {
@@ -49,7 +52,8 @@ pub(super) fn last_copies_warnings(copied: UndoneTransfer<'_>, draft: &TreeDraft
     gone.into_iter().chain(left_out).collect()
 }
 
-/// Restricts the undo of a move, so that it removes a copy only if the original still exists or is restored. An original that the plan leaves out is treated as gone.
+/// Restricts the undo of a move, so that it removes a copy only if the original still exists or is
+/// restored. An original that the plan leaves out is treated as gone.
 pub(super) fn keep_last_copies(moved: UndoneTransfer<'_>, draft: &mut TreeDraft) {
     let parts = draft.job.parts.iter();
     let in_source = parts.filter(|part| part.cluster == moved.source_cluster);
@@ -86,7 +90,8 @@ pub(super) fn keep_last_copies(moved: UndoneTransfer<'_>, draft: &mut TreeDraft)
             } else if is_deletion && not_empty.contains(path) {
                 TreeRefusal::HasOtherChildren { path: path.into() }
             } else {
-                // The execution may fail to restore the source, so it must check again that the source exists.
+                // The execution may fail to restore the source, so it must check again that the
+                // source exists.
                 change.copy = source.map(|path| {
                     Box::new(MovedTo {
                         path,

@@ -1,4 +1,5 @@
-//! A ZooKeeper in memory, as the console's session sees it. It follows `PrepRequestProcessor` of 3.9, with `enforceQuota`.
+//! A ZooKeeper in memory, as the console's session sees it. It follows `PrepRequestProcessor` of
+//! 3.9, with `enforceQuota`.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -79,7 +80,8 @@ impl Ensemble {
 
     /// Applies all writes or none. The error has the index of the first write that is refused.
     pub(crate) fn commit(&mut self, writes: &[Write]) -> Result<(), (usize, Error)> {
-        // ZooKeeper updates the usage of a quota only after the transaction, so no write sees the effect of the ones before it.
+        // ZooKeeper updates the usage of a quota only after the transaction, so no write sees the
+        // effect of the ones before it.
         let used = self.quota_usage();
 
         let mut next = self.clone();
@@ -199,7 +201,8 @@ impl Ensemble {
         self.read(path, READ, |znode| znode.data.clone())
     }
 
-    /// Reads an ACL. If the console lacks the ADMIN permission, each password hash is replaced by `x`.
+    /// Reads an ACL. If the console lacks the ADMIN permission, each password hash is replaced by
+    /// `x`.
     pub(crate) fn acl(&self, path: &ZnodePath) -> Answer<Acl> {
         let without_hash = |entry: &AclEntry| match entry.id.split_once(':') {
             Some((user, _)) => acl_entry(&entry.scheme, &format!("{user}:x"), entry.permissions),

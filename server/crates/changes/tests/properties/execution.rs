@@ -1,5 +1,6 @@
-//! Executes a job in memory. Unlike the server, it trusts the plan: it reads no copies before it deletes, and stops at the first
-//! refusal. So the checks of the server cannot hide a fault of a planner.
+//! Executes a job in memory. Unlike the server, it trusts the plan: it reads no copies before it
+//! deletes, and stops at the first refusal. So the checks of the server cannot hide a fault of a
+//! planner.
 
 use std::collections::HashSet;
 
@@ -22,7 +23,8 @@ pub(crate) struct Execution {
     pub(crate) saved: Vec<SavedTransaction>,
     /// The write that stopped the job.
     pub(crate) refused: Option<(Write, Error)>,
-    /// Whether a quota had no room for the child that raises a counter. The job then continues, as it does in the server.
+    /// Whether a quota had no room for the child that raises a counter. The job then continues, as
+    /// it does in the server.
     pub(crate) skipped_counters: bool,
 }
 
@@ -109,7 +111,8 @@ impl Execution {
     }
 }
 
-/// Converts a change into write requests. Data that is too long for the mirror is read from `source`.
+/// Converts a change into write requests. Data that is too long for the mirror is read from
+/// `source`.
 fn writes(change: &Change, source: &Ensemble) -> Vec<Write> {
     let path = change.path.clone();
     let bytes = |data: &Data| match data {

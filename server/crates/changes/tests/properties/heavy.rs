@@ -1,4 +1,5 @@
-//! The properties that every plan must have, and a check that the random scenarios reach the cases in which those properties could fail.
+//! The properties that every plan must have, and a check that the random scenarios reach the cases
+//! in which those properties could fail.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -48,7 +49,8 @@ proptest! {
     fn zookeeper_refuses_only_what_no_plan_checks(scenario in scenario(ALL_KINDS)) {
         let refused = Trial::of_transfer(scenario).and_then(|trial| trial.execution.refused);
 
-        // A plan checks the permission to create znodes, but not the other permissions on each znode, so only other writes may fail with `NoAuth`.
+        // A plan checks the permission to create znodes, but not the other permissions on each
+        // znode, so only other writes may fail with `NoAuth`.
         let is_expected = match &refused {
             None | Some((_, Error::QuotaExceeded)) => true,
             Some((write, Error::NoAuth)) => !matches!(write, Write::Create(..)),
@@ -96,7 +98,8 @@ proptest! {
 
 #[test]
 fn promise_needs_the_old_acl_of_a_directory_too() {
-    // The copy gives the target an open ACL, but the undo restores the old ACL before it deletes the new child.
+    // The copy gives the target an open ACL, but the undo restores the old ACL before it deletes
+    // the new child.
     for (old_acl, is_promised) in [
         (AclKind::Without(DELETE), false),
         (AclKind::ConsoleOnly, true),
@@ -110,7 +113,8 @@ fn promise_needs_the_old_acl_of_a_directory_too() {
 
 #[test]
 fn promise_needs_room_in_the_quota_for_the_undo() {
-    // The move creates the parent of its target. Its undo needs room for one more znode, as it restores the source first.
+    // The move creates the parent of its target. Its undo needs room for one more znode, as it
+    // restores the source first.
     for (room, is_promised) in [(1, false), (2, true)] {
         let trial = Trial::of_transfer(Scenario::move_within_quota(room)).unwrap();
 
@@ -119,7 +123,8 @@ fn promise_needs_room_in_the_quota_for_the_undo() {
     }
 }
 
-/// The properties skip scenarios without a plan or a promise, so they would also pass if the generators produced nothing else.
+/// The properties skip scenarios without a plan or a promise, so they would also pass if the
+/// generators produced nothing else.
 #[test]
 fn scenarios_reach_the_hard_cases() {
     let mut runner = TestRunner::deterministic();
@@ -205,7 +210,8 @@ impl Trial {
         &self.execution.states[0]
     }
 
-    /// The persistent znodes of the source before the job, with their paths there and in the target.
+    /// The persistent znodes of the source before the job, with their paths there and in the
+    /// target.
     fn sources(&self) -> Vec<(ZnodePath, ZnodePath, &Stored)> {
         let znodes = self.start()[self.scenario.source_cluster()].znodes.iter();
         let persistent = znodes.filter(|(_, znode)| znode.stat.owner().is_none());
@@ -218,7 +224,8 @@ impl Trial {
             .collect()
     }
 
-    /// Returns whether the plan leaves out this path or an ancestor. If the plan cannot read or delete a znode, it lists only that znode and not its descendants.
+    /// Returns whether the plan leaves out this path or an ancestor. If the plan cannot read or
+    /// delete a znode, it lists only that znode and not its descendants.
     fn is_left_out(&self, path: &ZnodePath) -> bool {
         let mut excluded = self.draft.excluded.iter();
         excluded.any(|znode| path.is_within(&znode.path))

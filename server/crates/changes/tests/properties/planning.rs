@@ -1,4 +1,5 @@
-//! Gathers the input of the planners as the server does, for a caller who may see and change everything.
+//! Gathers the input of the planners as the server does, for a caller who may see and change
+//! everything.
 
 use std::ops::ControlFlow;
 

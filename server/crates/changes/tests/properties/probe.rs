@@ -54,7 +54,8 @@ impl Probe for MemoryProbe<'_> {
             return Ok(DirectoryRights::default());
         };
 
-        // The real probe tests DELETE on a child that it has created, so it reports DELETE only together with CREATE.
+        // The real probe tests DELETE on a child that it has created, so it reports DELETE only
+        // together with CREATE.
         let create = grants(&znode.acl, CREATE);
         let delete = create && grants(&znode.acl, DELETE);
         Ok(DirectoryRights { create, delete })

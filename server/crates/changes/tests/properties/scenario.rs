@@ -1,4 +1,5 @@
-//! Random clusters and requests. There are few names and values, so that the source and the target often have the same paths.
+//! Random clusters and requests. There are few names and values, so that the source and the target
+//! often have the same paths.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -39,12 +40,14 @@ pub(crate) struct Scenario {
 
 #[derive(Debug, Clone)]
 struct NewZnode {
-    /// The segments of the znode's path below the root of the subtree. Missing ancestors are created without data and with an open ACL.
+    /// The segments of the znode's path below the root of the subtree. Missing ancestors are
+    /// created without data and with an open ACL.
     names: Vec<&'static str>,
     data: DataKind,
     acl: AclKind,
     is_ephemeral: bool,
-    /// The number of children that were created and deleted, which have advanced the znode's sequence counter.
+    /// The number of children that were created and deleted, which have advanced the znode's
+    /// sequence counter.
     deleted_children: i32,
 }
 
@@ -217,7 +220,8 @@ impl Scenario {
         }
     }
 
-    /// Builds the clusters. The target znode and its parent exist only if the scenario puts znodes into the target.
+    /// Builds the clusters. The target znode and its parent exist only if the scenario puts znodes
+    /// into the target.
     pub(crate) fn clusters(&self) -> Clusters {
         let mut clusters = Clusters::from([(TARGET, Ensemble::new()), (OTHER, Ensemble::new())]);
 
@@ -251,7 +255,8 @@ pub(crate) fn target_top() -> ZnodePath {
 }
 
 impl NewZnode {
-    /// Adds this znode, replacing any earlier znode at its path. Does nothing if the path is below an ephemeral znode.
+    /// Adds this znode, replacing any earlier znode at its path. Does nothing if the path is below
+    /// an ephemeral znode.
     fn add_to(&self, ensemble: &mut Ensemble, top: &ZnodePath) {
         let path = self
             .names

@@ -1,4 +1,5 @@
-//! Counts the members that serve clients, and assesses the quorum. A member that the console cannot see counts as neither available nor lost, unless the other evidence leaves only one possibility.
+//! Counts the members that serve clients, and assesses the quorum. A member that the console cannot
+//! see counts as neither available nor lost, unless the other evidence leaves only one possibility.
 
 use std::collections::BTreeSet;
 
@@ -24,13 +25,15 @@ pub(super) struct Census {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum LeaderCount {
     Unknown,
-    /// The count is only an upper bound, because a server hangs and the leader may not have dropped it yet.
+    /// The count is only an upper bound, because a server hangs and the leader may not have dropped
+    /// it yet.
     AtMost(usize),
     Exactly(usize),
 }
 
 impl Census {
-    /// Counts the servers by their addresses. This is used when there is no list of members that applies to all of them.
+    /// Counts the servers by their addresses. This is used when there is no list of members that
+    /// applies to all of them.
     pub(super) fn of_addresses(servers: &[EnsembleServer], is_standalone: bool) -> Self {
         let is_one_server = |server: &&EnsembleServer| {
             server.blind_spot != Some(BlindSpot::LoadBalanced)
@@ -50,9 +53,11 @@ impl Census {
         }
     }
 
-    /// Counts the servers from the list of members, and assigns a role to each unseen server whose state follows from the evidence.
+    /// Counts the servers from the list of members, and assigns a role to each unseen server whose
+    /// state follows from the evidence.
     ///
-    /// `servers` has one row for each of the round's samples. `has_recent_loss` says whether a server has stopped answering so recently that the leader may still count it.
+    /// `servers` has one row for each of the round's samples. `has_recent_loss` says whether a
+    /// server has stopped answering so recently that the leader may still count it.
     pub(super) fn of_members(
         servers: &mut [EnsembleServer],
         round: &Round,
@@ -69,7 +74,8 @@ impl Census {
         let mut scenarios = from_answers(servers, round, rule, by_leader);
         add_indirect_evidence(&mut scenarios, round, rule, by_leader);
 
-        // The existence of a quorum is used as evidence for the count only if it leaves exactly one possible number of running servers.
+        // The existence of a quorum is used as evidence for the count only if it leaves exactly one
+        // possible number of running servers.
         let mut with_quorum = scenarios.clone();
         if has_quorum(servers, round, rule) {
             with_quorum.require(|up| rule.is_quorum(|id| up.contains(&id)));
@@ -101,7 +107,9 @@ impl Census {
     }
 }
 
-/// Returns whether the answers prove that a quorum exists. With two voters, only a follower proves it: an oracle lets one of them lead alone (`QuorumOracleMaj`), and `/zookeeper/config` does not show whether there is an oracle.
+/// Returns whether the answers prove that a quorum exists. With two voters, only a follower proves
+/// it: an oracle lets one of them lead alone (`QuorumOracleMaj`), and `/zookeeper/config` does not
+/// show whether there is an oracle.
 fn has_quorum(servers: &[EnsembleServer], round: &Round, rule: &QuorumRule) -> bool {
     if rule.voters().len() == 2 {
         return servers
@@ -118,7 +126,8 @@ fn from_answers(
     rule: &QuorumRule,
     by_leader: LeaderCount,
 ) -> Scenarios {
-    // A silent server is not assumed to be down if the leader's count is exact. The leader may still count it, and then only the console has lost contact.
+    // A silent server is not assumed to be down if the leader's count is exact. The leader may
+    // still count it, and then only the console has lost contact.
     let is_lost = |role: ServerRole| {
         role.is_out()
             && !(role == ServerRole::NoAnswer && matches!(by_leader, LeaderCount::Exactly(_)))
@@ -142,7 +151,9 @@ fn from_answers(
     }
     let mut scenarios = Scenarios::new(up, &unseen);
 
-    // Addresses without a server id, such as tunnels, are assumed to lead to the members that have no row. If there are more such addresses than such members, some addresses lead to non-members.
+    // Addresses without a server id, such as tunnels, are assumed to lead to the members that have
+    // no row. If there are more such addresses than such members, some addresses lead to
+    // non-members.
     let rows = servers.iter().zip(&round.samples);
     let roles: Vec<ServerRole> = rows
         .filter(|(server, sample)| server.id.is_none() && !sample.is_balanced)
@@ -163,7 +174,8 @@ fn from_answers(
     let lost = at_least(&is_lost);
     scenarios.require(|up| without_row.difference(up).count() >= lost);
 
-    // If the leader must be one of the servers that report "not serving", then exactly one of those servers is up.
+    // If the leader must be one of the servers that report "not serving", then exactly one of those
+    // servers is up.
     let unknown = || servers.iter().filter(|it| it.role == ServerRole::Unknown);
     if unknown().count() > 0 && unknown().all(|it| it.blind_spot == Some(BlindSpot::MayLead)) {
         let serving = servers.iter().filter(|server| server.role.is_serving());
@@ -173,7 +185,8 @@ fn from_answers(
     scenarios
 }
 
-/// Narrows the scenarios with evidence other than the servers' own answers. The most reliable evidence is applied first.
+/// Narrows the scenarios with evidence other than the servers' own answers. The most reliable
+/// evidence is applied first.
 fn add_indirect_evidence(
     scenarios: &mut Scenarios,
     round: &Round,

@@ -75,7 +75,8 @@ pub(super) fn checks(
     CheckTopic::ALL.iter().copied().map(check).collect()
 }
 
-/// Returns whether any server is lost. Both sources are needed: a server may be unreachable only for the console, or the count may show a loss without showing which server it is.
+/// Returns whether any server is lost. Both sources are needed: a server may be unreachable only
+/// for the console, or the count may show a loss without showing which server it is.
 pub(super) fn has_loss(servers: &[EnsembleServer], count: ServerCount) -> bool {
     count.out > 0 || servers.iter().any(|server| server.role.is_out())
 }
@@ -84,7 +85,8 @@ fn fails(finding: &Finding, topic: CheckTopic) -> bool {
     finding.profile().evidence == Evidence::Ensemble(Some(topic))
 }
 
-/// Returns whether the evidence for a finding is currently unavailable. In that case, the absence of the finding does not prove that the problem is over.
+/// Returns whether the evidence for a finding is currently unavailable. In that case, the absence
+/// of the finding does not prove that the problem is over.
 pub(crate) fn has_no_evidence(ensemble: &Ensemble, finding: &Finding) -> bool {
     if finding.code() == FindingCode::QuorumAtRisk {
         return ensemble.count.tolerated_losses.is_none() && ensemble.count.unknown > 0;

@@ -13,7 +13,8 @@ use zooscope_protocol::{FindingFact, Timestamp};
 use super::round::Streak;
 use crate::servers::{Details, Failure, Sample, Statistics};
 
-/// A finding ends when its error counter has not grown for this long. Clients retry at shorter intervals than this.
+/// A finding ends when its error counter has not grown for this long. Clients retry at shorter
+/// intervals than this.
 const QUIET_PERIOD: Duration = Duration::from_secs(15);
 const MAX_FILES_PERCENT: u64 = 90;
 
@@ -27,7 +28,8 @@ pub(super) struct ServerCounters {
     refused: Option<(Timestamp, RefusedHost)>,
 }
 
-/// Tracks one of a server's error counters, and the rounds in which it has grown since its last quiet period.
+/// Tracks one of a server's error counters, and the rounds in which it has grown since its last
+/// quiet period.
 #[derive(Debug, Default)]
 struct ErrorCounter {
     value: Option<u64>,
@@ -60,7 +62,8 @@ impl ServerCounters {
             self.observe_metrics(statistics, now);
         }
 
-        // A closed connection counts as a refusal only if the server has answered before. Otherwise, a proxy may be blocking four-letter words.
+        // A closed connection counts as a refusal only if the server has answered before.
+        // Otherwise, a proxy may be blocking four-letter words.
         let is_closed = matches!(sample.answer, Err(Failure::Closed));
         self.console_refused
             .advance(is_closed && has_console && self.has_answered, now);
@@ -92,7 +95,8 @@ impl ServerCounters {
         }
 
         if let Some((host, limit)) = details.host_at_limit() {
-            // The host at the limit explains the refusals so far. Their streak is reset, so that the finding ends when that host drops below the limit.
+            // The host at the limit explains the refusals so far. Their streak is reset, so that
+            // the finding ends when that host drops below the limit.
             self.refusals.growth = Streak::default();
             let host = Verbatim::new(host);
             return Some((now.time, RefusedHost::AtLimit { host, limit }));
@@ -100,7 +104,8 @@ impl ServerCounters {
 
         let since = self.refusals.growth.since()?;
         let host = match (&self.refused, details.busiest_host()) {
-            // The suspected host stays the same, because after the problem is fixed, an innocent host has the most connections.
+            // The suspected host stays the same, because after the problem is fixed, an innocent
+            // host has the most connections.
             (Some((_, known)), _) if *known != RefusedHost::Unknown => known.clone(),
             (_, Some(_)) if details.settings.value().is_some() => RefusedHost::NoneAtLimit,
             (_, Some((host, _))) => RefusedHost::Busiest {

@@ -1,4 +1,6 @@
-//! Detects snapshots and logs that are never purged. No query returns the `autopurge` settings, and a busy server has large files even with autopurge, so the only evidence is a total size that never falls.
+//! Detects snapshots and logs that are never purged. No query returns the `autopurge` settings, and
+//! a busy server has large files even with autopurge, so the only evidence is a total size that
+//! never falls.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +10,8 @@ use zooscope_protocol::finding::load::NeverPurged;
 use zooscope_protocol::{FindingFact, Timestamp};
 
 const GB: u64 = 1_000_000_000;
-/// A server's trend is discarded if its size was not reported for this long, because a purge may have been missed.
+/// A server's trend is discarded if its size was not reported for this long, because a purge may
+/// have been missed.
 const MAX_GAP_MS: u64 = 3_600_000;
 
 #[derive(Debug, Default)]
@@ -21,7 +24,8 @@ pub(super) struct DiskWatch {
 struct DiskTrend {
     low: DiskLow,
     seen_at: Timestamp,
-    /// The size that the server reported last. It is `None` after a restart of the console, because the recording has only peak values.
+    /// The size that the server reported last. It is `None` after a restart of the console, because
+    /// the recording has only peak values.
     bytes: Option<u64>,
 }
 
@@ -72,7 +76,8 @@ impl DiskWatch {
         }
     }
 
-    /// Returns whether enough is known about a server's disk to conclude that its files are purged if there is no finding.
+    /// Returns whether enough is known about a server's disk to conclude that its files are purged
+    /// if there is no finding.
     pub(super) fn can_judge(&self, server: &EnsembleServer, now: Timestamp) -> bool {
         let is_known = |low: DiskLow| low.is_purge || low.at.millis_until(now) >= self.threshold_ms;
         server.disk_bytes.is_some_and(|bytes| bytes < GB) || server.disk_low.is_some_and(is_known)

@@ -13,20 +13,27 @@ use super::round::{Round, Streak};
 use crate::servers::{Sample, Statistics};
 
 const MIN_SAMPLES: u32 = 3;
-/// The number of samples that confirm a difference while writes are going on. A server does not read its zxid and its znode count atomically, so a write between the two reads can cause a false difference.
+/// The number of samples that confirm a difference while writes are going on. A server does not
+/// read its zxid and its znode count atomically, so a write between the two reads can cause a false
+/// difference.
 const MIN_BUSY_SAMPLES: u32 = 10;
-/// A difference is dropped if one of its servers has been unavailable for this long, because that server may have been removed.
+/// A difference is dropped if one of its servers has been unavailable for this long, because that
+/// server may have been removed.
 const MAX_UNVERIFIED_TIME: Duration = Duration::from_secs(5 * 60);
-/// The number of rounds with writes and without a digest mismatch that end the finding. One round is not enough: `mntr` is read after the zxid, so a mismatch can appear one round before the write that caused it.
+/// The number of rounds with writes and without a digest mismatch that end the finding. One round
+/// is not enough: `mntr` is read after the zxid, so a mismatch can appear one round before the
+/// write that caused it.
 const MIN_CLEAN_ROUNDS: u32 = 2;
 
 /// Compares the counts of znodes for each pair of members.
 #[derive(Debug, Default)]
 pub(super) struct Divergence {
     differences: BTreeMap<[String; 2], Difference>,
-    /// The most recent majority of voters that agreed with each other. It is only kept while there are differences.
+    /// The most recent majority of voters that agreed with each other. It is only kept while there
+    /// are differences.
     majority: BTreeSet<String>,
-    /// The finding from before the console's restart. It lasts until this run confirms a difference itself, or sees the servers agree.
+    /// The finding from before the console's restart. It lasts until this run confirms a difference
+    /// itself, or sees the servers agree.
     resumed: Option<ServersDisagree>,
 }
 
@@ -36,7 +43,8 @@ struct Difference {
     zxid: Zxid,
     /// The consecutive comparisons that found this same difference.
     samples: Streak,
-    /// The number of those comparisons that were made at the current `zxid`, with no write in between.
+    /// The number of those comparisons that were made at the current `zxid`, with no write in
+    /// between.
     idle_samples: u32,
     confirmed_since: Option<Timestamp>,
     /// The time since which one of the two servers has reported no znode count.
@@ -54,7 +62,8 @@ impl Divergence {
         self.resumed = Some(fact);
     }
 
-    /// Compares the znode counts of one round. `servers` has one row for each of the round's samples.
+    /// Compares the znode counts of one round. `servers` has one row for each of the round's
+    /// samples.
     pub(super) fn observe(&mut self, round: &Round, servers: &[EnsembleServer]) {
         let rows = servers.iter().zip(&round.samples);
         let mut counts: Vec<_> = rows
@@ -179,7 +188,8 @@ impl<'a> ZnodeCount<'a> {
         })
     }
 
-    /// Returns the difference between two znode counts, or `None` if the servers have different zxids or versions. ZooKeeper versions differ in their built-in znodes.
+    /// Returns the difference between two znode counts, or `None` if the servers have different
+    /// zxids or versions. ZooKeeper versions differ in their built-in znodes.
     fn difference(&self, other: &ZnodeCount<'_>) -> Option<i128> {
         let is_comparable = self.zxid == other.zxid && self.server.version == other.server.version;
         is_comparable.then(|| i128::from(self.znodes) - i128::from(other.znodes))
@@ -202,7 +212,8 @@ fn find_majority(counts: &[ZnodeCount<'_>], round: &Round) -> Option<BTreeSet<St
     })
 }
 
-/// Tracks one member's count of digest mismatches. Only writes can raise that count, so a period without writes does not end the finding.
+/// Tracks one member's count of digest mismatches. Only writes can raise that count, so a period
+/// without writes does not end the finding.
 #[derive(Debug, Default)]
 pub(super) struct DigestCounter {
     previous: Option<Statistics>,

@@ -1,4 +1,5 @@
-//! Derives the state of the servers, findings, and marks for the charts from successive rounds of answers. This module reads no clock and does no I/O.
+//! Derives the state of the servers, findings, and marks for the charts from successive rounds of
+//! answers. This module reads no clock and does no I/O.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -37,11 +38,14 @@ use crate::servers::{Failure, LatencyTotals, Sample, Statistics};
 
 const MAX_LAG_MS: u64 = 3_000;
 const MAX_OUTSTANDING: u64 = 100;
-/// A risk to the quorum becomes critical when it lasts longer than this. The texts of [`QuorumAtRisk`] mention this duration.
+/// A risk to the quorum becomes critical when it lasts longer than this. The texts of
+/// [`QuorumAtRisk`] mention this duration.
 const MAX_RESTART_TIME: Duration = Duration::from_secs(5 * 60);
-/// The upper limit of a voter's `risk_time`. However long a voter was down, its outage is forgotten once it has served for this long.
+/// The upper limit of a voter's `risk_time`. However long a voter was down, its outage is forgotten
+/// once it has served for this long.
 const MAX_RISK_TIME: Duration = Duration::from_secs(6 * 60);
-/// The time within which the leader drops a lost follower (`syncLimit` ticks, usually 10 s). If the leader still counts the follower after this time, only the console has lost contact with it.
+/// The time within which the leader drops a lost follower (`syncLimit` ticks, usually 10 s). If the
+/// leader still counts the follower after this time, only the console has lost contact with it.
 const LEADER_NOTICES_WITHIN: Duration = Duration::from_secs(30);
 
 #[derive(Debug, Default)]
@@ -66,10 +70,12 @@ pub(super) struct Evaluation {
 
 #[derive(Debug, Default)]
 struct ServerHistory {
-    /// The server's last known version. It is kept while the server is down, so that the restarts of a rolling upgrade do not end the finding about mixed versions.
+    /// The server's last known version. It is kept while the server is down, so that the restarts
+    /// of a rolling upgrade do not end the finding about mixed versions.
     version: Option<String>,
     out: Streak,
-    /// The time for which this server's absence has put the quorum at risk, minus the time that it has served since. A brief return therefore does not reset it.
+    /// The time for which this server's absence has put the quorum at risk, minus the time that it
+    /// has served since. A brief return therefore does not reset it.
     risk_time: Duration,
     serving: Streak,
     piling_up: Streak,
@@ -116,7 +122,8 @@ impl Evaluation {
         }
     }
 
-    /// Resumes the findings from before the console's restart that can only be ruled out by new writes or new comparisons.
+    /// Resumes the findings from before the console's restart that can only be ruled out by new
+    /// writes or new comparisons.
     pub(super) fn resume(&mut self, open: &[Finding], instant: Instant) {
         for finding in open {
             match (finding.statement.fact(), &finding.about) {
@@ -135,7 +142,8 @@ impl Evaluation {
         }
     }
 
-    /// Evaluates one round. Returns the state of the ensemble, and the marks that began or were extended in this round.
+    /// Evaluates one round. Returns the state of the ensemble, and the marks that began or were
+    /// extended in this round.
     pub(super) fn step(&mut self, round: Round) -> (Ensemble, Vec<EnsembleMark>) {
         if let Some((_, leader)) = round.leader()
             && let Some(zxid) = leader.zxid
@@ -152,7 +160,8 @@ impl Evaluation {
         self.slow_writes.observe(&round, previous, &servers);
         self.expiry.observe(&round);
 
-        // The election is detected before the zxid counter is updated, because the old epoch's counter shows whether its overflow caused the election.
+        // The election is detected before the zxid counter is updated, because the old epoch's
+        // counter shows whether its overflow caused the election.
         let election = self.election(&round);
         self.zxid.observe(&round);
 
@@ -235,7 +244,8 @@ impl Evaluation {
                 statistics.role,
                 sample.is_balanced.then_some(BlindSpot::LoadBalanced),
             ),
-            // The console's session proves that this server is serving. So the answer came from another server, behind a load balancer that has not been detected yet.
+            // The console's session proves that this server is serving. So the answer came from
+            // another server, behind a load balancer that has not been detected yet.
             Err(Failure::NotServing) if has_console => (ServerRole::Unknown, None),
             Err(Failure::NotServing) => (ServerRole::NotServing, None),
             Err(Failure::Silent | Failure::Closed) if has_console && is_reachable || is_blocked => {
@@ -302,7 +312,8 @@ impl Evaluation {
         })
     }
 
-    /// Updates the history of each server, and drops the history of servers that are no longer members.
+    /// Updates the history of each server, and drops the history of servers that are no longer
+    /// members.
     fn remember(&mut self, servers: &[EnsembleServer], round: &Round) {
         let now = round.now;
         let previous = self.previous.as_ref().unwrap_or(round);
@@ -332,8 +343,9 @@ impl Evaluation {
             history.digests.observe(server, sample, now);
             history.counters.observe(sample, server.has_console, now);
 
-            // Asynchronous clients keep hundreds of requests outstanding at a healthy server, but only for milliseconds each.
-            // A read-only server counts each session that it has refused (observed with 3.9.6).
+            // Asynchronous clients keep hundreds of requests outstanding at a healthy server, but
+            // only for milliseconds each. A read-only server counts each session that it has
+            // refused (observed with 3.9.6).
             let is_piling_up = server.role.is_serving()
                 && server.outstanding >= server.requests_per_second.max(Some(MAX_OUTSTANDING));
             history.piling_up.advance(is_piling_up, now);
@@ -350,7 +362,8 @@ impl Evaluation {
         }
     }
 
-    /// Counts the servers, and corrects their roles. If the servers may not belong to one ensemble, the list of members is not used.
+    /// Counts the servers, and corrects their roles. If the servers may not belong to one ensemble,
+    /// the list of members is not used.
     fn take_census(&mut self, servers: &mut [EnsembleServer], round: &Round) -> Census {
         let Some(rule) = round.ensemble_rule().filter(|_| !self.split.is_suspected()) else {
             return Census::of_addresses(servers, round.rule.is_some());
@@ -371,7 +384,8 @@ impl Evaluation {
         Census::of_members(servers, round, rule, has_recent_loss)
     }
 
-    /// Returns a finding if the connect string leads only to removed servers. This is a fault of the console, so it does not affect the health of the ensemble.
+    /// Returns a finding if the connect string leads only to removed servers. This is a fault of
+    /// the console, so it does not affect the health of the ensemble.
     fn outdated_connect_string(
         &mut self,
         servers: &[EnsembleServer],
@@ -492,9 +506,12 @@ impl Evaluation {
         outages.collect()
     }
 
-    /// Returns a mark if there was an election since the last round. Every election starts a new epoch, so this also detects one that the same server wins, or that is over between two rounds.
+    /// Returns a mark if there was an election since the last round. Every election starts a new
+    /// epoch, so this also detects one that the same server wins, or that is over between two
+    /// rounds.
     fn election(&mut self, round: &Round) -> Option<EnsembleMark> {
-        // Standalone servers are ignored, because their zxid counter overflows into the epoch without an election.
+        // Standalone servers are ignored, because their zxid counter overflows into the epoch
+        // without an election.
         let serving = round
             .statistics()
             .filter(|(_, found)| found.role.is_serving() && found.role != ServerRole::Standalone);
@@ -504,7 +521,8 @@ impl Evaluation {
             .max()?;
         let leader = round.leader();
 
-        // Followers may still show an earlier epoch, which is ignored. If the leader shows an earlier epoch, the ensemble was restored, and that epoch is accepted.
+        // Followers may still show an earlier epoch, which is ignored. If the leader shows an
+        // earlier epoch, the ensemble was restored, and that epoch is accepted.
         let known = self.epoch;
         if leader.is_some() || known < Some(newest) {
             self.epoch = Some(newest);
@@ -551,7 +569,8 @@ impl Evaluation {
     }
 }
 
-/// Returns whether status queries seem to be blocked, because even the server of the mirror's session has never answered one. The silence of the other servers then proves nothing.
+/// Returns whether status queries seem to be blocked, because even the server of the mirror's
+/// session has never answered one. The silence of the other servers then proves nothing.
 fn are_queries_blocked(round: &Round) -> bool {
     let Some(own) = &round.own else {
         return false;
@@ -605,7 +624,9 @@ fn server_facts(
         .flatten()
 }
 
-/// Returns whether the answers show that the ensemble is down. One server outside the quorum does not prove that, because servers that the console cannot see may still have a quorum. An answer through a load balancer counts, because the balancer would lead to those servers.
+/// Returns whether the answers show that the ensemble is down. One server outside the quorum does
+/// not prove that, because servers that the console cannot see may still have a quorum. An answer
+/// through a load balancer counts, because the balancer would lead to those servers.
 fn is_down(servers: &[EnsembleServer], census: &Census, round: &Round) -> bool {
     if census.count.serving > 0 || servers.iter().any(|server| server.role.is_serving()) {
         return false;

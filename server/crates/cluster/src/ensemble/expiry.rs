@@ -9,9 +9,11 @@ use zooscope_protocol::{FindingFact, Timestamp};
 
 use super::round::Round;
 
-/// The period within which expirations count as one event. The clients that one outage affects have different timeouts, so their sessions do not all expire at once.
+/// The period within which expirations count as one event. The clients that one outage affects have
+/// different timeouts, so their sessions do not all expire at once.
 const WINDOW: Duration = Duration::from_secs(30);
-/// The period over which the usual rate of expirations is measured. That rate can be high, because some applications routinely exit without closing their sessions.
+/// The period over which the usual rate of expirations is measured. That rate can be high, because
+/// some applications routinely exit without closing their sessions.
 const BASELINE: Duration = Duration::from_secs(600);
 const SHOWN_FOR: Duration = Duration::from_secs(60);
 const MIN_SESSIONS: u64 = 10;
@@ -20,12 +22,14 @@ const MANY_SESSIONS: u64 = 100;
 
 #[derive(Debug, Default)]
 pub(super) struct SessionExpiry {
-    /// Each server's last count of expired sessions, and when it was read. A count is kept while its server is briefly silent, because sessions often expire at such times.
+    /// Each server's last count of expired sessions, and when it was read. A count is kept while
+    /// its server is briefly silent, because sessions often expire at such times.
     counters: BTreeMap<String, (Instant, u64)>,
     /// The counts of the recent rounds, from oldest to newest.
     rounds: VecDeque<RoundCounts>,
     loss: Option<Loss>,
-    /// The mean number of expirations per [`WINDOW`] before the console started. It serves as the usual rate until enough rounds have been observed.
+    /// The mean number of expirations per [`WINDOW`] before the console started. It serves as the
+    /// usual rate until enough rounds have been observed.
     usual_at_start: Option<u64>,
 }
 
@@ -134,7 +138,8 @@ impl SessionExpiry {
     }
 }
 
-/// Returns the mean number of expirations per [`WINDOW`] over the servers' uptime. Returns `None` after an election, which resets the uptime but not the counter.
+/// Returns the mean number of expirations per [`WINDOW`] over the servers' uptime. Returns `None`
+/// after an election, which resets the uptime but not the counter.
 fn lifetime_mean(round: &Round) -> Option<u64> {
     let means = round.statistics().map(|(_, found)| {
         let expired = found.expired_sessions?;
@@ -148,7 +153,8 @@ fn lifetime_mean(round: &Round) -> Option<u64> {
     means.collect::<Option<Vec<u64>>>()?.into_iter().max()
 }
 
-/// Returns the median number of expirations in these rounds, times the number of rounds. Unlike the real sum, this value is not raised by a burst.
+/// Returns the median number of expirations in these rounds, times the number of rounds. Unlike the
+/// real sum, this value is not raised by a burst.
 fn typical(rounds: &[&RoundCounts]) -> u64 {
     let mut counts: Vec<u64> = rounds.iter().map(|counts| counts.expired).collect();
     counts.sort_unstable();

@@ -5,10 +5,12 @@ use std::time::{Duration, Instant};
 
 use zooscope_protocol::Zxid;
 
-/// The number of samples in one hour. A lag that is longer than the samples cover is reported as the age of the oldest sample.
+/// The number of samples in one hour. A lag that is longer than the samples cover is reported as
+/// the age of the oldest sample.
 const MAX_SAMPLES: usize = 1_800;
 
-/// The time at which each zxid was first seen on the leader. The zxids are in ascending order, and all belong to one epoch.
+/// The time at which each zxid was first seen on the leader. The zxids are in ascending order, and
+/// all belong to one epoch.
 #[derive(Debug, Default)]
 pub(super) struct LeaderProgress(VecDeque<(Zxid, Instant)>);
 
@@ -25,7 +27,8 @@ impl LeaderProgress {
             _ => {}
         }
 
-        // A new leader starts with counter 0, which is no transaction. Its followers show the old epoch until the next write.
+        // A new leader starts with counter 0, which is no transaction. Its followers show the old
+        // epoch until the next write.
         if zxid.0 == epoch(zxid) << 32 {
             return;
         }
@@ -36,7 +39,8 @@ impl LeaderProgress {
         self.0.push_back((zxid, at));
     }
 
-    /// Returns how far a server with this zxid is behind at the time `at`: the age of the oldest leader zxid that the server has not reached.
+    /// Returns how far a server with this zxid is behind at the time `at`: the age of the oldest
+    /// leader zxid that the server has not reached.
     pub(super) fn lag(&self, zxid: Zxid, at: Instant) -> Duration {
         let reached = self.0.partition_point(|(sample, _)| *sample <= zxid);
         let oldest_missing = self.0.get(reached);

@@ -9,10 +9,12 @@ use zooscope_protocol::{ClusterStatus, Finding, FindingFact, FindingScope, Sever
 
 use super::round::Round;
 
-/// The total time without live data within one [`WINDOW`] that counts as a problem, whether it is one interruption or many.
+/// The total time without live data within one [`WINDOW`] that counts as a problem, whether it is
+/// one interruption or many.
 const MAX_STALL: Duration = Duration::from_secs(2 * 60);
 const WINDOW: Duration = Duration::from_secs(5 * 60);
-/// A finding about repeated interruptions ends when they add up to less than this within the last [`RECOVERY_WINDOW`].
+/// A finding about repeated interruptions ends when they add up to less than this within the last
+/// [`RECOVERY_WINDOW`].
 const RECOVERED_STALL: Duration = Duration::from_secs(10);
 const RECOVERY_WINDOW: Duration = Duration::from_secs(60);
 /// If two rounds are further apart, the console itself was paused.
@@ -20,9 +22,11 @@ const MAX_ROUND: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Default)]
 pub(crate) struct Liveness {
-    /// The details of the current problem, which may not be reported yet. It is `None` while the mirror is live and nothing is reported.
+    /// The details of the current problem, which may not be reported yet. It is `None` while the
+    /// mirror is live and nothing is reported.
     fact: Option<NoLiveData>,
-    /// Whether the finding is being reported. Only live data ends it, because a new scan may fail like the last one.
+    /// Whether the finding is being reported. Only live data ends it, because a new scan may fail
+    /// like the last one.
     is_reported: bool,
     /// The recent rounds without live data that no outage explains, the oldest first.
     stalls: VecDeque<Stall>,
@@ -49,7 +53,8 @@ impl Liveness {
             _ => None,
         });
 
-        // The new run has seen no interruption yet, so the finding ends as soon as the mirror is live.
+        // The new run has seen no interruption yet, so the finding ends as soon as the mirror is
+        // live.
         Self {
             is_reported: fact.is_some(),
             fact,
@@ -57,7 +62,8 @@ impl Liveness {
         }
     }
 
-    /// Returns a finding if the mirror has been without live data for too long. This is a fault of the console, so it does not affect the health of the ensemble.
+    /// Returns a finding if the mirror has been without live data for too long. This is a fault of
+    /// the console, so it does not affect the health of the ensemble.
     pub(super) fn observe(&mut self, round: &Round, is_outage: bool) -> Option<Finding> {
         let mirror = &round.mirror;
         let now = round.now.instant;
@@ -132,7 +138,8 @@ impl Liveness {
         if mirror.status == ClusterStatus::Live {
             self.last_live = Some(now);
         } else if is_outage || batches != round.scanned_batches {
-            // An outage is reported as a separate problem, and a scan that makes progress may take as long as it needs.
+            // An outage is reported as a separate problem, and a scan that makes progress may take
+            // as long as it needs.
         } else if is_scanning {
             self.scan_stall = scan_stall + length;
         } else {

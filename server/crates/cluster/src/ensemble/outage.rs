@@ -1,4 +1,5 @@
-//! Decides whether the ensemble is down, from the mirror's attempts to open a session and from the roles of the servers.
+//! Decides whether the ensemble is down, from the mirror's attempts to open a session and from the
+//! roles of the servers.
 
 use std::time::{Duration, Instant};
 
@@ -13,27 +14,35 @@ use crate::mirror::SessionState;
 
 /// After this long without a session there is an outage, whatever the servers report.
 const MAX_TIME_WITHOUT_SESSION: Duration = Duration::from_secs(30);
-/// If running servers have no leader for longer than this, it is no longer a normal election. An election usually takes less than a second, and five seconds more if it has to wait for a dead host (`cnxTimeout`).
+/// If running servers have no leader for longer than this, it is no longer a normal election. An
+/// election usually takes less than a second, and five seconds more if it has to wait for a dead
+/// host (`cnxTimeout`).
 const MAX_ELECTION_TIME: Duration = Duration::from_secs(12);
-/// An election that takes too long is only a warning, until the ensemble has had no leader for this long.
+/// An election that takes too long is only a warning, until the ensemble has had no leader for this
+/// long.
 const MAX_LEADERLESS_MS: u64 = 30_000;
-/// How long new evidence must persist before it changes the explanation of an outage. Without this delay, every outage would be recorded with the explanation from the last moment of its recovery.
+/// How long new evidence must persist before it changes the explanation of an outage. Without this
+/// delay, every outage would be recorded with the explanation from the last moment of its recovery.
 const SETTLING_TIME: Duration = Duration::from_secs(6);
 
 #[derive(Debug, Default)]
 pub(crate) struct Outage {
-    /// Whether ZooKeeper has ever answered at this address. Until then, the address may just be wrong.
+    /// Whether ZooKeeper has ever answered at this address. Until then, the address may just be
+    /// wrong.
     is_known: bool,
-    /// Whether any status query has been answered since the console started. Until then, the queries may just be blocked.
+    /// Whether any status query has been answered since the console started. Until then, the
+    /// queries may just be blocked.
     do_queries_work: bool,
     /// The rounds in which the servers were seen not to serve.
     not_serving: Streak,
-    /// The consecutive rounds in which the servers did not serve, and too few of them were running to elect a leader.
+    /// The consecutive rounds in which the servers did not serve, and too few of them were running
+    /// to elect a leader.
     too_few_running: Streak,
     fact: Option<EnsembleDown>,
     /// Whether the outage is only a warning, because it may still be just a slow election.
     is_warning: bool,
-    /// A new explanation that may replace the one in `fact`, and the time at which it first appeared.
+    /// A new explanation that may replace the one in `fact`, and the time at which it first
+    /// appeared.
     pending: Option<(EnsembleDown, Instant)>,
     /// The code and the scope of the other findings that were last reported.
     reported: Vec<(FindingCode, FindingScope)>,
@@ -48,7 +57,8 @@ struct Roles {
 }
 
 impl Outage {
-    /// Continues after a restart of the console. `is_known` says whether the earlier run has ever reached the cluster, and `fact` is the outage that it left open.
+    /// Continues after a restart of the console. `is_known` says whether the earlier run has ever
+    /// reached the cluster, and `fact` is the outage that it left open.
     pub(crate) fn resume(is_known: bool, fact: Option<EnsembleDown>) -> Self {
         Self {
             is_known: is_known || fact.is_some(),
@@ -57,7 +67,9 @@ impl Outage {
         }
     }
 
-    /// Updates the outage from one round. `lacks_quorum` says whether the servers' answers show that none of them can serve. Returns the health of the ensemble if the outage alone determines it.
+    /// Updates the outage from one round. `lacks_quorum` says whether the servers' answers show
+    /// that none of them can serve. Returns the health of the ensemble if the outage alone
+    /// determines it.
     pub(super) fn observe(
         &mut self,
         round: &Round,
@@ -81,7 +93,8 @@ impl Outage {
             .advance(is_not_serving && !can_elect, round.now);
 
         match round.session {
-            // An outage from before the console's restart continues until the first attempt to connect has succeeded or failed.
+            // An outage from before the console's restart continues until the first attempt to
+            // connect has succeeded or failed.
             SessionState::Opening => {}
             _ if is_cut_off => self.update_fact(round, roles, lacks_quorum),
             _ => {
@@ -95,7 +108,8 @@ impl Outage {
             return Some(EnsembleHealth::Down);
         }
 
-        // The health is unknown rather than down, because status queries may be slow or blocked even though sessions work.
+        // The health is unknown rather than down, because status queries may be slow or blocked
+        // even though sessions work.
         is_unserved.then_some(EnsembleHealth::Unknown)
     }
 
@@ -154,7 +168,9 @@ impl Outage {
         Some(Finding::new(fact, severity, scope, Vec::new()))
     }
 
-    /// Selects the findings to report, so that one outage appears as one problem. The outage replaces all other findings, unless some servers still serve. While an outage may be beginning, no new findings are added.
+    /// Selects the findings to report, so that one outage appears as one problem. The outage
+    /// replaces all other findings, unless some servers still serve. While an outage may be
+    /// beginning, no new findings are added.
     pub(super) fn select(
         &mut self,
         mut findings: Vec<Finding>,
@@ -206,11 +222,13 @@ fn long_without_session_since(round: &Round) -> Option<Timestamp> {
     (duration >= MAX_TIME_WITHOUT_SESSION).then_some(since.time)
 }
 
-/// Whether the console has tried and failed to reach a quorum. A session that is slow or read-only is no failure while servers serve.
+/// Whether the console has tried and failed to reach a quorum. A session that is slow or read-only
+/// is no failure while servers serve.
 fn is_cut_off(round: &Round, roles: Roles, is_quorum_lost: bool) -> bool {
     match round.session {
         SessionState::Opening => false,
-        // A refused login does not prove that there is a quorum: a Kerberos login can fail before any server is asked for a session.
+        // A refused login does not prove that there is a quorum: a Kerberos login can fail before
+        // any server is asked for a session.
         SessionState::LoginRefused => is_quorum_lost && roles.serving == 0,
         SessionState::Open => round.unresponsive.is_some() && roles.serving == 0,
         SessionState::ReadOnly => roles.serving == 0,
@@ -218,7 +236,8 @@ fn is_cut_off(round: &Round, roles: Roles, is_quorum_lost: bool) -> bool {
     }
 }
 
-/// Returns whether enough servers may be running to elect a leader. If the list of members is unknown, each server counts as one vote.
+/// Returns whether enough servers may be running to elect a leader. If the list of members is
+/// unknown, each server counts as one vote.
 fn may_be_electing(round: &Round, servers: &[EnsembleServer], roles: Roles) -> bool {
     let Some(rule) = round.ensemble_rule() else {
         return roles.outside_quorum > roles.silent;
@@ -260,7 +279,8 @@ fn explain(
     }
 }
 
-/// Returns which part of the console's own connection to ZooKeeper has failed, such as DNS or a proxy. Applications may not depend on that part.
+/// Returns which part of the console's own connection to ZooKeeper has failed, such as DNS or a
+/// proxy. Applications may not depend on that part.
 fn console_fault(cause: ConnectCause) -> Option<OutageDoubt> {
     match cause {
         ConnectCause::UnknownHost | ConnectCause::LinkLocal => Some(OutageDoubt::Dns),

@@ -1,4 +1,5 @@
-//! Keeps findings open while the queries that provide their evidence are paused. The absence of such a finding proves nothing until the servers have answered the query again.
+//! Keeps findings open while the queries that provide their evidence are paused. The absence of
+//! such a finding proves nothing until the servers have answered the query again.
 
 use std::collections::BTreeSet;
 
@@ -16,7 +17,8 @@ pub(super) struct KeptFindings(Vec<KeptFinding>);
 #[derive(Debug)]
 struct KeptFinding {
     finding: Finding,
-    /// The servers whose answers may have caused the finding. Servers with a paused query are not added: a finding that arises during a pause is based on `srvr`, so `srvr` can also end it.
+    /// The servers whose answers may have caused the finding. Servers with a paused query are not
+    /// added: a finding that arises during a pause is based on `srvr`, so `srvr` can also end it.
     sources: BTreeSet<String>,
 }
 
@@ -78,7 +80,9 @@ fn concerns(finding: &Finding, sample: &Sample) -> bool {
     }
 }
 
-/// Returns whether the query that provides the evidence for this kind of finding is paused on a server. The findings that are not listed need only `srvr`, or their detectors wait for new evidence anyway.
+/// Returns whether the query that provides the evidence for this kind of finding is paused on a
+/// server. The findings that are not listed need only `srvr`, or their detectors wait for new
+/// evidence anyway.
 fn is_paused(code: FindingCode, sample: &Sample, round: &Round, count: ServerCount) -> bool {
     let lacks_metrics = matches!(&sample.answer, Ok(statistics) if statistics.is_paused);
     let details = &sample.details;

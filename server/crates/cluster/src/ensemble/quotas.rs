@@ -1,6 +1,8 @@
-//! Finds quotas that are nearly full. They are polled, because their usage changes without an event.
+//! Finds quotas that are nearly full. They are polled, because their usage changes without an
+//! event.
 //!
-//! The quota of `/a/b` is in the children of `/zookeeper/quota/a/b` (`Quotas.java`). Quotas cannot be nested.
+//! The quota of `/a/b` is in the children of `/zookeeper/quota/a/b` (`Quotas.java`). Quotas cannot
+//! be nested.
 
 use std::collections::VecDeque;
 
@@ -16,7 +18,8 @@ const USAGE: &str = "zookeeper_stats";
 const WARN_PERCENT: u64 = 90;
 const MAX_DIRECTORIES: usize = 1_000;
 
-/// The key of each limit, its unit, and whether it is hard (`StatsTrack.java`; hard limits since 3.7).
+/// The key of each limit, its unit, and whether it is hard (`StatsTrack.java`; hard limits since
+/// 3.7).
 const LIMIT_KEYS: [(&str, QuotaUnit, bool); 4] = [
     ("count", QuotaUnit::Znodes, false),
     ("bytes", QuotaUnit::Bytes, false),
@@ -34,7 +37,8 @@ pub(super) struct Quotas {
 #[derive(Debug)]
 struct Quota {
     path: ZnodePath,
-    /// The data of the znode `zookeeper_limits`. The field `usage` has the data of `zookeeper_stats`.
+    /// The data of the znode `zookeeper_limits`. The field `usage` has the data of
+    /// `zookeeper_stats`.
     limits: String,
     usage: String,
 }
@@ -73,7 +77,8 @@ impl Quotas {
     }
 }
 
-/// Reads the quotas that affect znodes below `chroot`, with a session that has no chroot. Unreadable ones are skipped.
+/// Reads the quotas that affect znodes below `chroot`, with a session that has no chroot.
+/// Unreadable ones are skipped.
 pub(super) async fn read(session: &SessionHandle, chroot: &ZnodePath) -> Result<Quotas, Error> {
     let mut quotas = Quotas::default();
     let mut pending = VecDeque::from([String::new()]);
@@ -133,7 +138,8 @@ fn or_empty<T: Default>(result: Result<T, Error>) -> Result<T, Error> {
     }
 }
 
-/// Converts a path on the server to a path relative to the chroot. The chroot and its ancestors become `/`, and other paths outside the chroot yield `None`.
+/// Converts a path on the server to a path relative to the chroot. The chroot and its ancestors
+/// become `/`, and other paths outside the chroot yield `None`.
 fn visible_path(subtree: &str, chroot: &ZnodePath) -> Option<ZnodePath> {
     let chroot = chroot.as_str().trim_end_matches('/');
     if format!("{chroot}/").starts_with(&format!("{subtree}/")) {
@@ -160,7 +166,8 @@ fn used(usage: &str, unit: QuotaUnit) -> Option<u64> {
     }
 }
 
-/// Returns a finding about the fullest limit of a quota, if any is nearly full. Hard limits take precedence, because only they make writes fail.
+/// Returns a finding about the fullest limit of a quota, if any is nearly full. Hard limits take
+/// precedence, because only they make writes fail.
 fn finding(path: ZnodePath, limits: &str, usage: &str) -> Option<Finding> {
     let nearly_full = LIMIT_KEYS.into_iter().filter_map(|(key, unit, is_hard)| {
         let used = used(usage, unit)?;

@@ -1,11 +1,13 @@
-//! Corrects the roles that servers report: a removed server still calls itself a follower, and a leader may say that it does not serve.
+//! Corrects the roles that servers report: a removed server still calls itself a follower, and a
+//! leader may say that it does not serve.
 
 use zooscope_protocol::cluster::ensemble::{BlindSpot, EnsembleServer, QuorumRule, ServerRole};
 
 use super::lag::epoch;
 use super::round::Round;
 
-/// Marks a server as removed if its address in the connect string leads to no member. `servers` has one row for each of the round's samples.
+/// Marks a server as removed if its address in the connect string leads to no member. `servers` has
+/// one row for each of the round's samples.
 pub(super) fn mark_removed(servers: &mut [EnsembleServer], round: &Round, rule: &QuorumRule) {
     let sample_of = |id: u64| round.samples.iter().find(|sample| sample.id == Some(id));
     let members: Option<Vec<_>> = rule.members().into_iter().map(sample_of).collect();
@@ -17,7 +19,8 @@ pub(super) fn mark_removed(servers: &mut [EnsembleServer], round: &Round, rule: 
         let is_removed = match sample.id {
             Some(id) => !rule.is_member(id),
             None if sample.is_balanced => false,
-            // An address without a server id could be a tunnel to a member that does not answer at its own address. So it counts as removed only if all members answer.
+            // An address without a server id could be a tunnel to a member that does not answer at
+            // its own address. So it counts as removed only if all members answer.
             None if sample.answer.is_ok() => do_all_answer && round.are_distinct,
             None => members.is_some() && server.role.is_out(),
         };
@@ -30,12 +33,14 @@ pub(super) fn mark_removed(servers: &mut [EnsembleServer], round: &Round, rule: 
     }
 }
 
-/// Finds a leader with `leaderServes=no`. It gives the same answer as a server outside the quorum, but followers prove that it exists.
+/// Finds a leader with `leaderServes=no`. It gives the same answer as a server outside the quorum,
+/// but followers prove that it exists.
 #[derive(Debug, Default)]
 pub(super) struct HiddenLeader {
     /// Whether the last leader that the console could identify accepted clients.
     do_leaders_serve: bool,
-    /// The name of the hidden leader in the previous round, and the epoch that its followers reported.
+    /// The name of the hidden leader in the previous round, and the epoch that its followers
+    /// reported.
     previous: Option<(String, Option<i64>)>,
 }
 
@@ -46,7 +51,8 @@ impl HiddenLeader {
         round: &Round,
         rule: &QuorumRule,
     ) {
-        // The previous leader is only remembered within one epoch. A whole election can happen between two rounds, but the first write after it shows the new epoch.
+        // The previous leader is only remembered within one epoch. A whole election can happen
+        // between two rounds, but the first write after it shows the new epoch.
         let zxids = round.statistics().filter_map(|(_, found)| found.zxid);
         let epoch = zxids.map(epoch).max();
         let previous = self.previous.take().filter(|(_, known)| *known == epoch);

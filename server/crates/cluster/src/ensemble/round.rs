@@ -9,7 +9,8 @@ use zooscope_protocol::{ClusterInfo, Finding, SessionId, Timestamp};
 use crate::mirror::SessionState;
 use crate::servers::{Sample, Sightings, Statistics};
 
-/// The number of consecutive bad rounds that a finding needs. An election or a garbage collection can cause a single bad round.
+/// The number of consecutive bad rounds that a finding needs. An election or a garbage collection
+/// can cause a single bad round.
 const MIN_ROUNDS: u32 = 2;
 
 /// The results of querying all servers once.
@@ -22,11 +23,13 @@ pub(super) struct Round {
     pub(super) are_distinct: bool,
     /// The members and their quorum rule, or `None` if the members are unknown.
     pub(super) rule: Option<QuorumRule>,
-    /// Whether the connect string contains a load balancer. Its address usually has no entry in `samples`.
+    /// Whether the connect string contains a load balancer. Its address usually has no entry in
+    /// `samples`.
     pub(super) has_balancer: bool,
     pub(super) sightings: Sightings,
     pub(super) own: Option<OwnSession>,
-    /// The address of the mirror's server, if that server is not answering the mirror's `sync` request.
+    /// The address of the mirror's server, if that server is not answering the mirror's `sync`
+    /// request.
     pub(super) unresponsive: Option<String>,
     pub(super) session: SessionState,
     pub(super) mirror: ClusterInfo,
@@ -103,7 +106,8 @@ impl Round {
         }
     }
 
-    /// Carries the latency totals over from the previous round while `mntr` is paused, so that the next answer yields the means for the whole pause.
+    /// Carries the latency totals over from the previous round while `mntr` is paused, so that the
+    /// next answer yields the means for the whole pause.
     pub(super) fn with_totals_of(mut self, previous: Option<&Self>) -> Self {
         for sample in &mut self.samples {
             if let Ok(statistics) = &mut sample.answer
@@ -138,7 +142,8 @@ impl Round {
         member.is_some_and(|(rule, id)| rule.voters().contains(&id))
     }
 
-    /// Returns whether the console's session is on this server. One address may lead to several servers, so the server id within the session id is preferred where possible.
+    /// Returns whether the console's session is on this server. One address may lead to several
+    /// servers, so the server id within the session id is preferred where possible.
     pub(super) fn has_console(&self, sample: &Sample) -> bool {
         let Some(own) = &self.own else {
             return false;
@@ -151,13 +156,15 @@ impl Round {
         sample.has_address(&own.server)
     }
 
-    /// Returns the leader's statistics. If they came through a load balancer, they may be a few seconds old.
+    /// Returns the leader's statistics. If they came through a load balancer, they may be a few
+    /// seconds old.
     pub(super) fn leader_statistics(&self) -> Option<&Statistics> {
         let direct = self.leader().map(|(_, statistics)| statistics);
         direct.or(self.sightings.leader.as_ref())
     }
 
-    /// Returns the leader with the highest zxid. A leader that was paused and replaced still claims the role for a moment, but has a lower zxid.
+    /// Returns the leader with the highest zxid. A leader that was paused and replaced still claims
+    /// the role for a moment, but has a lower zxid.
     pub(super) fn leader(&self) -> Option<(&str, &Statistics)> {
         self.statistics()
             .filter(|(_, statistics)| statistics.role == ServerRole::Leader)

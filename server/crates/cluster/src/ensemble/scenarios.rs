@@ -1,8 +1,10 @@
-//! The sets of servers that may be up, given what the console has seen. A number is known if it is the same in all of them.
+//! The sets of servers that may be up, given what the console has seen. A number is known if it is
+//! the same in all of them.
 
 use std::collections::BTreeSet;
 
-/// The maximum number of unseen servers for which all scenarios are enumerated. Each unseen server doubles the number of scenarios.
+/// The maximum number of unseen servers for which all scenarios are enumerated. Each unseen server
+/// doubles the number of scenarios.
 const MAX_UNSEEN: usize = 10;
 
 /// The ids of the servers that are up.
@@ -12,7 +14,8 @@ pub(super) type Scenario = BTreeSet<u64>;
 #[derive(Debug, Clone)]
 pub(super) struct Scenarios {
     all: Vec<Scenario>,
-    /// Whether all scenarios were enumerated. With too many unseen servers, only the worst and the best case are kept, and evidence is not applied to them.
+    /// Whether all scenarios were enumerated. With too many unseen servers, only the worst and the
+    /// best case are kept, and evidence is not applied to them.
     is_complete: bool,
 }
 
@@ -39,7 +42,8 @@ impl Scenarios {
         }
     }
 
-    /// Keeps only the scenarios that fit a piece of evidence. Evidence that fits no remaining scenario is ignored, so apply the most reliable evidence first.
+    /// Keeps only the scenarios that fit a piece of evidence. Evidence that fits no remaining
+    /// scenario is ignored, so apply the most reliable evidence first.
     pub(super) fn require(&mut self, fits: impl Fn(&Scenario) -> bool) {
         if self.is_complete && self.all.iter().any(&fits) {
             self.all.retain(fits);

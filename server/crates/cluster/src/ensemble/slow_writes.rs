@@ -1,4 +1,5 @@
-//! Detects slow writes from the latency totals of `mntr`. Without `mntr`, it uses the latency in `srvr`, and whether the mirror's `sync` goes unanswered.
+//! Detects slow writes from the latency totals of `mntr`. Without `mntr`, it uses the latency in
+//! `srvr`, and whether the mirror's `sync` goes unanswered.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,25 +14,33 @@ use super::round::{Round, Streak};
 use crate::mirror::SessionState;
 use crate::servers::{LatencyTotals, Statistics};
 
-/// The duration from which a write counts as slow. It matches ZooKeeper's own `fsync.warningthresholdms`.
+/// The duration from which a write counts as slow. It matches ZooKeeper's own
+/// `fsync.warningthresholdms`.
 const SLOW_MS: u64 = 1_000;
-/// Three slow rounds are required, because a single pause, such as a garbage collection, can affect two rounds.
+/// Three slow rounds are required, because a single pause, such as a garbage collection, can affect
+/// two rounds.
 const MIN_SLOW_ROUNDS: u32 = 3;
 const MIN_FAST_ROUNDS: u32 = 2;
-/// A slow period expires after this long without new evidence, because a server that gets no writes cannot show that it is fast again.
+/// A slow period expires after this long without new evidence, because a server that gets no writes
+/// cannot show that it is fast again.
 const MAX_EVIDENCE_AGE: Duration = Duration::from_secs(20);
-/// Writes also stop in a partition, until the leader steps down after `syncLimit` ticks, usually 10 s.
+/// Writes also stop in a partition, until the leader steps down after `syncLimit` ticks, usually 10
+/// s.
 const MAX_PARTITION_TIME: Duration = Duration::from_secs(10);
 const FORGET_AFTER: Duration = Duration::from_secs(600);
 
 #[derive(Debug, Default)]
 pub(super) struct SlowWrites {
-    /// The periods of slow fsyncs by server; `requests` has the periods of slow write requests. They are tracked separately, because the quorum does not wait for one slow disk, and a server with a fast disk still has to wait if two others are slow.
+    /// The periods of slow fsyncs by server; `requests` has the periods of slow write requests.
+    /// They are tracked separately, because the quorum does not wait for one slow disk, and a
+    /// server with a fast disk still has to wait if two others are slow.
     disks: BTreeMap<String, SlowPeriod>,
     requests: BTreeMap<String, SlowPeriod>,
-    /// The consecutive rounds in which the mirror was waiting for a response although the ensemble had a leader.
+    /// The consecutive rounds in which the mirror was waiting for a response although the ensemble
+    /// had a leader.
     waiting: Streak,
-    /// The start of the finding. It stays fixed while the finding lasts, so that the same mark in the charts is extended.
+    /// The start of the finding. It stays fixed while the finding lasts, so that the same mark in
+    /// the charts is extended.
     since: Option<Timestamp>,
 }
 
@@ -66,7 +75,8 @@ impl SlowWrites {
                 continue;
             };
 
-            // A follower that has lost its leader cannot answer either, but other findings report that case.
+            // A follower that has lost its leader cannot answer either, but other findings report
+            // that case.
             let is_in_quorum = server.role.is_serving()
                 && round.leader().is_some()
                 && server.lag_ms < Some(SLOW_MS)
@@ -76,7 +86,8 @@ impl SlowWrites {
                 .unresponsive
                 .as_ref()
                 .is_some_and(|own| sample.has_address(own));
-            // Creating a session is a write too, so a hanging disk prevents the console from connecting.
+            // Creating a session is a write too, so a hanging disk prevents the console from
+            // connecting.
             let awaits_session = is_disconnected && earlier.zxid == later.zxid;
             let is_awaited = has_leader && (awaits_sync || awaits_session);
 
@@ -108,7 +119,8 @@ impl SlowWrites {
         self.since = start.map(|start| self.since.unwrap_or(start));
     }
 
-    /// Returns the fact about slow writes. If some servers have a slow disk, it names only those, because the other servers are just waiting for them.
+    /// Returns the fact about slow writes. If some servers have a slow disk, it names only those,
+    /// because the other servers are just waiting for them.
     pub(super) fn fact(&self, now: ClockReading) -> Option<FindingFact> {
         let is_disk = confirmed(&self.disks, now).next().is_some();
         let slow = || confirmed(if is_disk { &self.disks } else { &self.requests }, now);
@@ -154,7 +166,9 @@ fn confirmed(
         .filter(move |(_, period)| period.slow_rounds >= MIN_SLOW_ROUNDS && period.is_recent(now))
 }
 
-/// Adds one round's duration to a server's slow period. `millis` is `None` if nothing was written in the round. Such a round does not end a period, so that infrequent slow writes are detected too.
+/// Adds one round's duration to a server's slow period. `millis` is `None` if nothing was written
+/// in the round. Such a round does not end a period, so that infrequent slow writes are detected
+/// too.
 fn record(
     periods: &mut BTreeMap<String, SlowPeriod>,
     server: &str,
@@ -188,13 +202,15 @@ fn record(
     }
 }
 
-/// Returns how long writes took between two answers of a server. Without `mntr`, the result is only an estimate: either `SLOW_MS` or 0.
+/// Returns how long writes took between two answers of a server. Without `mntr`, the result is only
+/// an estimate: either `SLOW_MS` or 0.
 fn write_ms(earlier: &Statistics, later: &Statistics, is_awaited: bool) -> Option<u64> {
     if let Some(micros) = LatencyTotals::mean_us(earlier.write_latencies, later.write_latencies) {
         return Some(micros / 1_000);
     }
 
-    // An unanswered `sync` suggests slow writes, because it waits for all earlier writes. The server's own statistics must confirm this, to rule out a problem in the console's network.
+    // An unanswered `sync` suggests slow writes, because it waits for all earlier writes. The
+    // server's own statistics must confirm this, to rule out a problem in the console's network.
     let has_written = earlier.zxid != later.zxid;
     let was_ever_slow = later.max_latency_ms >= Some(SLOW_MS);
     let has_backlog = earlier.outstanding > Some(0) && later.outstanding > Some(0);
@@ -206,14 +222,17 @@ fn write_ms(earlier: &Statistics, later: &Statistics, is_awaited: bool) -> Optio
         && was_ever_slow
         && estimated_latency_ms(earlier, later) >= Some(SLOW_MS);
 
-    // The estimate misses most slowdowns, so while `mntr` is paused, it must not overrule the totals from before the pause.
+    // The estimate misses most slowdowns, so while `mntr` is paused, it must not overrule the
+    // totals from before the pause.
     if !is_slow && later.is_paused && earlier.write_latencies.is_some() {
         return None;
     }
     has_written.then_some(if is_slow { SLOW_MS } else { 0 })
 }
 
-/// Estimates the mean latency of the requests between two answers, from the increase of the server's lifetime mean. Returns `None` unless the increase exceeds the rounding of that mean, which is whole milliseconds before ZooKeeper 3.6.
+/// Estimates the mean latency of the requests between two answers, from the increase of the
+/// server's lifetime mean. Returns `None` unless the increase exceeds the rounding of that mean,
+/// which is whole milliseconds before ZooKeeper 3.6.
 fn estimated_latency_ms(earlier: &Statistics, later: &Statistics) -> Option<u64> {
     let old_mean = earlier.lifetime_latency_us?;
     let new_mean = later.lifetime_latency_us?;

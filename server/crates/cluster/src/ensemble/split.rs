@@ -8,7 +8,8 @@ use zooscope_protocol::finding::ensemble::{SeparateServers, SplitEvidence};
 use super::round::{Round, Streak};
 use crate::servers::Sample;
 
-/// The number of rounds for which conflicting quorums must persist. A leader that was cut off and replaced keeps its role for `syncLimit` ticks, usually 10 s.
+/// The number of rounds for which conflicting quorums must persist. A leader that was cut off and
+/// replaced keeps its role for `syncLimit` ticks, usually 10 s.
 const MIN_QUORUM_ROUNDS: u32 = 11;
 
 #[derive(Debug, Default)]
@@ -84,7 +85,8 @@ fn suspects(
         let (_, leader) = round.leader()?;
         Some(previous?.statistics_of(&server.name)?.zxid? > leader.zxid?)
     };
-    // A surplus server counts as foreign only if it lags. A removed member also keeps following the leader, but it stays up to date.
+    // A surplus server counts as foreign only if it lags. A removed member also keeps following the
+    // leader, but it stays up to date.
     let has_surplus = round
         .rule
         .as_ref()

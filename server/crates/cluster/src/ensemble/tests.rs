@@ -165,7 +165,8 @@ fn lost_server_is_reported_in_the_second_round() {
 
 #[test]
 fn each_fault_is_reported_and_cleared_in_ten_seconds() {
-    // A fault may begin just after the start of a round, and the last round needs time for its queries.
+    // A fault may begin just after the start of a round, and the last round needs time for its
+    // queries.
     let rounds = 10_000 / INTERVAL.as_millis() - 1;
     let leader = "Mode: leader\nZxid: 0x100000006";
     let follower = "Mode: follower\nZxid: 0x100000006";
@@ -479,7 +480,8 @@ fn partition_and_read_only_member_are_no_slow_writes() {
         (0..rounds).any(|_| codes(&servers.answer(answers)).contains(&FindingCode::SlowWrites))
     };
 
-    // A leader without followers steps down within ten seconds, but a leader whose disk hangs does not.
+    // A leader without followers steps down within ten seconds, but a leader whose disk hangs does
+    // not.
     let stalled = format!("{LEADER}\nOutstanding: 2");
     assert!(!is_reported(6, [&stalled, FOLLOWER, FOLLOWER]));
     assert!(is_reported(12, [&stalled, FOLLOWER, FOLLOWER]));
@@ -576,7 +578,8 @@ fn pause_metrics(samples: &mut [Sample]) {
     samples[0].answer.as_mut().unwrap().is_paused = true;
 }
 
-/// In this test, `mntr` is answered only once a minute. Each case provides the lines that a faulty and a healthy server would return in each minute.
+/// In this test, `mntr` is answered only once a minute. Each case provides the lines that a faulty
+/// and a healthy server would return in each minute.
 #[test]
 fn pause_neither_hides_nor_ends_a_finding() {
     type Lines = fn(u32, bool) -> String;

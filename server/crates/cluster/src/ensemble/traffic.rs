@@ -7,7 +7,8 @@ use zooscope_protocol::cluster::ensemble::ConsoleTraffic;
 
 use crate::zookeeper::TrafficCounter;
 
-/// The period over which rates are averaged. Reads come in bursts, so the rate of a single round says little.
+/// The period over which rates are averaged. Reads come in bursts, so the rate of a single round
+/// says little.
 const WINDOW: Duration = Duration::from_secs(60);
 const MIN_PERIOD: Duration = Duration::from_secs(1);
 

@@ -1,4 +1,5 @@
-//! Finds ephemeral znodes that their directory does not list. The suspects come from `dump`, and the mirror's session confirms them.
+//! Finds ephemeral znodes that their directory does not list. The suspects come from `dump`, and
+//! the mirror's session confirms them.
 
 use std::sync::Arc;
 
@@ -18,9 +19,11 @@ const MAX_CONFIRMED: usize = 100;
 #[derive(Debug)]
 pub(super) struct UnlistedZnodes {
     report: Arc<SessionReport>,
-    /// The znodes that may be unlisted. They are checked from the end of the list, which has the znodes that appeared in two consecutive reports, because most others are just short-lived.
+    /// The znodes that may be unlisted. They are checked from the end of the list, which has the
+    /// znodes that appeared in two consecutive reports, because most others are just short-lived.
     suspects: Vec<(ZnodePath, SessionId)>,
-    /// The znodes that are confirmed as unlisted. They are checked again in rotation, starting with the first.
+    /// The znodes that are confirmed as unlisted. They are checked again in rotation, starting with
+    /// the first.
     confirmed: Vec<UnlistedZnode>,
     gap: Option<CheckGap>,
 }
@@ -42,7 +45,8 @@ impl UnlistedZnodes {
         }
     }
 
-    /// Marks the check as pending again after a reconnect, because the new session may be on a server that has restarted.
+    /// Marks the check as pending again after a reconnect, because the new session may be on a
+    /// server that has restarted.
     pub(super) fn interrupt(&mut self) {
         self.gap = Some(CheckGap::Pending);
     }
@@ -69,7 +73,8 @@ impl UnlistedZnodes {
         session: &SessionHandle,
         revision: &Revision,
     ) -> Result<(), Error> {
-        // The fault belongs to one server. If the console moves to another server that lists the znode, the finding stays.
+        // The fault belongs to one server. If the console moves to another server that lists the
+        // znode, the finding stays.
         let server = session
             .server()
             .map(|server| server.to_string())
@@ -129,7 +134,8 @@ impl UnlistedZnodes {
             Some(_) => None,
         };
 
-        // Znodes that were also in the previous report are checked first. Short-lived znodes appear in only one report, and must not crowd them out.
+        // Znodes that were also in the previous report are checked first. Short-lived znodes appear
+        // in only one report, and must not crowd them out.
         let earlier = self.report.unmirrored.as_ref();
         self.suspects = report.unmirrored.clone().into_iter().flatten().collect();
         self.suspects
@@ -138,7 +144,8 @@ impl UnlistedZnodes {
     }
 }
 
-/// Returns whether a znode is missing from the children of its directory, although the same znode exists both before and after they are listed.
+/// Returns whether a znode is missing from the children of its directory, although the same znode
+/// exists both before and after they are listed.
 async fn is_unlisted(session: &SessionHandle, path: &ZnodePath) -> Result<bool, Error> {
     let directory = path.parent().ok_or(Error::NoNode)?;
     let before = incarnation(session, path, &directory).await?;
@@ -151,7 +158,8 @@ async fn is_unlisted(session: &SessionHandle, path: &ZnodePath) -> Result<bool, 
     Ok(!is_listed && incarnation(session, path, &directory).await? == before)
 }
 
-/// Returns a zxid that changes when the znode is deleted and created again. If the console may not read the znode's stat, the `pzxid` of its directory is used instead.
+/// Returns a zxid that changes when the znode is deleted and created again. If the console may not
+/// read the znode's stat, the `pzxid` of its directory is used instead.
 async fn incarnation(
     session: &SessionHandle,
     path: &ZnodePath,

@@ -1,5 +1,5 @@
-//! Counts the watches of all servers on request. A server is busy while it lists them, so the servers are asked one after another,
-//! and all callers share one count.
+//! Counts the watches of all servers on request. A server is busy while it lists them, so the
+//! servers are asked one after another, and all callers share one count.
 
 mod ranking;
 
@@ -51,7 +51,8 @@ impl WatchCounter {
     /// Starts a count unless one is running or recent, and waits up to six seconds for its end.
     pub(super) async fn request(&self, limit: WatchLimit) {
         self.0.send_modify(|state| {
-            // If the operator confirms the warning and forces a count, it starts without the usual pause.
+            // If the operator confirms the warning and forces a count, it starts without the usual
+            // pause.
             let is_confirmation =
                 |last: &Ranking| limit == WatchLimit::Forced && last.count.can_be_forced();
             if state.younger_than(MIN_PAUSE).is_none_or(is_confirmation) {

@@ -1,4 +1,5 @@
-//! Detects that the counter in the leader's zxid is about to overflow. At `0xffffffff`, the leader resigns (`Leader.propose`).
+//! Detects that the counter in the leader's zxid is about to overflow. At `0xffffffff`, the leader
+//! resigns (`Leader.propose`).
 
 use std::time::{Duration, Instant};
 
@@ -11,9 +12,11 @@ use super::lag::epoch;
 use super::round::Round;
 
 const LAST: i64 = 0xffff_ffff;
-/// The minimum time over which the write rate is measured. A shorter burst of writes says little about the next day.
+/// The minimum time over which the write rate is measured. A shorter burst of writes says little
+/// about the next day.
 const MIN_MEASUREMENT: Duration = Duration::from_secs(60);
-/// The counter is considered to be at its end within this many transactions of the maximum. A very busy ensemble writes that many in about two rounds.
+/// The counter is considered to be at its end within this many transactions of the maximum. A very
+/// busy ensemble writes that many in about two rounds.
 const END_MARGIN: i64 = 100_000;
 
 #[derive(Debug, Default)]
@@ -26,14 +29,16 @@ struct LastTenth {
     first: (Zxid, Instant),
     left: i64,
     ends_in: Option<Period>,
-    /// Whether the finding is reported. Once set, this stays set, so that the finding does not come and go with the load.
+    /// Whether the finding is reported. Once set, this stays set, so that the finding does not come
+    /// and go with the load.
     is_reported: bool,
 }
 
 impl ZxidCounter {
     pub(super) fn observe(&mut self, round: &Round) {
         let Some((name, leader)) = round.leader() else {
-            // The console may be unable to reach the new leader, so a newer epoch on any server ends the finding.
+            // The console may be unable to reach the new leader, so a newer epoch on any server
+            // ends the finding.
             let newest = round
                 .statistics()
                 .filter_map(|(_, found)| found.zxid.map(epoch))

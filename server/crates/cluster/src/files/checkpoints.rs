@@ -1,4 +1,5 @@
-//! Keeps checkpoints of the first replay, so that any moment can be replayed from a nearby state. Both the number of checkpoints and the memory of their trees are limited.
+//! Keeps checkpoints of the first replay, so that any moment can be replayed from a nearby state.
+//! Both the number of checkpoints and the memory of their trees are limited.
 
 use std::sync::Arc;
 
@@ -9,10 +10,12 @@ use zooscope_replay::Position;
 use super::replay::ReplayState;
 use super::timeline::{Files, Timeline};
 
-/// The maximum number of checkpoints. With 100 busy locks and 100 busy queues, each takes about 1 MiB. With fewer checkpoints, showing a moment takes longer.
+/// The maximum number of checkpoints. With 100 busy locks and 100 busy queues, each takes about 1
+/// MiB. With fewer checkpoints, showing a moment takes longer.
 const MAX_CHECKPOINTS: usize = if cfg!(test) { 8 } else { 128 };
 const MAX_TREE_BYTES: usize = if cfg!(test) { 10_000 } else { 96 * 1024 * 1024 };
-/// The estimated memory of a changed znode without its data, including its share of the parent's copied map of children.
+/// The estimated memory of a changed znode without its data, including its share of the parent's
+/// copied map of children.
 const ZNODE_BYTES: usize = 400;
 
 #[derive(Debug)]
@@ -31,9 +34,11 @@ pub(super) struct Checkpoints {
 struct Checkpoint {
     /// The state of the replay, with an empty tree in place of the real one.
     state: ReplayState,
-    /// The tree, or `None` if it was dropped to save memory. The oldest checkpoints lose their trees first.
+    /// The tree, or `None` if it was dropped to save memory. The oldest checkpoints lose their
+    /// trees first.
     tree: Option<Tree>,
-    /// The memory of the znodes that this tree does not share with the next checkpoint's tree. It is `None` until measured.
+    /// The memory of the znodes that this tree does not share with the next checkpoint's tree. It
+    /// is `None` until measured.
     own_bytes: Option<usize>,
 }
 
@@ -74,7 +79,8 @@ impl Checkpoints {
         self.drop_old_trees();
     }
 
-    /// Returns the state of the last checkpoint at or before a position. If there is none, it returns a new state that starts a little before the position.
+    /// Returns the state of the last checkpoint at or before a position. If there is none, it
+    /// returns a new state that starts a little before the position.
     pub(super) fn before(&self, timeline: &Timeline, position: Position) -> ReplayState {
         let count = self
             .all
@@ -114,7 +120,8 @@ impl Checkpoints {
         }
     }
 
-    /// Rebuilds the tree at a position from the nearest available tree. Only one tree is rebuilt at a time, so the other requests of a page can reuse it and memory stays limited.
+    /// Rebuilds the tree at a position from the nearest available tree. Only one tree is rebuilt at
+    /// a time, so the other requests of a page can reuse it and memory stays limited.
     fn rebuild_tree(&self, timeline: &Timeline, position: Position) -> Tree {
         let mut rebuilt = self.rebuilt.lock();
         let kept = self

@@ -1,6 +1,8 @@
-//! Turns transactions into revisions. Each transaction that touches a lock or an ephemeral znode gets its own revision. Other changes are deferred until the next periodic tick.
+//! Turns transactions into revisions. Each transaction that touches a lock or an ephemeral znode
+//! gets its own revision. Other changes are deferred until the next periodic tick.
 //!
-//! The result depends only on the files, so a replay from a checkpoint gives the same revisions as the first replay.
+//! The result depends only on the files, so a replay from a checkpoint gives the same revisions as
+//! the first replay.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -20,16 +22,20 @@ use zooscope_replay::{
 
 use super::timeline::{Timeline, is_gap, time_of, to_record};
 
-/// While there are no transactions, the pause until the next tick is the idle time so far divided by this number. So an idle month needs only about 115 ticks.
+/// While there are no transactions, the pause until the next tick is the idle time so far divided
+/// by this number. So an idle month needs only about 115 ticks.
 const IDLE_TICK_DIVISOR: u64 = 8;
-/// After this many revisions since the last tick, a transaction on a known lock publishes only its own changes. Changes elsewhere in the tree then wait for the next tick.
+/// After this many revisions since the last tick, a transaction on a known lock publishes only its
+/// own changes. Changes elsewhere in the tree then wait for the next tick.
 const WHOLE_REVISIONS_PER_TICK: u32 = if cfg!(test) { 5 } else { 100 };
 const MAX_DEFERRED: usize = 5_000;
 
-/// The cost of making a revision, and (`ZNODE_WORK`) of applying one znode. The unit is the cost of reading one transaction.
+/// The cost of making a revision, and (`ZNODE_WORK`) of applying one znode. The unit is the cost of
+/// reading one transaction.
 const REVISION_WORK: u64 = 20;
 const ZNODE_WORK: u64 = 5;
-/// The work between two checkpoints, which takes about a tenth of a second. Tests use a lower value, so that their small files have checkpoints too.
+/// The work between two checkpoints, which takes about a tenth of a second. Tests use a lower
+/// value, so that their small files have checkpoints too.
 const WORK_PER_CHECKPOINT: u64 = if cfg!(test) { 600 } else { 100_000 };
 
 /// The cause of each deletion, by the path of the deleted znode.
@@ -38,9 +44,11 @@ pub(crate) type Ends = HashMap<ZnodePath, ContenderEnd>;
 /// What a replay passes on to the recorder.
 #[derive(Debug)]
 pub(crate) enum ReplayEvent {
-    /// A change of a znode, sent before the revision that includes it. Only the changes near the end of the files are sent.
+    /// A change of a znode, sent before the revision that includes it. Only the changes near the
+    /// end of the files are sent.
     Change(Box<Change>, Timestamp),
-    /// The next revision, with the causes of its deletions. Revisions are sent in the order of their ids.
+    /// The next revision, with the causes of its deletions. Revisions are sent in the order of
+    /// their ids.
     Revision(Arc<Revision>, Ends),
     /// A tick has passed, and its revision has just been sent.
     Tick,
@@ -65,14 +73,16 @@ pub(super) struct Replay<'a> {
     state: ReplayState,
     /// The working tree, which may have changes that are not published as a revision yet.
     tree: Tree,
-    /// The newest version of each changed znode that has not been applied to `tree` yet. `None` stands for a deletion.
+    /// The newest version of each changed znode that has not been applied to `tree` yet. `None`
+    /// stands for a deletion.
     deferred: HashMap<ZnodePath, Option<Version>, RandomState>,
     /// The estimated work done since the last checkpoint.
     work: u64,
     observer: &'a mut dyn FnMut(ReplayEvent),
 }
 
-/// How soon a transaction must appear in a revision. The variants are ordered from least to most urgent.
+/// How soon a transaction must appear in a revision. The variants are ordered from least to most
+/// urgent.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Urgency {
     NextTick,
@@ -82,7 +92,8 @@ enum Urgency {
 }
 
 impl ReplayState {
-    /// Creates the state from which a replay starts. `empty` provides the cluster's settings, and `tree` is the tree at `position`.
+    /// Creates the state from which a replay starts. `empty` provides the cluster's settings, and
+    /// `tree` is the tree at `position`.
     pub(super) fn first(
         timeline: &Timeline,
         empty: &Revision,
@@ -131,7 +142,8 @@ impl<'a> Replay<'a> {
         }
     }
 
-    /// Returns the next state from which a replay can resume, or `None` when it has reached `until`.
+    /// Returns the next state from which a replay can resume, or `None` when it has reached
+    /// `until`.
     pub(super) fn run_to_checkpoint(&mut self, until: Position) -> Option<&ReplayState> {
         while self.state.position < until {
             self.step();
@@ -203,7 +215,8 @@ impl<'a> Replay<'a> {
         }
     }
 
-    /// Marks the revision as lying in a gap of the recording. The requested time can be in a gap even if the state after the previous transaction is exact.
+    /// Marks the revision as lying in a gap of the recording. The requested time can be in a gap
+    /// even if the state after the previous transaction is exact.
     pub(super) fn mark_gap(&mut self, gap: RecordingGap) {
         let was_live = self.is_live();
         let info = &mut self.state.info;
@@ -223,7 +236,8 @@ impl<'a> Replay<'a> {
         }
     }
 
-    /// Returns the final revision after [`Self::stop_at`], with the session timeouts added. The files have no other details about sessions.
+    /// Returns the final revision after [`Self::stop_at`], with the session timeouts added. The
+    /// files have no other details about sessions.
     pub(super) fn into_revision(self) -> Revision {
         let client = |(session, timeout_ms): (SessionId, i32)| {
             let client = ClientInfo {
@@ -256,7 +270,8 @@ impl<'a> Replay<'a> {
         self.state.info.status == ClusterStatus::Live
     }
 
-    /// Begins a gap one millisecond after the last transaction, but no later than `next_at`, the time of the next transaction.
+    /// Begins a gap one millisecond after the last transaction, but no later than `next_at`, the
+    /// time of the next transaction.
     fn begin_gap(&mut self, next_at: Timestamp) {
         self.publish_all(self.state.changed_at);
 
@@ -271,7 +286,8 @@ impl<'a> Replay<'a> {
         let mut ends = Ends::new();
 
         while let Some(change) = self.playback.next_change() {
-            // A znode with a deferred change cannot be part of a lock: it was in none when it was deferred, and recognising a new lock would have applied the change.
+            // A znode with a deferred change cannot be part of a lock: it was in none when it was
+            // deferred, and recognising a new lock would have applied the change.
             let is_in_lock = !self.deferred.contains_key(&change.path)
                 && self.state.revision.is_part_of_lock(&change.path);
             if is_in_lock && is_busy {
@@ -293,7 +309,9 @@ impl<'a> Replay<'a> {
         (urgency, ends)
     }
 
-    /// Remembers where an application keeps secrets, before a deletion that may remove the application. Checking only the revisions is not enough, because an application can come and go between two of them.
+    /// Remembers where an application keeps secrets, before a deletion that may remove the
+    /// application. Checking only the revisions is not enough, because an application can come and
+    /// go between two of them.
     fn remember_secrets(&mut self, deleted: &ZnodePath) {
         if may_mark_secrets(deleted) {
             self.apply_deferred();
@@ -302,9 +320,11 @@ impl<'a> Replay<'a> {
         }
     }
 
-    /// Applies or defers the new znode versions of the current transaction. Returns the transaction's urgency, which may be higher than the one passed in.
+    /// Applies or defers the new znode versions of the current transaction. Returns the
+    /// transaction's urgency, which may be higher than the one passed in.
     fn read_versions(&mut self, mut urgency: Urgency) -> Urgency {
-        // The version of a new znode comes right after that of its parent, so `was_empty` tells whether it is the parent's only child.
+        // The version of a new znode comes right after that of its parent, so `was_empty` tells
+        // whether it is the parent's only child.
         let mut was_empty = false;
 
         while let Some((path, version)) = self.playback.next_version() {
@@ -312,7 +332,8 @@ impl<'a> Replay<'a> {
             let is_first_child = was_empty && stat.is_some_and(|stat| stat.version == 0);
             was_empty = stat.is_some_and(|stat| stat.num_children == 1);
 
-            // Publish the first item of an unknown queue at once. A queue that is nearly always empty would not be recognised from the ticks alone.
+            // Publish the first item of an unknown queue at once. A queue that is nearly always
+            // empty would not be recognised from the ticks alone.
             if urgency == Urgency::NextTick
                 && is_first_child
                 && is_sequential(&path)
@@ -379,7 +400,8 @@ impl<'a> Replay<'a> {
         self.state.ticked_at = at;
         self.state.revisions_since_tick = 0;
 
-        // Compute the deadlocks now, instead of leaving that to the monitor's thread. The next revision inherits them only if they have been computed by then.
+        // Compute the deadlocks now, instead of leaving that to the monitor's thread. The next
+        // revision inherits them only if they have been computed by then.
         views::deadlocks(&self.state.revision);
         (self.observer)(ReplayEvent::Tick);
     }
@@ -423,7 +445,8 @@ fn is_sequential(path: &ZnodePath) -> bool {
     digits.is_some_and(|digits| digits.iter().all(u8::is_ascii_digit))
 }
 
-/// Returns how a contender ended, given the cause of its deletion. Returns `None` for a persistent znode, because it has no owner to compare the deleting session with.
+/// Returns how a contender ended, given the cause of its deletion. Returns `None` for a persistent
+/// znode, because it has no owner to compare the deleting session with.
 fn contender_end(cause: DeleteCause, session: SessionId) -> Option<ContenderEnd> {
     match cause {
         DeleteCause::Owner => Some(ContenderEnd::Released),

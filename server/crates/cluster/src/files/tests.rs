@@ -1,4 +1,5 @@
-//! Opens the recorded data directories of `zooscope-replay`, and compares them with the logs of their clients.
+//! Opens the recorded data directories of `zooscope-replay`, and compares them with the logs of
+//! their clients.
 
 use std::path::Path;
 use std::process::Command;
@@ -55,7 +56,8 @@ fn open(name: &str, server: &str) -> Fixture {
         ..Options::for_tests()
     };
 
-    // As in `zooscope open`, the final state is opened first, and the full replay then shares znodes with its tree.
+    // As in `zooscope open`, the final state is opened first, and the full replay then shares
+    // znodes with its tree.
     let end = Files {
         from: files.until,
         ..files.clone()

@@ -1,4 +1,5 @@
-//! Describes the range of a data directory that a cluster shows, and builds the tree at any position in it.
+//! Describes the range of a data directory that a cluster shows, and builds the tree at any
+//! position in it.
 
 use std::ops::Deref;
 use std::sync::Arc;
@@ -10,11 +11,14 @@ use zooscope_protocol::cluster::startup::StartCheck;
 use zooscope_protocol::{PathPattern, Timestamp};
 use zooscope_replay::{DataDirectory, DataReader, Position, Step, Version, pipe};
 
-/// The approximate maximum number of ticks in a replay. Ticks are a second apart, or further if there would otherwise be more than this.
+/// The approximate maximum number of ticks in a replay. Ticks are a second apart, or further if
+/// there would otherwise be more than this.
 const MAX_TICKS: u64 = 50_000;
-/// Only this many of the last transactions are added to the journal, which would drop the events of earlier ones anyway.
+/// Only this many of the last transactions are added to the journal, which would drop the events of
+/// earlier ones anyway.
 const JOURNAL_TRANSACTIONS: usize = 50_000;
-/// The maximum number of remembered paths with secrets. Each becomes a mask, and more masks would slow down every request.
+/// The maximum number of remembered paths with secrets. Each becomes a mask, and more masks would
+/// slow down every request.
 const MAX_PAST_SECRETS: usize = 200;
 
 /// The part of a data directory that a cluster shows.
@@ -25,9 +29,11 @@ pub struct Files {
     pub from: Position,
     /// The last position that the cluster shows, which counts as its present.
     pub until: Position,
-    /// The time that counts as the present, from which ages are measured. It is clamped to lie between `until` and the next transaction.
+    /// The time that counts as the present, from which ages are measured. It is clamped to lie
+    /// between `until` and the next transaction.
     pub now: Option<Timestamp>,
-    /// Whether to compute the contention map. Its cost grows with the time that clients spend waiting, even if there are no transactions.
+    /// Whether to compute the contention map. Its cost grows with the time that clients spend
+    /// waiting, even if there are no transactions.
     pub has_contention_map: bool,
     pub start_checks: Arc<[StartCheck]>,
     /// The next stage of opening the directory, if a more complete cluster will replace this one.
@@ -41,7 +47,8 @@ pub(super) struct Timeline {
     files: Files,
     /// The first moment that can be shown.
     pub(super) first: Position,
-    /// The time of the position `first`. `computed_from` and `end` are the times of `from` and `until`.
+    /// The time of the position `first`. `computed_from` and `end` are the times of `from` and
+    /// `until`.
     pub(super) start: Timestamp,
     pub(super) computed_from: Timestamp,
     pub(super) end: Timestamp,
@@ -52,7 +59,8 @@ pub(super) struct Timeline {
 }
 
 impl Files {
-    /// A number of transactions that is enough to show lock hand-overs and rates, and can be replayed in less than a second.
+    /// A number of transactions that is enough to show lock hand-overs and rates, and can be
+    /// replayed in less than a second.
     pub const RECENT_TRANSACTIONS: u32 = 20_000;
 
     /// Selects the whole history of a directory, up to its last good position.
@@ -97,7 +105,8 @@ impl Timeline {
     }
 
     pub(super) fn new(files: Files) -> Self {
-        /// The most that one pause between transactions adds to the busy time. Ticks become rarer during a pause, so a longer one needs only about 60 ticks too.
+        /// The most that one pause between transactions adds to the busy time. Ticks become rarer
+        /// during a pause, so a longer one needs only about 60 ticks too.
         const MAX_PAUSE_MS: u64 = 60_000;
 
         let directory = &files.directory;
@@ -149,9 +158,11 @@ impl Timeline {
         position.0 + JOURNAL_TRANSACTIONS > self.until.0
     }
 
-    /// Builds the whole tree at a position, sharing equal znodes with `similar`. This takes about a second for a million znodes.
+    /// Builds the whole tree at a position, sharing equal znodes with `similar`. This takes about a
+    /// second for a million znodes.
     pub(super) fn whole_tree(&self, position: Position, similar: &Tree) -> Tree {
-        // If the given tree is still much smaller than the timeline's own, it would share little, so use the timeline's.
+        // If the given tree is still much smaller than the timeline's own, it would share little,
+        // so use the timeline's.
         let similar = if similar.len() > self.similar.len() / 2 {
             similar
         } else {
@@ -169,7 +180,8 @@ impl Timeline {
         tree
     }
 
-    /// Turns the tree at position `from` into the tree at position `to`. The closer the positions are, the faster this is.
+    /// Turns the tree at position `from` into the tree at position `to`. The closer the positions
+    /// are, the faster this is.
     pub(super) fn move_tree(&self, mut tree: Tree, from: Position, to: Position) -> Tree {
         const MAX_VERSIONS: usize = if cfg!(test) { 100 } else { 150_000 };
 
@@ -189,12 +201,14 @@ impl Timeline {
     }
 }
 
-/// Returns whether the tree after this step may be one that never existed on the server. A wrong digest does not count, because the server's character set alone can cause one.
+/// Returns whether the tree after this step may be one that never existed on the server. A wrong
+/// digest does not count, because the server's character set alone can cause one.
 pub(super) fn is_gap(step: &Step) -> bool {
     matches!(step.certainty, Certainty::Gap | Certainty::Fuzzy)
 }
 
-/// Returns the time of a step, clamped so that sums of times cannot overflow. A damaged log can contain any time.
+/// Returns the time of a step, clamped so that sums of times cannot overflow. A damaged log can
+/// contain any time.
 pub(super) fn time_of(step: &Step) -> Timestamp {
     /// This timestamp is in the year 4199.
     const MAX_MS: i64 = 1 << 46;

@@ -9,7 +9,8 @@ use crate::zookeeper::{Read, ReadResult};
 
 /// The maximum number of reads in one batch.
 const MAX_READS: usize = 1_000;
-/// The maximum number of bytes of paths in one batch. ZooKeeper closes the connection if a request is larger than 1 MiB.
+/// The maximum number of bytes of paths in one batch. ZooKeeper closes the connection if a request
+/// is larger than 1 MiB.
 const MAX_REQUEST_BYTES: usize = 256 * 1024;
 /// The expected length of a child's name: a sequential name with a GUID.
 pub(super) const NAME_BYTES: usize = 56;

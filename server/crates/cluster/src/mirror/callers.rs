@@ -23,12 +23,14 @@ impl Callers {
         (Self(sender), receiver)
     }
 
-    /// Asks the mirror to read these znodes again. If the queue is full, the request is dropped, and the background search finds the changes later.
+    /// Asks the mirror to read these znodes again. If the queue is full, the request is dropped,
+    /// and the background search finds the changes later.
     pub(super) fn suspect(&self, paths: Vec<ZnodePath>) {
         self.0.try_send(Call::Suspect(paths)).ok();
     }
 
-    /// Waits until the mirror has brought a part of the tree up to date. Fails if the mirror's session ends first.
+    /// Waits until the mirror has brought a part of the tree up to date. Fails if the mirror's
+    /// session ends first.
     pub(super) async fn refresh(&self, goal: Goal) -> Result<(), Error> {
         let (sender, reached) = oneshot::channel();
         self.0.send(Call::Refresh(goal, sender)).await.ok();

@@ -1,4 +1,5 @@
-//! Waits until the mirror shows the writes that ZooKeeper has confirmed to any client, so that a script can act on what it wrote.
+//! Waits until the mirror shows the writes that ZooKeeper has confirmed to any client, so that a
+//! script can act on what it wrote.
 
 use std::time::Duration;
 
@@ -9,16 +10,20 @@ use super::Mirror;
 use super::tracker::Goal;
 use crate::zookeeper::Error;
 
-/// How long [`Mirror::refresh`] waits for changes to be applied. A mirror that takes this long is no longer live anyway.
+/// How long [`Mirror::refresh`] waits for changes to be applied. A mirror that takes this long is
+/// no longer live anyway.
 const APPLY_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Selects the znodes that [`Mirror::refresh`] reads again. Waiting for events is not always enough, because no watch reports changes of ACLs or of private znodes, and servers before 3.6 have no recursive watch.
+/// Selects the znodes that [`Mirror::refresh`] reads again. Waiting for events is not always
+/// enough, because no watch reports changes of ACLs or of private znodes, and servers before 3.6
+/// have no recursive watch.
 #[derive(Debug, Clone, Copy)]
 pub enum Reread<'a> {
     Nothing,
     /// Rereads a znode and its parent, but only if the server has no recursive watch.
     Znode(&'a ZnodePath),
-    /// Rereads these subtrees. In a subtree with 10,000 znodes or more, the leaves are skipped and left to the recursive watch.
+    /// Rereads these subtrees. In a subtree with 10,000 znodes or more, the leaves are skipped and
+    /// left to the recursive watch.
     Subtrees(&'a [ZnodePath]),
     /// Rereads these subtrees including all their leaves, however large they are.
     WholeSubtrees(&'a [ZnodePath]),
@@ -31,9 +36,11 @@ impl<'a> Reread<'a> {
 }
 
 impl Mirror {
-    /// Brings the mirror up to date, and returns whether it now shows all writes that were confirmed before this call.
+    /// Brings the mirror up to date, and returns whether it now shows all writes that were
+    /// confirmed before this call.
     ///
-    /// If the mirror is briefly stale, this waits for it to recover. Reads stay within the rate limits, so a large subtree can take a while.
+    /// If the mirror is briefly stale, this waits for it to recover. Reads stay within the rate
+    /// limits, so a large subtree can take a while.
     pub async fn refresh(&self, reread: Reread<'_>) -> bool {
         if self.files().is_some() {
             return true;
@@ -58,10 +65,12 @@ impl Mirror {
         false
     }
 
-    /// Waits until the mirror has applied the events of all writes that were confirmed before this call, also while it is stale.
+    /// Waits until the mirror has applied the events of all writes that were confirmed before this
+    /// call, also while it is stale.
     ///
     /// # Errors
-    /// [`Error::NoAnswer`] after `limit`, and [`Error::ConnectionLost`] if the mirror's session ends.
+    /// [`Error::NoAnswer`] after `limit`, and [`Error::ConnectionLost`] if the mirror's session
+    /// ends.
     pub async fn catch_up(&self, limit: Duration) -> Result<(), Error> {
         let reader = self.reader()?;
         let waiting = reader.callers.refresh(Goal::Events);

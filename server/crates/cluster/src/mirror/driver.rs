@@ -1,6 +1,9 @@
-//! Runs the event loop of one session. The driver passes events, replies, timers and calls to the [`Tracker`], and carries out the tracker's outputs.
+//! Runs the event loop of one session. The driver passes events, replies, timers and calls to the
+//! [`Tracker`], and carries out the tracker's outputs.
 //!
-//! The client library delivers events and replies on separate channels, which loses their order. The driver restores the order with one rule: before it passes a reply on, it passes on all events that arrived before that reply. The relay counts the events for this purpose.
+//! The client library delivers events and replies on separate channels, which loses their order.
+//! The driver restores the order with one rule: before it passes a reply on, it passes on all
+//! events that arrived before that reply. The relay counts the events for this purpose.
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::pin::pin;
@@ -31,7 +34,8 @@ use super::tree_memory::{LiveMemory, NoRoom};
 use crate::zookeeper::{ConnectionState, Error, WatchEvent, ZnodeEvent};
 
 const MAX_EVENTS_AT_ONCE: usize = 256;
-/// How often the server's znodes are counted before giving up. A count is unusable if a transaction happens between `srvr` and the next reply.
+/// How often the server's znodes are counted before giving up. A count is unusable if a transaction
+/// happens between `srvr` and the next reply.
 const COUNT_ATTEMPTS: usize = 3;
 
 type NewWatches = Vec<(ZnodePath, ChildWatch)>;
@@ -43,7 +47,8 @@ pub(super) struct Driver {
 
     disconnected: BoxFuture<'static, Error>,
     health: watch::Receiver<Health>,
-    /// The health probe runs in its own task, so that a long computation in the driver is not mistaken for a silent server.
+    /// The health probe runs in its own task, so that a long computation in the driver is not
+    /// mistaken for a silent server.
     _probe: AbortOnDropHandle<()>,
 
     events: ReadyChunks<Events>,
@@ -52,7 +57,8 @@ pub(super) struct Driver {
     watch_handles: HashMap<ZnodePath, AbortHandle>,
 
     requests: FuturesUnordered<Answer<'static, (Lane, Reply, NewWatches)>>,
-    /// The next request of the update lane. It is held back while memory is short, because an update makes the tree grow.
+    /// The next request of the update lane. It is held back while memory is short, because an
+    /// update makes the tree grow.
     unsent_update: Option<Request>,
     held_replies: VecDeque<HeldReply>,
 
@@ -69,7 +75,9 @@ struct HeldReply {
 }
 
 impl Driver {
-    /// Creates the driver and starts the health probe. Call this before the scan, so that the tracker knows from which transaction on the scan may have missed changes. `events` is `None` if the server has no recursive watch.
+    /// Creates the driver and starts the health probe. Call this before the scan, so that the
+    /// tracker knows from which transaction on the scan may have missed changes. `events` is `None`
+    /// if the server has no recursive watch.
     pub(super) fn new(
         reader: Arc<Reader>,
         mirror: Mirror,
@@ -111,7 +119,8 @@ impl Driver {
         }
     }
 
-    /// Passes events to the tracker while the scan is running. Returns only with an error: the connection was lost, or too many znodes have changed.
+    /// Passes events to the tracker while the scan is running. Returns only with an error: the
+    /// connection was lost, or too many znodes have changed.
     pub(super) async fn collect_events(&mut self) -> Error {
         loop {
             tokio::task::coop::consume_budget().await;
@@ -127,9 +136,12 @@ impl Driver {
         }
     }
 
-    /// Follows the changes after the scanned tree has been published, until the session is interrupted.
+    /// Follows the changes after the scanned tree has been published, until the session is
+    /// interrupted.
     ///
-    /// Each turn of the loop gives the tracker one input, carries out all of its outputs, and then waits for the next input. The outputs must be carried out first, because the tracker's next step starts from the revision that they publish.
+    /// Each turn of the loop gives the tracker one input, carries out all of its outputs, and then
+    /// waits for the next input. The outputs must be carried out first, because the tracker's next
+    /// step starts from the revision that they publish.
     pub(super) async fn run(
         &mut self,
         gaps: ScanGaps,
@@ -151,7 +163,8 @@ impl Driver {
                 return Interruption::NoRoom(no_room);
             }
 
-            // Yield to the runtime now and then. Receiving from the client's channels never does so.
+            // Yield to the runtime now and then. Receiving from the client's channels never does
+            // so.
             tokio::task::coop::consume_budget().await;
             let next = self.next_input(&mut publisher).await;
             if matches!(next, Ok(Input::Health(..))) {
@@ -166,9 +179,11 @@ impl Driver {
         }
     }
 
-    /// Marks the mirror as stale if the console was paused since the last step, and returns the current time.
+    /// Marks the mirror as stale if the console was paused since the last step, and returns the
+    /// current time.
     ///
-    /// The session may have survived the pause, but its events arrive late. The check uses the wall clock, because the monotonic clock stands still while the machine is suspended.
+    /// The session may have survived the pause, but its events arrive late. The check uses the wall
+    /// clock, because the monotonic clock stands still while the machine is suspended.
     fn check_pause(&mut self, since: Timestamp, publisher: &mut Publisher<'_>) -> Timestamp {
         let now = self.mirror.clock().now();
         if since.millis_until(now) >= Mirror::MIN_PAUSE_MS {
@@ -195,7 +210,10 @@ impl Driver {
 
     /// Waits for the tracker's next input.
     ///
-    /// The sources are polled in a fixed order. A lost connection comes first, because nothing else can be trusted afterwards. A reply is not returned when it arrives, but held until all earlier events have been passed on. Events come late in the order, so that a flood of them cannot starve replies and calls.
+    /// The sources are polled in a fixed order. A lost connection comes first, because nothing else
+    /// can be trusted afterwards. A reply is not returned when it arrives, but held until all
+    /// earlier events have been passed on. Events come late in the order, so that a flood of them
+    /// cannot starve replies and calls.
     async fn next_input(&mut self, publisher: &mut Publisher<'_>) -> Result<Input, Error> {
         // Cancel the refresh of a caller that has stopped waiting.
         if let Some((id, _)) = self
@@ -226,7 +244,8 @@ impl Driver {
                     return Ok(reply.input);
                 }
                 probed = self.health.changed() => {
-                    // If the probe has crashed, its last result would stay in effect for ever. End the session, because the next one gets a new probe.
+                    // If the probe has crashed, its last result would stay in effect for ever. End
+                    // the session, because the next one gets a new probe.
                     probed.map_err(|_| Error::Client("the health probe has crashed".to_owned()))?;
                     if let Some(input) = self.receive_health() {
                         return Ok(input);
@@ -256,7 +275,9 @@ impl Driver {
         });
     }
 
-    /// Handles a new result of the health probe. A success is held back like any other reply. A failure is returned at once, because the events that it would wait for may be stuck in the same connection.
+    /// Handles a new result of the health probe. A success is held back like any other reply. A
+    /// failure is returned at once, because the events that it would wait for may be stuck in the
+    /// same connection.
     fn receive_health(&mut self) -> Option<Input> {
         let health = *self.health.borrow_and_update();
         let input = Input::Health(health, self.reader.session.progress());
@@ -272,7 +293,8 @@ impl Driver {
         Some(input)
     }
 
-    /// Returns the znode changes among these events, after counting them and adding them to the journal.
+    /// Returns the znode changes among these events, after counting them and adding them to the
+    /// journal.
     fn receive(&mut self, events: Vec<WatchEvent>) -> Vec<ZnodeEvent> {
         let mut changes = Vec::with_capacity(events.len());
         for event in events {
@@ -316,7 +338,9 @@ impl Driver {
         }
     }
 
-    /// Starts listening to new child watches. An earlier watch on the same directory is dropped only now that the new one exists, so that the client does not remove the watch from the server.
+    /// Starts listening to new child watches. An earlier watch on the same directory is dropped
+    /// only now that the new one exists, so that the client does not remove the watch from the
+    /// server.
     fn follow_watches(&mut self, watches: NewWatches) {
         for (directory, watch) in watches {
             let path = directory.clone();
@@ -349,7 +373,8 @@ impl Driver {
         }
     }
 
-    /// Sends the update request that is waiting, if there is enough memory for its reply. Fails if the tree no longer fits.
+    /// Sends the update request that is waiting, if there is enough memory for its reply. Fails if
+    /// the tree no longer fits.
     fn send_update(&mut self, memory: &mut LiveMemory<'_>, tree: &Tree) -> Result<(), NoRoom> {
         // A listing alone can be large, so announce its size to the memory budget first.
         if let Some(Request::List(directories)) = &self.unsent_update {
@@ -377,7 +402,8 @@ impl Driver {
     }
 }
 
-/// Sends one request of the tracker and returns its reply. New child watches are added to `watches`.
+/// Sends one request of the tracker and returns its reply. New child watches are added to
+/// `watches`.
 async fn execute(
     reader: &Reader,
     request: Request,
@@ -411,7 +437,8 @@ async fn execute(
     }
 }
 
-/// Returns the server's last transaction and its number of znodes at that point, or `None` if there is no reliable count.
+/// Returns the server's last transaction and its number of znodes at that point, or `None` if there
+/// is no reliable count.
 async fn count_znodes(reader: &Reader) -> Result<Option<(Zxid, i64)>, Error> {
     let session = &reader.session;
     for _ in 0..COUNT_ATTEMPTS {
@@ -419,7 +446,8 @@ async fn count_znodes(reader: &Reader) -> Result<Option<(Zxid, i64)>, Error> {
             break;
         };
 
-        // `srvr` takes no lock, so its count may include a part of the next transaction. In that case the reply to this ping has a newer zxid, and the count is discarded.
+        // `srvr` takes no lock, so its count may include a part of the next transaction. In that
+        // case the reply to this ping has a newer zxid, and the count is discarded.
         retry_throttled(|| session.ping()).await?;
         if session.last_zxid() == zxid {
             return Ok(Some((zxid, znodes)));

@@ -1,7 +1,9 @@
-//! Keeps the tree in sync with ZooKeeper: connects, scans, follows the changes, and starts again after an interruption.
+//! Keeps the tree in sync with ZooKeeper: connects, scans, follows the changes, and starts again
+//! after an interruption.
 //!
-//! Events that happen while the connection is lost are never delivered (ZOOKEEPER-4698). So each interruption ends in a new session,
-//! a new scan, and an entry in the journal that says that events are missing.
+//! Events that happen while the connection is lost are never delivered (ZOOKEEPER-4698). So each
+//! interruption ends in a new session, a new scan, and an entry in the journal that says that
+//! events are missing.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -41,9 +43,13 @@ use crate::options::Options;
 use crate::zookeeper::{ConnectionState, Error, Reaction, ServerKind};
 
 const RECONNECT_PAUSES: Range<Duration> = Duration::from_millis(250)..Duration::from_secs(2);
-/// The shortest and the longest pause after a refused login. The pauses are long because each refused login leaves a session behind that expires, and every console would report many of those as a mass expiry.
+/// The shortest and the longest pause after a refused login. The pauses are long because each
+/// refused login leaves a session behind that expires, and every console would report many of those
+/// as a mass expiry.
 const LOGIN_PAUSES: Range<Duration> = Duration::from_secs(5)..Duration::from_secs(24);
-/// The shortest and the longest pause between sessions that keep getting lost. Pauses are needed because each new session reads the whole tree. Even with jitter, a pause stays below the 30 seconds after which a missing session counts as an outage.
+/// The shortest and the longest pause between sessions that keep getting lost. Pauses are needed
+/// because each new session reads the whole tree. Even with jitter, a pause stays below the 30
+/// seconds after which a missing session counts as an outage.
 const RESCAN_PAUSES: Range<Duration> = Duration::from_secs(1)..Duration::from_secs(20);
 /// If a session has lasted this long before it is lost, the next session is opened without a pause.
 const STABLE_SESSION: Duration = Duration::from_secs(60);
@@ -55,11 +61,14 @@ const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Decides whether a scanned tree belongs to the same ensemble that the cluster has shown so far.
 pub(crate) trait TreeCheck: std::fmt::Debug + Send + Sync {
-    /// Returns whether the tree may be published. `lost_at` is the time at which the previous session ended, or `None` for the first tree.
+    /// Returns whether the tree may be published. `lost_at` is the time at which the previous
+    /// session ended, or `None` for the first tree.
     fn admits(&self, tree: &Tree, lost_at: Option<Timestamp>) -> bool;
 }
 
-/// Mirrors one cluster until `cancel` fires. While the mirror is connected, it also publishes the `session_reports`. If `check` refuses a tree, that tree is never published and the mirror stops updating.
+/// Mirrors one cluster until `cancel` fires. While the mirror is connected, it also publishes the
+/// `session_reports`. If `check` refuses a tree, that tree is never published and the mirror stops
+/// updating.
 pub(crate) async fn follow(
     options: Arc<Options>,
     writer: Writer,
@@ -94,11 +103,13 @@ pub(super) struct Follower {
     has_tree: bool,
     /// The number of failed scans since the last complete one.
     failed_scans: u32,
-    /// The time at which the previous session stopped following changes. Events since then may be missing.
+    /// The time at which the previous session stopped following changes. Events since then may be
+    /// missing.
     disconnected_since: Option<Instant>,
     /// The last transaction that the previous session saw.
     last_zxid: Zxid,
-    /// Whether the previous session ended because its server went back to an earlier state. This is remembered because new writes may hide the rollback from the next scan.
+    /// Whether the previous session ended because its server went back to an earlier state. This is
+    /// remembered because new writes may hide the rollback from the next scan.
     has_seen_rollback: bool,
     /// When a connection failure was last logged. A complete scan resets this.
     last_warning: Option<Instant>,
@@ -110,7 +121,8 @@ struct ActiveSession {
     fallback: Option<FallbackCause>,
     /// The ensemble's last transaction when the session began.
     first_zxid: Zxid,
-    /// The time of the session's first `sync`. The server has all transactions that were confirmed before it.
+    /// The time of the session's first `sync`. The server has all transactions that were confirmed
+    /// before it.
     synced_at: Instant,
 }
 
@@ -144,7 +156,8 @@ impl Follower {
 
     /// Runs one session after another, for ever.
     ///
-    /// The pause between two sessions grows in two cases: while attempts to connect keep failing (`attempt`), and while sessions keep getting lost soon after they were opened (`losses`).
+    /// The pause between two sessions grows in two cases: while attempts to connect keep failing
+    /// (`attempt`), and while sessions keep getting lost soon after they were opened (`losses`).
     pub(super) async fn run(&mut self) {
         let mut attempt = 0_u32;
         let mut losses = 0_u32;
@@ -179,14 +192,16 @@ impl Follower {
         }
     }
 
-    /// Estimates the size of the next scan, in znodes. If the tree has large values, each KiB counts as one znode.
+    /// Estimates the size of the next scan, in znodes. If the tree has large values, each KiB
+    /// counts as one znode.
     fn scan_size(&self) -> u64 {
         let info = &self.writer.info;
         let kib = Footprint::rough_bytes(&self.writer.tree) / 1_024;
         info.znodes.max(info.expected).max(kib)
     }
 
-    /// Opens a session and uses it until it ends. Returns an error only if the session could not be set up.
+    /// Opens a session and uses it until it ends. Returns an error only if the session could not be
+    /// set up.
     async fn run_session(&mut self) -> Result<(), Error> {
         let (callers, calls) = Callers::channel();
         let mut active = self.connect(callers).await?;
@@ -207,7 +222,8 @@ impl Follower {
         Ok(())
     }
 
-    /// Opens a session, waits until its server has caught up with the leader, and checks that the root is readable. The errors [`Error::NoNode`] and [`Error::NoAuth`] refer to the root.
+    /// Opens a session, waits until its server has caught up with the leader, and checks that the
+    /// root is readable. The errors [`Error::NoNode`] and [`Error::NoAuth`] refer to the root.
     async fn connect(&mut self, callers: Callers) -> Result<ActiveSession, Error> {
         self.writer.set_reader(None);
         let session = self.connector.open().await?;
@@ -236,7 +252,8 @@ impl Follower {
         })
     }
 
-    /// Sets the recursive watch if the server supports it, and makes the session available to the rest of the console.
+    /// Sets the recursive watch if the server supports it, and makes the session available to the
+    /// rest of the console.
     async fn activate(&mut self, active: &mut ActiveSession) -> Result<Option<Events>, Error> {
         let session = &*active.reader.session;
         let events = self.set_watch(session).await?;
@@ -251,7 +268,8 @@ impl Follower {
         Ok(events.ok())
     }
 
-    /// Sets the recursive watch and returns its events. The inner error says why the server does not support such a watch.
+    /// Sets the recursive watch and returns its events. The inner error says why the server does
+    /// not support such a watch.
     async fn set_watch(
         &self,
         session: &dyn Session,
@@ -259,7 +277,8 @@ impl Follower {
         let software = session.software();
         match software.kind {
             ServerKind::Keeper => Ok(Err(FallbackCause::Keeper)),
-            // A server that was ClickHouse Keeper before is still treated as Keeper if it has only failed to answer `srvr` this time.
+            // A server that was ClickHouse Keeper before is still treated as Keeper if it has only
+            // failed to answer `srvr` this time.
             _ if software.version.is_none() && self.writer.info.is_keeper() => {
                 Ok(Err(FallbackCause::Keeper))
             }
@@ -273,14 +292,18 @@ impl Follower {
         }
     }
 
-    /// Scans the tree, follows its changes until the session is interrupted, and then reports the interruption.
+    /// Scans the tree, follows its changes until the session is interrupted, and then reports the
+    /// interruption.
     ///
-    /// A session is never resumed. The client could resume it and set its watches again, but if the reply to that request is lost with the connection, no event ever arrives again (seen with zookeeper-client 0.11.2).
+    /// A session is never resumed. The client could resume it and set its watches again, but if the
+    /// reply to that request is lost with the connection, no event ever arrives again (seen with
+    /// zookeeper-client 0.11.2).
     async fn follow_session(&mut self, active: ActiveSession, mut driver: Driver) {
         let share = self.memory.clone();
         let mut memory = ScanMemory::new(&share, self.earlier_tree());
 
-        // Events are collected during the scan, because they report changes to znodes that the scan has already read.
+        // Events are collected during the scan, because they report changes to znodes that the scan
+        // has already read.
         let scanned = tokio::select! {
             biased;
             error = driver.collect_events() => Err(error.into()),
@@ -322,14 +345,16 @@ impl Follower {
             }
         }
 
-        // Clear the session details, because a session may have another client address by the time the connection is back.
+        // Clear the session details, because a session may have another client address by the time
+        // the connection is back.
         self.writer.publish_session_report(Arc::default());
 
         let connection = active.reader.session.connection_state();
         drop((active, driver));
 
         if connection != ConnectionState::Disconnected {
-            // The connection is still up, so the server has refused a request. Pause, because it may do so again.
+            // The connection is still up, so the server has refused a request. Pause, because it
+            // may do so again.
             tokio::time::sleep(RECONNECT_PAUSES.start).await;
         }
     }
@@ -342,7 +367,8 @@ impl Follower {
         })
     }
 
-    /// Handles a scan that ran out of memory. If an earlier tree is still in memory, only that tree is dropped, because the new one may fit without it. Otherwise the mirror stops.
+    /// Handles a scan that ran out of memory. If an earlier tree is still in memory, only that tree
+    /// is dropped, because the new one may fit without it. Otherwise the mirror stops.
     async fn stop_scan(&mut self, no_room: NoRoom) {
         if self.has_tree {
             info!(
@@ -386,7 +412,8 @@ impl Follower {
 
     /// Measures a tree that was too large, and waits until it may fit into memory.
     ///
-    /// This session sets no watch, and is not shared with the rest of the console: without a tree, the console cannot tell which znodes hold the secrets of applications.
+    /// This session sets no watch, and is not shared with the rest of the console: without a tree,
+    /// the console cannot tell which znodes hold the secrets of applications.
     async fn wait_for_room(&mut self, reader: &Reader) {
         let Some(stopped) = &mut self.stopped else {
             return;
@@ -417,7 +444,9 @@ impl Follower {
 
     /// Reads the whole tree and publishes it. Returns the places that the scan could not read.
     ///
-    /// The new tree is first passed to the [`TreeCheck`], so that the tree of another ensemble is never published. Then the gap since the previous session is recorded in the journal, and only then does the new tree replace the old one.
+    /// The new tree is first passed to the [`TreeCheck`], so that the tree of another ensemble is
+    /// never published. Then the gap since the previous session is recorded in the journal, and
+    /// only then does the new tree replace the old one.
     async fn scan(
         &mut self,
         active: &ActiveSession,
@@ -468,7 +497,8 @@ impl Follower {
             .as_ref()
             .is_some_and(|check| !check.admits(&tree, lost_at))
         {
-            // This is another ensemble's tree. Wait here until the cluster is restarted with another recording.
+            // This is another ensemble's tree. Wait here until the cluster is restarted with
+            // another recording.
             return std::future::pending().await;
         }
 
@@ -503,17 +533,21 @@ impl Follower {
         Ok(gaps)
     }
 
-    /// Records in the journal how long the interruption lasted, how many znodes changed during it, and whether the ensemble went back to an earlier state.
+    /// Records in the journal how long the interruption lasted, how many znodes changed during it,
+    /// and whether the ensemble went back to an earlier state.
     fn report_gap(&mut self, active: &ActiveSession, before: &Tree, after: &Tree, since: Instant) {
-        // Skip the comparison if the earlier tree was dropped. Every znode would differ, and the list of differences would be large.
+        // Skip the comparison if the earlier tree was dropped. Every znode would differ, and the
+        // list of differences would be large.
         let differences = self.has_tree.then(|| diff(before, after));
 
-        // An older state on a read-only server is not a rollback, because that server may just be behind the quorum.
+        // An older state on a read-only server is not a rollback, because that server may just be
+        // behind the quorum.
         let has_quorum = active.reader.session.connection_state() == ConnectionState::Connected;
         let from = self.last_zxid;
         let to = active.first_zxid;
 
-        // A zxid whose counter is 0 is not a transaction. After an election, only the leader reports such a zxid, so it cannot be compared with that of another server.
+        // A zxid whose counter is 0 is not a transaction. After an election, only the leader
+        // reports such a zxid, so it cannot be compared with that of another server.
         let is_transaction = from.0 as u32 != 0;
         let went_back = std::mem::take(&mut self.has_seen_rollback)
             || has_quorum
@@ -551,7 +585,8 @@ impl Follower {
         }
     }
 
-    /// Updates the session state and the cluster's status after an error. `started` is the time at which the failed attempt began, or at which the session was lost.
+    /// Updates the session state and the cluster's status after an error. `started` is the time at
+    /// which the failed attempt began, or at which the session was lost.
     fn report_error(&mut self, error: &Error, started: ClockReading) {
         let previous = self.writer.mirror.session_state();
         let since = match previous {
@@ -600,7 +635,9 @@ impl Follower {
     }
 }
 
-/// Returns the pause before the next scan after a lost session. `earlier_losses` is the number of sessions that were lost shortly before. The pause is at most about a millisecond for each znode, so a small tree is back at once.
+/// Returns the pause before the next scan after a lost session. `earlier_losses` is the number of
+/// sessions that were lost shortly before. The pause is at most about a millisecond for each znode,
+/// so a small tree is back at once.
 fn rescan_pause(earlier_losses: u32, znodes: u64, now: Timestamp) -> Duration {
     let longest = RESCAN_PAUSES.end.min(Duration::from_millis(znodes));
     match earlier_losses.checked_sub(1) {
@@ -609,7 +646,8 @@ fn rescan_pause(earlier_losses: u32, znodes: u64, now: Timestamp) -> Duration {
     }
 }
 
-/// Returns the pause before the next connection attempt, which doubles with each attempt. Jitter keeps several consoles from connecting at the same moment.
+/// Returns the pause before the next connection attempt, which doubles with each attempt. Jitter
+/// keeps several consoles from connecting at the same moment.
 fn reconnect_pause(pauses: &Range<Duration>, attempt: u32, now: Timestamp) -> Duration {
     let doubled = pauses.start.saturating_mul(2_u32.saturating_pow(attempt));
     let jitter = 0.75 + (now.0 & 0xff) as f64 / 512.0;

@@ -14,7 +14,9 @@ use crate::zookeeper::{ConnectionState, Error};
 
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);
 const PROBE_TIMEOUT: Duration = Duration::from_millis(1_500);
-/// After a silence longer than this, a single answer does not prove that the server is healthy. A leader that was paused and replaced keeps answering for up to half a tick before it notices that it has no followers (`Leader.lead`).
+/// After a silence longer than this, a single answer does not prove that the server is healthy. A
+/// leader that was paused and replaced keeps answering for up to half a tick before it notices that
+/// it has no followers (`Leader.lead`).
 const LONG_SILENCE: Duration = Duration::from_secs(4);
 
 /// Probes the server's health and sends each result, until this future is dropped.
@@ -51,7 +53,8 @@ pub(super) async fn probe_health(session: Arc<dyn Session>, results: watch::Send
 
 /// Waits until the server has all transactions that its leader has.
 ///
-/// This needs `sync`, because a follower answers ordinary reads by itself, even for `syncLimit` ticks after it has lost its leader. A read-only server has no leader, and refuses `sync`.
+/// This needs `sync`, because a follower answers ordinary reads by itself, even for `syncLimit`
+/// ticks after it has lost its leader. A read-only server has no leader, and refuses `sync`.
 pub(super) async fn sync_server(session: &dyn Session) -> Result<(), Error> {
     match session.connection_state() {
         ConnectionState::ReadOnly => session.ping().await,

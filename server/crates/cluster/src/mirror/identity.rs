@@ -1,4 +1,5 @@
-//! Tells ensembles apart without writing to them. ZooKeeper has no identifier for an ensemble, and a cluster's name proves nothing.
+//! Tells ensembles apart without writing to them. ZooKeeper has no identifier for an ensemble, and
+//! a cluster's name proves nothing.
 
 use std::time::Duration;
 
@@ -15,14 +16,18 @@ use crate::zookeeper::{ConnectOptions, Error, SessionHandle};
 const MAX_OLD_LANDMARKS: usize = 4;
 const MAX_EARLIER_LANDMARKS: usize = 64;
 const MAX_CANDIDATES: usize = 1_000;
-/// How often the zxids of two sessions are compared. One attempt is not enough, because a leader can apply a transaction a moment later than its followers.
+/// How often the zxids of two sessions are compared. One attempt is not enough, because a leader
+/// can apply a transaction a moment later than its followers.
 const ZXID_ATTEMPTS: usize = 3;
-/// The number of probe sessions that must confirm an ensemble. An idle copy of the ensemble can have a matching zxid once, but each new session advances its zxid.
+/// The number of probe sessions that must confirm an ensemble. An idle copy of the ensemble can
+/// have a matching zxid once, but each new session advances its zxid.
 const PROBE_ROUNDS: usize = 2;
 /// The time limit for each step of a probe.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// A znode that is unlikely to be deleted, and so identifies its ensemble. Another ensemble has a znode with the same path, czxid and ctime only if it was started from a copy of this ensemble's files.
+/// A znode that is unlikely to be deleted, and so identifies its ensemble. Another ensemble has a
+/// znode with the same path, czxid and ctime only if it was started from a copy of this ensemble's
+/// files.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Landmark {
     /// The znode's path, relative to the chroot.
@@ -35,7 +40,8 @@ pub struct Landmark {
 pub(crate) struct TreeIdentity {
     root: Stat,
     landmarks: Vec<Landmark>,
-    /// The landmarks that have been deleted, the newest last. They are kept because a restored backup may still have them.
+    /// The landmarks that have been deleted, the newest last. They are kept because a restored
+    /// backup may still have them.
     earlier: Vec<Landmark>,
 }
 
@@ -56,7 +62,8 @@ impl TreeIdentity {
         }
     }
 
-    /// Updates the landmarks from a later state of the same tree. Returns whether they have changed.
+    /// Updates the landmarks from a later state of the same tree. Returns whether they have
+    /// changed.
     pub(crate) fn update(&mut self, tree: &Tree) -> bool {
         let mut new = Self::of(tree);
         let is_kept = |old: &Landmark| new.landmarks.iter().any(|kept| kept.is_same(old));
@@ -91,14 +98,17 @@ impl TreeIdentity {
         }
     }
 
-    /// Returns whether `tree` could be the same tree after all its landmarks were deleted. This happens, for example, when a container znode is deleted with its last lock.
+    /// Returns whether `tree` could be the same tree after all its landmarks were deleted. This
+    /// happens, for example, when a container znode is deleted with its last lock.
     fn may_have_become(&self, tree: &Tree) -> bool {
         let is_newer = |new: &Landmark| {
             let mut old = self.landmarks.iter();
             old.all(|old| new.stat.czxid > old.stat.czxid && new.stat.ctime >= old.stat.ctime)
         };
 
-        // Check that the root has counted enough deleted children. The counter has 31 bits, and starts at -1 for `/`. It proves nothing for a chroot, which gets a new counter if it is created again.
+        // Check that the root has counted enough deleted children. The counter has 31 bits, and
+        // starts at -1 for `/`. It proves nothing for a chroot, which gets a new counter if it is
+        // created again.
         let root = tree.root().stat();
         let deletions = (root
             .children_deleted()
@@ -111,7 +121,8 @@ impl TreeIdentity {
     }
 }
 
-/// Returns whether a tree has a landmark that was created before `time`. This is false if ZooKeeper has lost all its data since then.
+/// Returns whether a tree has a landmark that was created before `time`. This is false if ZooKeeper
+/// has lost all its data since then.
 pub(crate) fn existed_before(tree: &Tree, time: Timestamp) -> bool {
     landmarks(tree)
         .iter()
@@ -132,7 +143,8 @@ impl Landmark {
         (self.stat.czxid, self.stat.ctime) == (stat.czxid, stat.ctime)
     }
 
-    /// Returns whether `session` finds this landmark, or `None` if it may not read the znode. `chroot` is the chroot of the cluster that the landmark comes from.
+    /// Returns whether `session` finds this landmark, or `None` if it may not read the znode.
+    /// `chroot` is the chroot of the cluster that the landmark comes from.
     async fn is_seen_by(
         &self,
         session: &SessionHandle,
@@ -151,12 +163,14 @@ impl Landmark {
 }
 
 impl Mirror {
-    /// Returns the landmarks of the current tree: the chroot, its oldest children, and `/zooscope`. A new ensemble has none, because ZooKeeper's own znodes have no czxid.
+    /// Returns the landmarks of the current tree: the chroot, its oldest children, and `/zooscope`.
+    /// A new ensemble has none, because ZooKeeper's own znodes have no czxid.
     pub fn landmarks(&self) -> Vec<Landmark> {
         landmarks(&self.current().tree)
     }
 
-    /// Returns whether both mirrors may follow the same ensemble. The result is `false` only if there is evidence that they don't. This sends a few requests on each mirror's session.
+    /// Returns whether both mirrors may follow the same ensemble. The result is `false` only if
+    /// there is evidence that they don't. This sends a few requests on each mirror's session.
     pub async fn may_share_ensemble(&self, other: &Self) -> bool {
         let Some((own, others)) = self.session().zip(other.session()) else {
             return true;
@@ -172,7 +186,8 @@ impl Mirror {
         is_different.await != Ok(true)
     }
 
-    /// Returns whether the session `probe` belongs to this mirror's ensemble. `before` is this ensemble's zxid from before the probe was opened.
+    /// Returns whether the session `probe` belongs to this mirror's ensemble. `before` is this
+    /// ensemble's zxid from before the probe was opened.
     async fn has_new_session(&self, before: Zxid, probe: &SessionHandle) -> Result<bool, Error> {
         let own = self.session().ok_or(Error::NotConnected)?;
         if has_other_transactions(&own, probe).await? || self.has_own_landmark(&own, probe).await? {
@@ -194,7 +209,8 @@ impl Mirror {
         Some(session.last_zxid())
     }
 
-    /// Returns whether one of this mirror's landmarks still exists for the session `own`, but not for the session `others`.
+    /// Returns whether one of this mirror's landmarks still exists for the session `own`, but not
+    /// for the session `others`.
     async fn has_own_landmark(
         &self,
         own: &SessionHandle,
@@ -220,7 +236,9 @@ impl Mirror {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct NoAnswer;
 
-/// Finds out which mirror follows the ensemble that `access` connects to, and returns the index of the first such mirror. A copy of an ensemble counts as a different ensemble. This opens up to two sessions, and takes seconds if an ensemble does not answer.
+/// Finds out which mirror follows the ensemble that `access` connects to, and returns the index of
+/// the first such mirror. A copy of an ensemble counts as a different ensemble. This opens up to
+/// two sessions, and takes seconds if an ensemble does not answer.
 ///
 /// # Errors
 /// Fails if no mirror matches, but a missing answer leaves at least one of them undecided.
@@ -285,7 +303,9 @@ fn landmarks(tree: &Tree) -> Vec<Landmark> {
 
 /// Returns whether the zxids show that two sessions belong to different ensembles.
 ///
-/// It reads the zxid from `own`, from `others`, and from `own` again. Within one ensemble, these three are in order. This test also tells apart two ensembles that were started from the same files.
+/// It reads the zxid from `own`, from `others`, and from `own` again. Within one ensemble, these
+/// three are in order. This test also tells apart two ensembles that were started from the same
+/// files.
 async fn has_other_transactions(
     own: &SessionHandle,
     others: &SessionHandle,
@@ -298,7 +318,8 @@ async fn has_other_transactions(
             zxids.push(session.last_zxid());
         }
 
-        // A zxid whose counter is 0 cannot be compared. After an election, only the leader reports such a zxid, until the first transaction of the new epoch.
+        // A zxid whose counter is 0 cannot be compared. After an election, only the leader reports
+        // such a zxid, until the first transaction of the new epoch.
         let has_new_epoch = zxids.iter().any(|zxid| zxid.0 as u32 == 0);
         if has_new_epoch || zxids.is_sorted() {
             return Ok(false);

@@ -1,4 +1,5 @@
-//! Keeps the newest events. Readers get the event about a znode only after the mirror has read the change, because the meaning of the event is unknown until then.
+//! Keeps the newest events. Readers get the event about a znode only after the mirror has read the
+//! change, because the meaning of the event is unknown until then.
 
 mod feed;
 #[cfg(test)]
@@ -18,12 +19,15 @@ use zooscope_protocol::{ClusterStatus, Event, EventKind, Timestamp, ZnodePath, Z
 
 pub use self::feed::EventFeed;
 
-/// The limit for the total length of the events' paths. Limiting the number of events is not enough, because a single path can be 1 MiB long.
+/// The limit for the total length of the events' paths. Limiting the number of events is not
+/// enough, because a single path can be 1 MiB long.
 const MAX_PATH_BYTES: usize = 64 * 1024 * 1024;
-/// How long an event waits for the mirror to read its change. After that, readers get the event without a meaning. A live mirror never takes this long.
+/// How long an event waits for the mirror to read its change. After that, readers get the event
+/// without a meaning. A live mirror never takes this long.
 const MAX_PENDING_MS: u64 = 2_500;
 
-/// The newest events of a cluster. Events have consecutive numbers, so a reader notices when it has missed some.
+/// The newest events of a cluster. Events have consecutive numbers, so a reader notices when it has
+/// missed some.
 #[derive(Debug)]
 pub struct Journal {
     capacity: usize,
@@ -40,7 +44,8 @@ struct Events {
     path_bytes: usize,
     /// The number of the last event.
     recorded: u64,
-    /// The number of the last event that readers may see. The event after it is still pending, and holds back all later ones.
+    /// The number of the last event that readers may see. The event after it is still pending, and
+    /// holds back all later ones.
     listed: u64,
 }
 
@@ -53,7 +58,8 @@ struct Entry {
 }
 
 impl Journal {
-    /// Creates a journal that keeps the newest `capacity` events, and at least one. It keeps fewer if their paths are very long.
+    /// Creates a journal that keeps the newest `capacity` events, and at least one. It keeps fewer
+    /// if their paths are very long.
     pub(crate) fn new(capacity: usize, keeps_values: bool, clock: Clock) -> Self {
         Self {
             capacity: capacity.max(1),
@@ -91,7 +97,9 @@ impl Journal {
         self.change(|events| events.push(entry));
     }
 
-    /// Compares two successive revisions, and gives each pending event whose change they show its meaning. Changes that have sent no event are added as new events. `end_of` returns why a znode was deleted, if that is already known.
+    /// Compares two successive revisions, and gives each pending event whose change they show its
+    /// meaning. Changes that have sent no event are added as new events. `end_of` returns why a
+    /// znode was deleted, if that is already known.
     pub(crate) fn explain(
         &self,
         before: &Revision,
@@ -99,7 +107,9 @@ impl Journal {
         differences: &[Difference],
         end_of: impl Fn(&ZnodePath) -> Option<ContenderEnd>,
     ) {
-        // After the first scan there is no earlier tree to compare with, so release its events without meanings. Otherwise they would stay pending, and later seem to be about znodes that the mirror never read.
+        // After the first scan there is no earlier tree to compare with, so release its events
+        // without meanings. Otherwise they would stay pending, and later seem to be about znodes
+        // that the mirror never read.
         if before.info.status == ClusterStatus::Scanning {
             return self.list_all();
         }
@@ -135,13 +145,15 @@ impl Journal {
         self.list_overdue();
     }
 
-    /// Releases to readers the pending events that have waited too long for their meaning. Call this about once a second.
+    /// Releases to readers the pending events that have waited too long for their meaning. Call
+    /// this about once a second.
     pub(crate) fn list_overdue(&self) {
         let now = self.clock.now();
         self.stop_waiting(|event| event.at.0.abs_diff(now.0) >= MAX_PENDING_MS);
     }
 
-    /// Releases all pending events to readers without a meaning. Call this when no revision will show their changes.
+    /// Releases all pending events to readers without a meaning. Call this when no revision will
+    /// show their changes.
     pub(crate) fn list_all(&self) {
         self.stop_waiting(|_| true);
     }
@@ -156,9 +168,12 @@ impl Journal {
         });
     }
 
-    /// Adds causes to earlier deletion events. The keys of `causes` are the path and the czxid of the deleted znodes.
+    /// Adds causes to earlier deletion events. The keys of `causes` are the path and the czxid of
+    /// the deleted znodes.
     ///
-    /// Each cause is also recorded as a new event, for readers that cannot update an event that they have already shown. The time taken is linear in the number of events since the oldest of these deletions.
+    /// Each cause is also recorded as a new event, for readers that cannot update an event that
+    /// they have already shown. The time taken is linear in the number of events since the oldest
+    /// of these deletions.
     pub(crate) fn record_causes(&self, mut causes: HashMap<(ZnodePath, Zxid), ContenderEnd>) {
         let now = self.clock.now();
 
@@ -189,14 +204,16 @@ impl Journal {
                 });
             }
 
-            // The search ran from the newest event to the oldest, so reverse the causes to keep the order of their deletions.
+            // The search ran from the newest event to the oldest, so reverse the causes to keep the
+            // order of their deletions.
             for entry in late.into_iter().rev() {
                 events.push(entry);
             }
         });
     }
 
-    /// Removes the data of these znodes from all events, because the console is no longer allowed to read it. `None` stands for all znodes.
+    /// Removes the data of these znodes from all events, because the console is no longer allowed
+    /// to read it. `None` stands for all znodes.
     pub(super) fn forget_values(&self, paths: Option<&HashSet<&ZnodePath>>) {
         for Entry { event, .. } in &mut self.events.lock().queue {
             if let Some(meaning) = &mut event.meaning
@@ -209,7 +226,8 @@ impl Journal {
         }
     }
 
-    /// Applies a change to the events. Afterwards it drops the oldest events that exceed the limits, and releases to readers the events that no pending event holds back.
+    /// Applies a change to the events. Afterwards it drops the oldest events that exceed the
+    /// limits, and releases to readers the events that no pending event holds back.
     fn change(&self, change: impl FnOnce(&mut Events)) {
         let mut events = self.events.lock();
         change(&mut events);
@@ -228,7 +246,8 @@ impl Journal {
         if let Some(newest) = ready.last().map(|entry| entry.event.seq) {
             events.listed = newest;
 
-            // Notify readers while the mutex is still held, so that the numbers are announced in order.
+            // Notify readers while the mutex is still held, so that the numbers are announced in
+            // order.
             self.newest.send_replace(newest);
         }
     }
@@ -238,7 +257,9 @@ impl Journal {
         self.newest.subscribe()
     }
 
-    /// Returns up to `limit` events at or below `path` whose number is higher than `after`, the oldest first. Events about hidden znodes are left out, but the caller must still redact the others.
+    /// Returns up to `limit` events at or below `path` whose number is higher than `after`, the
+    /// oldest first. Events about hidden znodes are left out, but the caller must still redact the
+    /// others.
     pub fn page(
         &self,
         after: u64,
@@ -326,7 +347,9 @@ fn path_bytes(event: &Event) -> usize {
     event.path.as_ref().map_or(0, |path| path.as_str().len())
 }
 
-/// Returns whether a reader who looks at the subtree `top` gets an event. Events without a path, such as gaps, belong to every subtree. Events below `/zooscope` are included only if `top` is in `/zooscope` too.
+/// Returns whether a reader who looks at the subtree `top` gets an event. Events without a path,
+/// such as gaps, belong to every subtree. Events below `/zooscope` are included only if `top` is in
+/// `/zooscope` too.
 fn is_in_scope(event: &Event, top: Option<&ZnodePath>, reader: &dyn Reader) -> bool {
     let Some(path) = &event.path else {
         return true;

@@ -1,4 +1,5 @@
-//! Handles a tree that does not fit into memory: measures the tree without keeping it, suggests subtrees to leave out, and waits until the tree may fit.
+//! Handles a tree that does not fit into memory: measures the tree without keeping it, suggests
+//! subtrees to leave out, and waits until the tree may fit.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -18,13 +19,16 @@ use crate::zookeeper::{Error, Read, ReadResult, SrvrAnswer};
 
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
-/// How often a scan is tried even if the tree does not seem to have shrunk. The server's count of znodes does not show that their data has become smaller, and some servers report no count.
+/// How often a scan is tried even if the tree does not seem to have shrunk. The server's count of
+/// znodes does not show that their data has become smaller, and some servers report no count.
 const RETRY_INTERVAL: Duration = Duration::from_secs(6 * 3_600);
-/// A tree counts as fitting only if it needs at most this percentage of the capacity, because its size is only an estimate.
+/// A tree counts as fitting only if it needs at most this percentage of the capacity, because its
+/// size is only an estimate.
 const FITTING_PERCENT: u64 = 90;
 /// A directory with at most this many children is always listed during the measurement.
 const MIN_LISTED_CHILDREN: u64 = 10_000;
-/// The outline may keep one directory for every this many bytes of the memory limit. The outline then uses about 2 % of the limit.
+/// The outline may keep one directory for every this many bytes of the memory limit. The outline
+/// then uses about 2 % of the limit.
 const LIMIT_BYTES_PER_DIRECTORY: u64 = 8 * 1024;
 const MAX_DIRECTORIES: u64 = 100_000;
 
@@ -33,7 +37,8 @@ const MAX_DIRECTORIES: u64 = 100_000;
 pub(super) struct StoppedMirror {
     limit: MemoryLimit,
     cause: StopCause,
-    /// The estimated memory available for the trees of all mirrors. See [`MemoryShare::measure_capacity`].
+    /// The estimated memory available for the trees of all mirrors. See
+    /// [`MemoryShare::measure_capacity`].
     capacity: u64,
     measurement: Option<Measurement>,
     failed_measurements: u32,
@@ -42,9 +47,11 @@ pub(super) struct StoppedMirror {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum StopCause {
     Scan,
-    /// A scan ran out of memory again although the tree had seemed to fit, so the estimates are too low.
+    /// A scan ran out of memory again although the tree had seemed to fit, so the estimates are too
+    /// low.
     RepeatedScan,
-    /// Memory ran out while the mirror was following changes. Other work may have taken the memory, and may free it again.
+    /// Memory ran out while the mirror was following changes. Other work may have taken the memory,
+    /// and may free it again.
     Growth,
 }
 
@@ -53,7 +60,8 @@ struct Measurement {
     outline: Arc<Outline>,
     at: Timestamp,
     ended: Instant,
-    /// The number of znodes that the server itself reported, which includes those outside the chroot.
+    /// The number of znodes that the server itself reported, which includes those outside the
+    /// chroot.
     server_znodes: Option<u64>,
 }
 
@@ -72,7 +80,8 @@ impl StoppedMirror {
         self.limit
     }
 
-    /// Publishes the sizes of the tree, and returns when a scan may succeed. After an error, call it again with a new session.
+    /// Publishes the sizes of the tree, and returns when a scan may succeed. After an error, call
+    /// it again with a new session.
     pub(super) async fn wait_for_room(
         &mut self,
         reader: &Reader,
@@ -82,7 +91,9 @@ impl StoppedMirror {
     ) -> Result<(), Error> {
         if self.measurement.is_none() {
             share.wait_for_release().await;
-            // Measure the capacity again, because the first value may be too low. When the mirror stopped, the resident set may have included buffers and the freed memory of an earlier tree.
+            // Measure the capacity again, because the first value may be too low. When the mirror
+            // stopped, the resident set may have included buffers and the freed memory of an
+            // earlier tree.
             self.capacity = self.capacity.max(share.measure_capacity(0) / 2);
             self.measure(reader, writer, share, max_reply_bytes).await?;
         }
@@ -121,7 +132,8 @@ impl StoppedMirror {
         share: &MemoryShare,
         max_reply_bytes: usize,
     ) -> Result<(), Error> {
-        // Halve the limit for listings after each failed attempt, because a listing that was too long may have caused the failure.
+        // Halve the limit for listings after each failed attempt, because a listing that was too
+        // long may have caused the failure.
         let by_memory = share.room(self.capacity) / 2 / LISTED_CHILD_BYTES;
         let by_reply = (max_reply_bytes / NAME_BYTES) as u64;
         let max_names = by_memory.min(by_reply) >> self.failed_measurements.min(10);
@@ -157,7 +169,8 @@ impl StoppedMirror {
 }
 
 impl Measurement {
-    /// Estimates the tree's current size from the server's current count of znodes. Each znode that was deleted since the measurement is assumed to be an average znode of this tree.
+    /// Estimates the tree's current size from the server's current count of znodes. Each znode that
+    /// was deleted since the measurement is assumed to be an average znode of this tree.
     fn bytes_now(&self, server_znodes: Option<u64>) -> u64 {
         let total = self.outline.total();
         let counts = self.server_znodes.zip(server_znodes);
@@ -203,11 +216,13 @@ async fn count_server_znodes(reader: &Reader) -> Option<u64> {
     answer.value("Node count")?.parse().ok()
 }
 
-/// Reads a tree depth first, so that only the listings on the way to the current znodes are in memory.
+/// Reads a tree depth first, so that only the listings on the way to the current znodes are in
+/// memory.
 struct Walk {
     outline: OutlineBuilder,
     stack: Vec<Step>,
-    /// The number of child names on the stack. A large directory is listed only if this number then stays within `max_names`.
+    /// The number of child names on the stack. A large directory is listed only if this number then
+    /// stays within `max_names`.
     names: u64,
     max_names: u64,
 }
@@ -242,7 +257,8 @@ impl Walk {
         Ok(self.outline.finish())
     }
 
-    /// Adds the result of one read to the outline. For a listing, `directory` is the listed directory. For a read of data, it is the znode's parent.
+    /// Adds the result of one read to the outline. For a listing, `directory` is the listed
+    /// directory. For a read of data, it is the znode's parent.
     async fn apply(
         &mut self,
         reader: &Reader,
@@ -279,7 +295,8 @@ impl Walk {
         Ok(())
     }
 
-    /// Fills a batch with reads from the top of the stack. Returns the reads, and for each the directory that [`Self::apply`] needs.
+    /// Fills a batch with reads from the top of the stack. Returns the reads, and for each the
+    /// directory that [`Self::apply`] needs.
     fn fill(&mut self, mut batch: Batch) -> (Vec<Read>, Vec<Option<PendingDirectory>>) {
         let mut reads = Vec::new();
         while let Some(step) = self.stack.last_mut() {

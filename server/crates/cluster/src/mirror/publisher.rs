@@ -17,7 +17,8 @@ pub(super) struct Publisher<'a> {
     pub(super) writer: &'a mut Writer,
     pub(super) reports: &'a mut watch::Receiver<Arc<SessionReport>>,
     demand: &'a Demand,
-    /// Whether the last session report was published without its new watches, because the mirror was not live.
+    /// Whether the last session report was published without its new watches, because the mirror
+    /// was not live.
     has_withheld_watches: bool,
 }
 
@@ -66,7 +67,9 @@ impl<'a> Publisher<'a> {
         }
     }
 
-    /// Publishes a session report. While the mirror is not live, the previously published watches are kept, because newer watches would not fit the old tree: a waiter that has since acquired its lock would seem to watch nothing, and so never to wake up.
+    /// Publishes a session report. While the mirror is not live, the previously published watches
+    /// are kept, because newer watches would not fit the old tree: a waiter that has since acquired
+    /// its lock would seem to watch nothing, and so never to wake up.
     fn publish_report(&mut self, mut report: Arc<SessionReport>) {
         self.has_withheld_watches = self.writer.info.status != ClusterStatus::Live;
         if self.has_withheld_watches {

@@ -20,7 +20,8 @@ use super::session::{ChildWatch, Session};
 use super::throttle::{MAX_REQUESTS_IN_FLIGHT, ReadLimits, Throttle};
 use crate::zookeeper::{Error, Listing, Reaction, Read, ReadResult, SessionHandle};
 
-/// The listing of a directory, with its child watch if one was set. It is `None` if the directory is gone or not readable.
+/// The listing of a directory, with its child watch if one was set. It is `None` if the directory
+/// is gone or not readable.
 type ListResult = Option<(Listing, Option<ChildWatch>)>;
 
 /// Reads over the mirror's session, within its rate limits.
@@ -36,7 +37,8 @@ pub struct Reader {
     sizer: Mutex<BatchSizer>,
     /// Whether the server has throttled the last request.
     is_throttled: AtomicBool,
-    /// Whether the server has refused to return the stat of a private znode. If so, the stats of other private znodes are not requested.
+    /// Whether the server has refused to return the stat of a private znode. If so, the stats of
+    /// other private znodes are not requested.
     withholds_stats: AtomicBool,
 }
 
@@ -64,7 +66,8 @@ impl Reader {
         }
     }
 
-    /// Reads the whole data of a znode, which is `None` for `null`. If the read fails with [`Error::NoAuth`], the mirror drops its copy of the data too.
+    /// Reads the whole data of a znode, which is `None` for `null`. If the read fails with
+    /// [`Error::NoAuth`], the mirror drops its copy of the data too.
     ///
     /// # Errors
     /// Returns the same errors as [`SessionHandle::data`]. A throttled request is retried.
@@ -106,7 +109,8 @@ impl Reader {
         Ok(results)
     }
 
-    /// Sends a batch of reads. Unlike [`Self::read`], this does not use the size of the reply to adjust the size of later batches.
+    /// Sends a batch of reads. Unlike [`Self::read`], this does not use the size of the reply to
+    /// adjust the size of later batches.
     pub(super) async fn send_batch(&self, reads: &[Read]) -> Result<Vec<ReadResult>, Error> {
         self.send(
             self.count_requests(reads),
@@ -126,7 +130,10 @@ impl Reader {
 
     /// Sends a request within the rate limits, and retries it while the server throttles it.
     ///
-    /// It first waits for a free slot and for the end of the throttle's pause, and measures the server's load if that is due. Afterwards it reports the latency and the size of the answer to the throttle, which derives the next pause from them. `requests` is the number of ZooKeeper requests that `request` sends, and `size` returns the size of the answer.
+    /// It first waits for a free slot and for the end of the throttle's pause, and measures the
+    /// server's load if that is due. Afterwards it reports the latency and the size of the answer
+    /// to the throttle, which derives the next pause from them. `requests` is the number of
+    /// ZooKeeper requests that `request` sends, and `size` returns the size of the answer.
     async fn send<T, F: Future<Output = Result<T, Error>>>(
         &self,
         requests: usize,
@@ -191,7 +198,8 @@ impl Reader {
         Ok(znodes)
     }
 
-    /// Lists directories with pipelined requests, and returns the results in the same order. Each directory whose flag is `true` also gets a child watch.
+    /// Lists directories with pipelined requests, and returns the results in the same order. Each
+    /// directory whose flag is `true` also gets a child watch.
     pub(super) async fn list(
         &self,
         directories: &[(ZnodePath, bool)],
@@ -215,7 +223,9 @@ impl Reader {
         .await
     }
 
-    /// Lists one directory, and retries only this request if it is throttled. Retrying the whole batch would drop the watches that it has already set, and the client might remove them from the server after they were set again.
+    /// Lists one directory, and retries only this request if it is throttled. Retrying the whole
+    /// batch would drop the watches that it has already set, and the client might remove them from
+    /// the server after they were set again.
     async fn list_one(&self, path: &ZnodePath, with_watch: bool) -> Result<ListResult, Error> {
         match retry_throttled(|| self.session.list(path, with_watch)).await {
             Err(Error::NoNode | Error::NoAuth) => Ok(None),
@@ -228,7 +238,8 @@ impl Reader {
         self.sizer.lock().new_batch(target_bytes)
     }
 
-    /// Counts the requests of other clients if a count is due. A scan is not throttled while the server has hardly any other requests.
+    /// Counts the requests of other clients if a count is due. A scan is not throttled while the
+    /// server has hardly any other requests.
     pub(super) async fn detect_other_clients(&self) {
         if self.throttle.lock().needs_count(Instant::now())
             && let Some(session) = self.session.handle()
@@ -242,7 +253,8 @@ impl Reader {
         self.throttle.lock().stop_counting();
     }
 
-    /// Converts the result of a read to a record for the tree. Returns `None` if the znode does not exist.
+    /// Converts the result of a read to a record for the tree. Returns `None` if the znode does not
+    /// exist.
     pub(super) async fn to_record(
         &self,
         path: &ZnodePath,
@@ -271,7 +283,8 @@ impl Reader {
         }
     }
 
-    /// Returns the record of a znode that the console may not read. The record has the real stat if the server reveals it, as servers before 3.8.4 and 3.9.2 do without checking the ACL.
+    /// Returns the record of a znode that the console may not read. The record has the real stat if
+    /// the server reveals it, as servers before 3.8.4 and 3.9.2 do without checking the ACL.
     async fn private_record(&self, path: &ZnodePath) -> Result<Record, Error> {
         if !self.withholds_stats.load(Ordering::Relaxed) {
             match self
@@ -280,7 +293,9 @@ impl Reader {
             {
                 Err(Error::NoAuth) => self.withholds_stats.store(true, Ordering::Relaxed),
                 Err(error) => return Err(error),
-                // The znode has been deleted in the meantime, but it is kept for now. Its siblings were read while it still existed, so without it one of them could seem to hold a lock.
+                // The znode has been deleted in the meantime, but it is kept for now. Its siblings
+                // were read while it still existed, so without it one of them could seem to hold a
+                // lock.
                 Ok(None) => {}
                 Ok(Some(stat)) => {
                     return Ok(Record {

@@ -1,6 +1,12 @@
-//! Finds the znodes that an action of this or any other console has deleted, from the removal markers that the action's transaction creates.
+//! Finds the znodes that an action of this or any other console has deleted, from the removal
+//! markers that the action's transaction creates.
 //!
-//! Any client can write a marker, so a marker counts only with proof that the deleting transaction created it. Before ZooKeeper 3.9, events have no zxid, but they do keep their order. So a transaction creates its removal markers first and its commit marker last, and a deletion between the events of two markers with the same czxid belongs to that transaction. If there are no events, the proof is the `pzxid` of the znode's directory, provided that its children have changed only once.
+//! Any client can write a marker, so a marker counts only with proof that the deleting transaction
+//! created it. Before ZooKeeper 3.9, events have no zxid, but they do keep their order. So a
+//! transaction creates its removal markers first and its commit marker last, and a deletion between
+//! the events of two markers with the same czxid belongs to that transaction. If there are no
+//! events, the proof is the `pzxid` of the znode's directory, provided that its children have
+//! changed only once.
 
 use std::collections::VecDeque;
 
@@ -12,7 +18,8 @@ use zooscope_protocol::{EventKind, ZnodePath, Zxid};
 
 use crate::zookeeper::ZnodeEvent;
 
-/// The maximum length of each list of deletions. A single transaction of the console deletes fewer znodes than this.
+/// The maximum length of each list of deletions. A single transaction of the console deletes fewer
+/// znodes than this.
 const MAX_DELETIONS: usize = 1_024;
 const MAX_MARKERS: usize = 64;
 
@@ -33,10 +40,12 @@ pub(super) struct Removals(Mutex<State>);
 #[derive(Debug, Default)]
 struct State {
     sender: Option<RemovalSender>,
-    /// The path of the marker that was created last, and the deletion events since then, each with the czxid of the deleted znode.
+    /// The path of the marker that was created last, and the deletion events since then, each with
+    /// the czxid of the deleted znode.
     last_marker: Option<(ZnodePath, Vec<(ZnodeEvent, Zxid)>)>,
     deletions: VecDeque<Deletion>,
-    /// The removal markers that have not been matched with a deletion yet, each with the zxid that created it.
+    /// The removal markers that have not been matched with a deletion yet, each with the zxid that
+    /// created it.
     markers: VecDeque<(Removal, Zxid)>,
 }
 
@@ -59,12 +68,14 @@ impl Removals {
         self.0.lock().sender = Some(sender);
     }
 
-    /// Discards the evidence that depends on the order of events. Call this when events may have been lost.
+    /// Discards the evidence that depends on the order of events. Call this when events may have
+    /// been lost.
     pub(super) fn interrupt(&self) {
         self.0.lock().forget_markers(|_| true);
     }
 
-    /// Notes the created markers and the deletions among these events. `tree` must be the tree from before the events.
+    /// Notes the created markers and the deletions among these events. `tree` must be the tree from
+    /// before the events.
     pub(super) fn note_events(&self, events: &[ZnodeEvent], tree: &Tree) {
         let state = &mut *self.0.lock();
 
@@ -75,7 +86,8 @@ impl Removals {
             }
 
             if is_marker(path) {
-                // Forget any earlier marker at this path, because the tree will no longer have its czxid.
+                // Forget any earlier marker at this path, because the tree will no longer have its
+                // czxid.
                 state.forget_markers(|marker| marker == path);
                 if *kind == EventKind::Created {
                     state.note_marker(path);
@@ -188,7 +200,8 @@ fn is_marker(path: &ZnodePath) -> bool {
     name.is_some_and(|name| !name.contains('/'))
 }
 
-/// Returns the zxid that changed the children of a znode's parent, if they changed exactly once between the two trees.
+/// Returns the zxid that changed the children of a znode's parent, if they changed exactly once
+/// between the two trees.
 fn only_change_beside(path: &ZnodePath, before: &Tree, after: &Tree) -> Option<Zxid> {
     let directory = path.parent()?;
     let (earlier, later) = (

@@ -3,8 +3,9 @@
 use zooscope_model::{Difference, Tree, Znode};
 use zooscope_protocol::{Stat, ZnodePath, Zxid};
 
-/// Whether a znode is in an older state than before. The ensemble's zxid alone does not show this: after a restore, an election or new
-/// writes may have raised it again by the time the console connects.
+/// Whether a znode is in an older state than before. The ensemble's zxid alone does not show this:
+/// after a restore, an election or new writes may have raised it again by the time the console
+/// connects.
 pub(super) fn has_older_znode(before: &Tree, after: &Tree, differences: &[Difference]) -> bool {
     differences.iter().any(|Difference { path, .. }| {
         let znode = after.get(path);
@@ -26,11 +27,15 @@ fn is_older(new: &Stat, old: &Stat) -> bool {
     // The counters wrap around.
     let has_fewer = |new: i32, old: i32| new.wrapping_sub(old) < 0;
 
-    // Compare versions only if the znode was ever written. A server in an ensemble sets the version of `/zookeeper/config` to -1 without a transaction (seen in 3.9.6).
+    // Compare versions only if the znode was ever written. A server in an ensemble sets the version
+    // of `/zookeeper/config` to -1 without a transaction (seen in 3.9.6).
     let was_written = old.mzxid != Zxid(0);
-    // Once a directory has used up its sequence numbers, creations are no longer counted, and each one lowers `cversion`.
+    // Once a directory has used up its sequence numbers, creations are no longer counted, and each
+    // one lowers `cversion`.
     let counts_children = new.children_created() != i32::MAX.cast_unsigned();
-    // A lower `cversion` alone is not a rollback. A server derives `cversion` from the children that it lists, so a child that it lacks counts as deleted (seen in 3.9.6). A real deletion also changes `pzxid`.
+    // A lower `cversion` alone is not a rollback. A server derives `cversion` from the children
+    // that it lists, so a child that it lacks counts as deleted (seen in 3.9.6). A real deletion
+    // also changes `pzxid`.
     let has_same_history =
         new.pzxid == old.pzxid && new.children_created() == old.children_created();
 

@@ -30,9 +30,13 @@ impl From<Error> for ScanError {
 
 /// Reads the whole tree, and returns it with the places that could not be read.
 ///
-/// The scan keeps several batches in flight. The stat of a znode shows whether it must be listed, and each listing adds its children to the pending reads, until nothing is left. Memory is checked before each round of requests, so that the scan stops before the tree outgrows the limit.
+/// The scan keeps several batches in flight. The stat of a znode shows whether it must be listed,
+/// and each listing adds its children to the pending reads, until nothing is left. Memory is
+/// checked before each round of requests, so that the scan stops before the tree outgrows the
+/// limit.
 ///
-/// Unchanged subtrees are shared with the tree `before`. `progress` is called with the number of znodes read so far and the number known to exist.
+/// Unchanged subtrees are shared with the tree `before`. `progress` is called with the number of
+/// znodes read so far and the number known to exist.
 pub(super) async fn scan(
     reader: &Arc<Reader>,
     failed_scans: u32,
@@ -51,12 +55,14 @@ pub(super) async fn scan(
         memory.check_reading().await.map_err(ScanError::NoRoom)?;
         reader.detect_other_clients().await;
         while in_flight.len() < MAX_REQUESTS_IN_FLIGHT && !pending.is_empty() {
-            // Use smaller batches after failed scans, because those may have failed on a reply that was too long.
+            // Use smaller batches after failed scans, because those may have failed on a reply that
+            // was too long.
             let batch = reader.new_batch().halved(failed_scans.min(5));
             let (reads, purposes) = pending.fill(batch, &tree);
             let reader = reader.clone();
 
-            // The read runs in its own task, so that it continues while the previous reply is processed. Dropping the scan cancels the task.
+            // The read runs in its own task, so that it continues while the previous reply is
+            // processed. Dropping the scan cancels the task.
             let (task, answer) = async move {
                 let results = reader.read(&reads).await;
                 (reads, purposes, results)
@@ -66,7 +72,8 @@ pub(super) async fn scan(
             in_flight.push_back(answer);
         }
 
-        // If no request is in flight at this point, no read is pending either, so the tree is complete.
+        // If no request is in flight at this point, no read is pending either, so the tree is
+        // complete.
         let Some((reads, purposes, results)) = in_flight.next().await else {
             reader.end_scan();
             memory.check_publishing().await.map_err(ScanError::NoRoom)?;
@@ -85,7 +92,8 @@ pub(super) async fn scan(
                     ReadPurpose::Children(open),
                     ReadResult::Failed(Error::NoNode | Error::NoAuth),
                 ) => {
-                    // The directory was deleted or made private after its stat was read. The tracker lists it again after the scan.
+                    // The directory was deleted or made private after its stat was read. The
+                    // tracker lists it again after the scan.
                     drop(tree.list(open, Vec::new()));
                     gaps.unlisted.push(path);
                 }
@@ -129,7 +137,8 @@ pub(super) async fn scan(
     }
 }
 
-/// Returns the record of a private znode, and the names of its children in the earlier tree. A private znode cannot be listed, but events may have revealed readable children.
+/// Returns the record of a private znode, and the names of its children in the earlier tree. A
+/// private znode cannot be listed, but events may have revealed readable children.
 fn continue_private(path: &ZnodePath, mut record: Record, before: &Tree) -> (Record, Vec<String>) {
     let earlier = before.get(path);
     if !record.stat.is_known() {
@@ -147,7 +156,8 @@ enum ReadPurpose {
     Children(OpenDirectory),
 }
 
-/// The reads that a scan has yet to send. Znodes are read before further directories are listed, so that only a few directories are incomplete at once.
+/// The reads that a scan has yet to send. Znodes are read before further directories are listed, so
+/// that only a few directories are incomplete at once.
 #[derive(Debug, Default)]
 struct PendingReads {
     znodes: VecDeque<TreeSlot>,

@@ -1,4 +1,5 @@
-//! The part of a ZooKeeper session that the mirror uses, so that tests can put a simulated server behind it.
+//! The part of a ZooKeeper session that the mirror uses, so that tests can put a simulated server
+//! behind it.
 
 use std::fmt::Debug;
 use std::sync::Arc;
@@ -26,7 +27,8 @@ pub(super) trait Connector: Debug + Send + Sync {
 
 /// The operations of a session that the mirror uses. They are documented at [`SessionHandle`].
 pub(super) trait Session: Debug + Send + Sync {
-    /// Returns the real session, for requests that don't affect the mirrored tree. A simulated session returns `None`.
+    /// Returns the real session, for requests that don't affect the mirrored tree. A simulated
+    /// session returns `None`.
     fn handle(&self) -> Option<&SessionHandle>;
 
     fn id(&self) -> SessionId;

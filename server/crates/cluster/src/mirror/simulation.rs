@@ -1,10 +1,13 @@
-//! Runs the whole mirror against a simulated ZooKeeper, on a paused clock, and checks three properties:
+//! Runs the whole mirror against a simulated ZooKeeper, on a paused clock, and checks three
+//! properties:
 //!
 //! 1. After the writes end, the mirror equals the server.
-//! 2. A live revision shows only holders that the server had within the mirror's stated age, and has every member that is older than that age.
+//! 2. A live revision shows only holders that the server had within the mirror's stated age, and
+//!    has every member that is older than that age.
 //! 3. After a refresh, the subtree has every write that was confirmed before the refresh.
 //!
-//! Set `ZOOSCOPE_SEED` to repeat one seed and print its requests. Set `ZOOSCOPE_SIMULATION_SECONDS` to try new seeds for that many seconds.
+//! Set `ZOOSCOPE_SEED` to repeat one seed and print its requests. Set `ZOOSCOPE_SIMULATION_SECONDS`
+//! to try new seeds for that many seconds.
 
 mod conformance;
 mod network;
@@ -37,7 +40,8 @@ use crate::options::{Options, ReadRate};
 const FIXED_SEEDS: u64 = 60;
 const STEPS: usize = 60;
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(120);
-/// How often the properties are checked. Checking each revision is not enough, because the mirror's stated age also changes between revisions.
+/// How often the properties are checked. Checking each revision is not enough, because the mirror's
+/// stated age also changes between revisions.
 const CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
 struct Simulation {
@@ -104,7 +108,8 @@ impl Simulation {
     }
 
     async fn write(&self, mut schedule: Schedule) -> Result<(), Violation> {
-        // In three of four runs, wait before writing. In the others, the writes race with the first scan.
+        // In three of four runs, wait before writing. In the others, the writes race with the first
+        // scan.
         if schedule.random.u8(..4) > 0 {
             sleep(Duration::from_secs(3)).await;
         }
@@ -194,7 +199,8 @@ impl Simulation {
             return Ok(());
         };
 
-        // This is a documented blind spot: a directory that is private for a moment can lose its child watch, and the mirror needs time to notice that.
+        // This is a documented blind spot: a directory that is private for a moment can lose its
+        // child watch, and the mirror needs time to notice that.
         let history = &self.network.0.lock().history;
         let search_time = Duration::from_millis(500 + self.setting.delay_ms.1 * 20);
         if self.setting.idle_locks > 0 && history.was_private(lock, age + search_time) {
@@ -205,7 +211,8 @@ impl Simulation {
     }
 }
 
-/// Waits for all refreshes. They are polled in a fixed order to keep the simulation repeatable, because Tokio's `watch` wakes its receivers in random order.
+/// Waits for all refreshes. They are polled in a fixed order to keep the simulation repeatable,
+/// because Tokio's `watch` wakes its receivers in random order.
 async fn finish(
     refreshes: &mut Vec<LocalBoxFuture<'_, Result<(), Violation>>>,
 ) -> Result<(), Violation> {

@@ -34,9 +34,11 @@ use crate::files::FilesReader;
 use crate::options::Options;
 use crate::zookeeper::{Error, SessionHandle};
 
-/// How long callers wait for a stale mirror to become live again, for example after a burst of writes, a slow answer or a new session.
+/// How long callers wait for a stale mirror to become live again, for example after a burst of
+/// writes, a slow answer or a new session.
 const MAX_LAPSE: Duration = Duration::from_secs(10);
-/// If ZooKeeper has not answered for longer than this, the time of a deletion counts as unknown, because the deletion may be much older than its event.
+/// If ZooKeeper has not answered for longer than this, the time of a deletion counts as unknown,
+/// because the deletion may be much older than its event.
 const MAX_SILENCE_MS: u64 = 5_000;
 
 /// Reads the mirror of one cluster.
@@ -51,7 +53,8 @@ struct MirrorState {
     clock: Clock,
     revisions: watch::Sender<Arc<Revision>>,
     recorder: OnceLock<SyncSender<Arc<Revision>>>,
-    /// This mutex is held while the next revision is made from the newest one. Readers don't wait for it.
+    /// This mutex is held while the next revision is made from the newest one. Readers don't wait
+    /// for it.
     publishing: Mutex<()>,
     /// When the mirror's task last took a step while following changes.
     heartbeat: Mutex<Option<ClockReading>>,
@@ -81,11 +84,13 @@ pub(crate) enum SessionState {
     /// The last attempt has succeeded, but the server has no quorum and is read-only.
     ReadOnly,
     LoginRefused,
-    /// The session was lost, and every attempt since then has failed. `cause` is the reason for the last failure.
+    /// The session was lost, and every attempt since then has failed. `cause` is the reason for the
+    /// last failure.
     Failing {
         since: ClockReading,
         cause: ConnectCause,
-        /// Whether ZooKeeper has answered an earlier attempt. This is remembered because that session may have ended before any caller saw its state.
+        /// Whether ZooKeeper has answered an earlier attempt. This is remembered because that
+        /// session may have ended before any caller saw its state.
         has_answered: bool,
     },
 }
@@ -111,9 +116,11 @@ pub struct MirrorStats {
     pub is_too_large: bool,
     /// Whether the mirror follows every change.
     pub is_live: bool,
-    /// The age of the mirror in milliseconds. The mirror has all older changes that send an event or concern a known lock or queue. This is `None` before the first tree.
+    /// The age of the mirror in milliseconds. The mirror has all older changes that send an event
+    /// or concern a known lock or queue. This is `None` before the first tree.
     pub stale_ms: Option<u64>,
-    /// How long the last scan took, from its first request until the tree was published; `None` without a tree.
+    /// How long the last scan took, from its first request until the tree was published; `None`
+    /// without a tree.
     pub scan_ms: Option<u64>,
 }
 
@@ -124,7 +131,8 @@ pub struct ChangeReceiver {
     events: watch::Receiver<u64>,
 }
 
-/// The only handle that can change the mirrored tree. Changes become visible with [`Writer::publish`].
+/// The only handle that can change the mirrored tree. Changes become visible with
+/// [`Writer::publish`].
 #[derive(Debug)]
 pub(crate) struct Writer {
     pub(super) mirror: Mirror,
@@ -195,7 +203,8 @@ pub(crate) fn create(options: &Options, clock: Clock) -> (Writer, Mirror) {
 }
 
 impl Mirror {
-    /// The time without a step of the mirror after which the console counts as having been paused. A running mirror takes a step every second.
+    /// The time without a step of the mirror after which the console counts as having been paused.
+    /// A running mirror takes a step every second.
     pub(crate) const MIN_PAUSE_MS: u64 = 5_000;
 
     /// The newest revision. Before the first scan has completed, its tree is empty.
@@ -203,7 +212,8 @@ impl Mirror {
         self.revisions.borrow().clone()
     }
 
-    /// Waits until a revision satisfies the condition or the time is up, and returns the newest revision in both cases.
+    /// Waits until a revision satisfies the condition or the time is up, and returns the newest
+    /// revision in both cases.
     pub async fn wait_for(
         &self,
         timeout: Duration,
@@ -217,7 +227,8 @@ impl Mirror {
         }
     }
 
-    /// Returns the newest revision. If the mirror is stale, this first waits until it no longer is, but at most until it has been stale for ten seconds.
+    /// Returns the newest revision. If the mirror is stale, this first waits until it no longer is,
+    /// but at most until it has been stale for ten seconds.
     pub async fn outwait_lapse(&self) -> Arc<Revision> {
         let is_stale = |revision: &Revision| revision.info.status == ClusterStatus::Stale;
         let revision = self.current();
@@ -240,7 +251,8 @@ impl Mirror {
         self.state.files.get()
     }
 
-    /// Returns the paths at which applications kept keys or passwords, for the applications that were deleted during the history of a data directory. The list is empty for a live cluster.
+    /// Returns the paths at which applications kept keys or passwords, for the applications that
+    /// were deleted during the history of a data directory. The list is empty for a live cluster.
     pub fn past_secrets(&self) -> Vec<PathPattern> {
         self.files()
             .map(|files| files.past_secrets())
@@ -262,7 +274,8 @@ impl Mirror {
         self.state.tombstones.get(path, &self.current().tree)
     }
 
-    /// The mirror's own session, for single reads that bypass its rate limits. `None` while there is no session.
+    /// The mirror's own session, for single reads that bypass its rate limits. `None` while there
+    /// is no session.
     pub fn session(&self) -> Option<SessionHandle> {
         self.reader().ok()?.session.handle().cloned()
     }
@@ -274,7 +287,8 @@ impl Mirror {
     /// Returns a reader that reads from ZooKeeper no faster than the cluster's limits allow.
     ///
     /// # Errors
-    /// Returns [`Error::NotConnected`] while there is no session, and [`Error::NotMirrored`] while the tree is too large.
+    /// Returns [`Error::NotConnected`] while there is no session, and [`Error::NotMirrored`] while
+    /// the tree is too large.
     pub fn reader(&self) -> Result<Arc<Reader>, Error> {
         let reader = self.state.reader.lock().clone();
         reader.ok_or_else(|| match self.current().info.status {
@@ -283,7 +297,8 @@ impl Mirror {
         })
     }
 
-    /// Returns the measurements of a tree that does not fit into memory, or `None` unless the status is [`ClusterStatus::TooLarge`]. A new revision is published whenever they change.
+    /// Returns the measurements of a tree that does not fit into memory, or `None` unless the
+    /// status is [`ClusterStatus::TooLarge`]. A new revision is published whenever they change.
     pub fn oversize(&self) -> Option<Oversize> {
         let is_too_large = self.current().info.status == ClusterStatus::TooLarge;
         let oversize = self.state.oversize.lock().clone();
@@ -312,7 +327,8 @@ impl Mirror {
         }
     }
 
-    /// Subscribes to new revisions and events. The receiver may fire once for changes from before this call.
+    /// Subscribes to new revisions and events. The receiver may fire once for changes from before
+    /// this call.
     pub fn changes(&self) -> ChangeReceiver {
         ChangeReceiver {
             mirror: self.clone(),
@@ -320,7 +336,9 @@ impl Mirror {
         }
     }
 
-    /// Returns the time up to which the revisions reflect ZooKeeper's answers. Unlike [`MirrorStats::stale_ms`], it moves with each answer, without proof that the mirror has all earlier changes.
+    /// Returns the time up to which the revisions reflect ZooKeeper's answers. Unlike
+    /// [`MirrorStats::stale_ms`], it moves with each answer, without proof that the mirror has all
+    /// earlier changes.
     pub(crate) fn last_answer(&self) -> Option<Timestamp> {
         *self.state.last_answer.lock()
     }
@@ -346,7 +364,8 @@ impl Mirror {
         *self.state.scan_duration.lock() = Some(duration);
     }
 
-    /// Reads a znode directly from ZooKeeper. The result has no recipe. If the console may not read the znode, the result has no data, and perhaps no ACL and no stat.
+    /// Reads a znode directly from ZooKeeper. The result has no recipe. If the console may not read
+    /// the znode, the result has no data, and perhaps no ACL and no stat.
     ///
     /// If the mirror's copy turns out to differ, the mirror is told to read the znode again.
     ///
@@ -367,7 +386,8 @@ impl Mirror {
         let acl = session.acl(path).await.ok();
         let answer = session.data(path).await;
 
-        // If the mirror's copy differs, have it read again now. The background search for changes without an event may take an hour to reach this znode.
+        // If the mirror's copy differs, have it read again now. The background search for changes
+        // without an event may take an hour to reach this znode.
         let mirrored = self
             .current()
             .tree
@@ -408,7 +428,8 @@ impl Mirror {
         })
     }
 
-    /// Returns the stat of a znode that the console may not read. It first waits up to a second for the mirror to drop its copy of the znode's data.
+    /// Returns the stat of a znode that the console may not read. It first waits up to a second for
+    /// the mirror to drop its copy of the znode's data.
     async fn private_stat(&self, reader: &Reader, path: &ZnodePath) -> Result<Stat, Error> {
         let has_data = |revision: &Revision| revision.tree.get(path).is_some_and(Znode::readable);
         let revision = self
@@ -466,7 +487,8 @@ impl Mirror {
         });
     }
 
-    /// Adds holders whose locks were released by an action. They are reported until their sessions end.
+    /// Adds holders whose locks were released by an action. They are reported until their sessions
+    /// end.
     pub fn add_released_holders(&self, holders: &[ReleasedHolder]) {
         self.publish(|newest| {
             let all = [newest.released_holders.as_slice(), holders].concat();
@@ -484,13 +506,15 @@ impl Mirror {
         });
     }
 
-    /// Notes that a znode was deleted because its session expired, which may have left an election without a leader.
+    /// Notes that a znode was deleted because its session expired, which may have left an election
+    /// without a leader.
     pub(crate) fn record_expiry(&self, znode: &ZnodePath, czxid: Zxid) {
         let expiry = Input::Expiries(vec![(znode.clone(), czxid)]);
         self.publish(|newest| Some(newest.apply(expiry, self.clock().now())));
     }
 
-    /// Notes that the znodes with these czxids were removed by force, so that the model does not learn their durations as normal.
+    /// Notes that the znodes with these czxids were removed by force, so that the model does not
+    /// learn their durations as normal.
     pub fn record_forced_ends(&self, czxids: impl IntoIterator<Item = Zxid>) {
         self.publish(|newest| {
             Some(newest.apply(
@@ -500,7 +524,8 @@ impl Mirror {
         });
     }
 
-    /// Makes the model forget the durations of an incident that was a real fault. See [`Input::Fault`].
+    /// Makes the model forget the durations of an incident that was a real fault. See
+    /// [`Input::Fault`].
     pub(crate) fn forget_examples(&self, stalls: &StallPeriod<'_>, lesson: Option<Lesson>) {
         self.publish(|newest| Some(newest.apply(Input::Fault(stalls, lesson), self.clock().now())));
     }
@@ -537,7 +562,8 @@ impl Mirror {
         self.state.recorder.set(recorder).ok();
     }
 
-    /// Reports to `sender` each znode that an action of any console deletes. A slow receiver misses some.
+    /// Reports to `sender` each znode that an action of any console deletes. A slow receiver misses
+    /// some.
     pub(crate) fn send_removals_to(&self, sender: RemovalSender) {
         self.state.removals.send_to(sender);
     }
@@ -562,7 +588,8 @@ impl Mirror {
         *self.state.heartbeat.lock() = Some(self.clock().read());
     }
 
-    /// Marks a live mirror as stale if its task has stopped taking steps. The task makes the mirror live again once it has caught up.
+    /// Marks a live mirror as stale if its task has stopped taking steps. The task makes the mirror
+    /// live again once it has caught up.
     pub(crate) fn check_heartbeat(&self) {
         let newest = self.current();
         let heartbeat = *self.state.heartbeat.lock();
@@ -575,13 +602,15 @@ impl Mirror {
         }
     }
 
-    /// Stops the mirror for good after a task of the cluster has failed, by publishing a final revision that is not live.
+    /// Stops the mirror for good after a task of the cluster has failed, by publishing a final
+    /// revision that is not live.
     pub(crate) fn halt(&self, failed_task: &str) {
         let task = Verbatim::new(failed_task);
         let error = MirrorError::TaskFailed { task };
         while !self.interrupt(&self.current(), error.clone()) {}
 
-        // Reset the session state. It is no longer updated, so its last value could wrongly begin or end an outage.
+        // Reset the session state. It is no longer updated, so its last value could wrongly begin
+        // or end an outage.
         *self.state.session_state.lock() = SessionState::Opening;
         *self.state.reader.lock() = None;
     }
@@ -591,7 +620,9 @@ impl Mirror {
         revision.info.error.as_ref().map(Statement::code) == Some(MirrorErrorCode::TaskFailed)
     }
 
-    /// Publishes a revision that is not live and has this error. Returns `false` if `newest` is no longer the newest revision. This does not lock `publishing`, because a hung task may hold that mutex.
+    /// Publishes a revision that is not live and has this error. Returns `false` if `newest` is no
+    /// longer the newest revision. This does not lock `publishing`, because a hung task may hold
+    /// that mutex.
     fn interrupt(&self, newest: &Arc<Revision>, error: MirrorError) -> bool {
         let now = self.clock().now();
         let status = match newest.info.status.is_without_tree() {
@@ -611,9 +642,12 @@ impl Mirror {
         )
     }
 
-    /// Calls `next` with the newest revision and publishes the result, unless that is `None`. Returns the revision that is the newest afterwards.
+    /// Calls `next` with the newest revision and publishes the result, unless that is `None`.
+    /// Returns the revision that is the newest afterwards.
     ///
-    /// The mutex `publishing` keeps other publishers out, except for [`Self::interrupt`]. If an interruption gets in first, the new revision is rebuilt on top of it. Nothing is published after a halt.
+    /// The mutex `publishing` keeps other publishers out, except for [`Self::interrupt`]. If an
+    /// interruption gets in first, the new revision is rebuilt on top of it. Nothing is published
+    /// after a halt.
     fn publish(&self, next: impl FnOnce(&Revision) -> Option<Revision>) -> Arc<Revision> {
         let _publishing = self.state.publishing.lock();
         let mut newest = self.current();
@@ -622,14 +656,16 @@ impl Mirror {
         };
 
         while !Self::is_halted(&newest) && !self.replace(&newest, &next) {
-            // An interruption was published in the meantime, with the number that `next` has. Give `next` the following number, and keep the status of the interruption.
+            // An interruption was published in the meantime, with the number that `next` has. Give
+            // `next` the following number, and keep the status of the interruption.
             newest = self.current();
             next = Arc::new(next.next(next.tree.clone(), newest.info.clone(), newest.at));
         }
         self.current()
     }
 
-    /// Makes `next` the newest revision and sends it to the recorder. Does nothing and returns `false` if `newest` has already been replaced.
+    /// Makes `next` the newest revision and sends it to the recorder. Does nothing and returns
+    /// `false` if `newest` has already been replaced.
     fn replace(&self, newest: &Arc<Revision>, next: &Arc<Revision>) -> bool {
         self.state.revisions.send_if_modified(|current| {
             if !Arc::ptr_eq(current, newest) {
@@ -646,7 +682,8 @@ impl Mirror {
 }
 
 impl ChangeReceiver {
-    /// Waits for a new revision. With `includes_events`, a new event in the journal also ends the wait.
+    /// Waits for a new revision. With `includes_events`, a new event in the journal also ends the
+    /// wait.
     pub async fn changed(&mut self, includes_events: bool) {
         // Neither receiver can fail, because the mirror keeps both senders alive.
         tokio::select! {
@@ -680,7 +717,8 @@ impl Writer {
         }
     }
 
-    /// Publishes an empty tree with this status. The old tree's memory is freed only when all readers have dropped their earlier revisions.
+    /// Publishes an empty tree with this status. The old tree's memory is freed only when all
+    /// readers have dropped their earlier revisions.
     pub(super) fn drop_tree(&mut self, status: ClusterStatus, error: Option<MirrorError>) {
         self.change_status(status, error);
         self.info.znodes = 0;
@@ -728,7 +766,8 @@ impl Writer {
         self.info.session = reader.as_ref().map(|reader| reader.session.id());
         *self.mirror.state.reader.lock() = reader;
 
-        // Release the pending events of the previous session now. Otherwise they would wait until the next session publishes a revision.
+        // Release the pending events of the previous session now. Otherwise they would wait until
+        // the next session publishes a revision.
         self.mirror.journal().list_all();
         self.mirror.removals().interrupt();
     }
@@ -739,7 +778,9 @@ impl Writer {
 
     /// Publishes the tree and the status as the next revision.
     ///
-    /// The tree is first compared with the previous revision. Deleted znodes and replaced values are recorded before publishing, so that a reader of the new revision finds them. The journal is updated afterwards, because the meaning of an event depends on both revisions.
+    /// The tree is first compared with the previous revision. Deleted znodes and replaced values
+    /// are recorded before publishing, so that a reader of the new revision finds them. The journal
+    /// is updated afterwards, because the meaning of an event depends on both revisions.
     pub(super) fn publish(&mut self) {
         if self.packing.is_due(self.tree.len()) {
             self.tree = self.tree.repacked();
@@ -752,7 +793,8 @@ impl Writer {
             self.live_until = self.mirror.last_answer().unwrap_or(self.live_until);
         }
 
-        // Skip the comparison after the first scan. That scan replaces no values, and the differences would list every znode.
+        // Skip the comparison after the first scan. That scan replaces no values, and the
+        // differences would list every znode.
         let differences = match before.info.status {
             ClusterStatus::Scanning => Vec::new(),
             _ => diff(&before.tree, &tree),
@@ -778,7 +820,8 @@ impl Writer {
             .note_changes(trees, &differences, has_events);
     }
 
-    /// Returns the `ClusterInfo` for the next revision. It is the writer's own, except for `alert_sender`, which is set through the [`Mirror`].
+    /// Returns the `ClusterInfo` for the next revision. It is the writer's own, except for
+    /// `alert_sender`, which is set through the [`Mirror`].
     fn info_after(&self, newest: &Revision) -> ClusterInfo {
         ClusterInfo {
             alert_sender: newest.info.alert_sender.clone(),
@@ -792,7 +835,8 @@ impl Writer {
         let was_following = before.info.status == ClusterStatus::Live
             && self.live_until.millis_until(at) <= MAX_SILENCE_MS;
 
-        // If the mirror was not following every change, the deletions may be older than they seem. `after` is then their earliest possible time.
+        // If the mirror was not following every change, the deletions may be older than they seem.
+        // `after` is then their earliest possible time.
         let after = match before.info.fallback {
             Some(fallback) => Some(fallback.scanned_at.min(self.live_until)),
             None => (!was_following).then_some(self.live_until),
@@ -841,7 +885,8 @@ impl Writer {
     pub(crate) fn tick(&mut self) {
         self.mirror.journal().list_overdue();
 
-        // The heartbeat check may have marked the mirror as stale after a delay that was too short for this task to notice. Publish the writer's own status again.
+        // The heartbeat check may have marked the mirror as stale after a delay that was too short
+        // for this task to notice. Publish the writer's own status again.
         if self.mirror.current().info.status != self.info.status {
             return self.publish();
         }

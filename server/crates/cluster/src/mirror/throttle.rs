@@ -1,4 +1,5 @@
-//! Decides when the next request may be sent, from the requests of other clients and from how quickly ZooKeeper answers.
+//! Decides when the next request may be sent, from the requests of other clients and from how
+//! quickly ZooKeeper answers.
 
 use std::time::Duration;
 
@@ -9,15 +10,21 @@ use crate::options::ReadRate;
 /// How many requests may be in flight at once if the rate is not limited.
 pub(super) const MAX_REQUESTS_IN_FLIGHT: usize = 4;
 
-/// Paces the requests of one session. While ZooKeeper is idle, there is only a short pause after each answer. While it is busy, the configured rates apply. During a scan without other clients, there is no limit.
+/// Paces the requests of one session. While ZooKeeper is idle, there is only a short pause after
+/// each answer. While it is busy, the configured rates apply. During a scan without other clients,
+/// there is no limit.
 ///
-/// The throttle measures two latencies. A *probe* is a tiny request that is sent while no other request is in flight, so it waits only for the work of other clients. A probe is slow if it takes much longer than the session's fastest probe. The latency of a *read* shows how long the server worked for the console, and so how long another client's request may have had to wait.
+/// The throttle measures two latencies. A *probe* is a tiny request that is sent while no other
+/// request is in flight, so it waits only for the work of other clients. A probe is slow if it
+/// takes much longer than the session's fastest probe. The latency of a *read* shows how long the
+/// server worked for the console, and so how long another client's request may have had to wait.
 #[derive(Debug)]
 pub(super) struct Throttle {
     limits: ReadLimits,
     /// The latency of the fastest probe.
     idle_latency: Option<Duration>,
-    /// How busy other clients keep the server: 0 is idle, 1 is so busy that the configured rates apply.
+    /// How busy other clients keep the server: 0 is idle, 1 is so busy that the configured rates
+    /// apply.
     load: f64,
     /// When the next request may be sent; `None` before the first answer.
     due: Option<Instant>,
@@ -41,9 +48,11 @@ pub(super) struct ReadLimits {
 }
 
 impl ReadLimits {
-    /// The smallest and the largest target size for the reply to a batch. Smaller batches cost more round trips, and larger batches delay each other.
+    /// The smallest and the largest target size for the reply to a batch. Smaller batches cost more
+    /// round trips, and larger batches delay each other.
     const BATCH_BYTES: (usize, usize) = (16 * 1024, 512 * 1024);
-    /// The smallest reply size for a batch if the rates are adaptive. A server needs about a quarter of a millisecond for such a reply, so other clients wait no longer than that.
+    /// The smallest reply size for a batch if the rates are adaptive. A server needs about a
+    /// quarter of a millisecond for such a reply, so other clients wait no longer than that.
     const MIN_ADAPTIVE_BATCH_BYTES: usize = 32 * 1024;
     /// A configured rate of this many requests per second, or more, counts as unlimited.
     const UNLIMITED: f64 = 10_000.0;
@@ -77,21 +86,25 @@ impl ReadLimits {
         ((self.bytes_per_second / self.requests_per_second) as usize).clamp(min, max)
     }
 
-    /// Returns how many reads a batch may have if each read is a separate request. Such a batch delays the next one by a tenth of a second at most.
+    /// Returns how many reads a batch may have if each read is a separate request. Such a batch
+    /// delays the next one by a tenth of a second at most.
     pub(super) fn max_single_reads(&self) -> usize {
         ((self.requests_per_second / 10.0) as usize).clamp(1, 50)
     }
 
-    /// Returns the time over which these reads must be spread, so that background work stays within its share of the configured rates.
+    /// Returns the time over which these reads must be spread, so that background work stays within
+    /// its share of the configured rates.
     pub(super) fn background_time(&self, requests: usize, bytes: usize) -> Duration {
-        /// The share of the configured rates that each lane of checks and each large directory may use. The rest is left for reading changed znodes.
+        /// The share of the configured rates that each lane of checks and each large directory may
+        /// use. The rest is left for reading changed znodes.
         const SHARE: f64 = 0.25;
         let seconds =
             (requests as f64 / self.requests_per_second).max(bytes as f64 / self.bytes_per_second);
         Duration::from_secs_f64(seconds / SHARE)
     }
 
-    /// Returns how many child watches may be set within `time`, which is at least one. Each watch costs a separate request, but saves many later reads.
+    /// Returns how many child watches may be set within `time`, which is at least one. Each watch
+    /// costs a separate request, but saves many later reads.
     pub(super) fn max_new_watches(&self, time: Duration) -> usize {
         const SHARE: f64 = 0.5;
         const MAX_PER_SECOND: f64 = 1_000.0;
@@ -100,12 +113,14 @@ impl ReadLimits {
         (rate * time.as_secs_f64()).ceil() as usize
     }
 
-    /// Returns how many listings may be sent together. Such a batch delays the read of a change by 20 ms at most, so that short holds are still seen.
+    /// Returns how many listings may be sent together. Such a batch delays the read of a change by
+    /// 20 ms at most, so that short holds are still seen.
     pub(super) fn max_listings_at_once(&self) -> usize {
         self.max_single_reads().div_ceil(5)
     }
 
-    /// How many of the [`MAX_REQUESTS_IN_FLIGHT`] permits a request needs: all of them if the rate is limited.
+    /// How many of the [`MAX_REQUESTS_IN_FLIGHT`] permits a request needs: all of them if the rate
+    /// is limited.
     pub(super) fn permits(&self) -> u32 {
         if self.requests_per_second >= Self::UNLIMITED {
             1
@@ -116,10 +131,12 @@ impl ReadLimits {
 }
 
 impl Throttle {
-    /// The pause after an answer of an idle server, as a multiple of the time that the server worked on the answer.
+    /// The pause after an answer of an idle server, as a multiple of the time that the server
+    /// worked on the answer.
     const PAUSE_FACTOR: f64 = 1.5;
-    /// How much a slow probe adds to the load, and how much a fast one takes away. Up to a quarter of the probes may be slow without
-    /// an effect, so a garbage collection now and then doesn't matter.
+    /// How much a slow probe adds to the load, and how much a fast one takes away. Up to a quarter
+    /// of the probes may be slow without an effect, so a garbage collection now and then doesn't
+    /// matter.
     const LOAD_INCREASE: f64 = 0.3;
     const LOAD_DECREASE: f64 = 0.1;
     /// A probe is slow if it takes longer than the fastest one times this factor, plus the margin.
@@ -128,10 +145,12 @@ impl Throttle {
     const BYTES_BETWEEN_PROBES: usize = 1024 * 1024;
     /// How many requests may be sent without pauses after an idle time.
     const BURST_REQUESTS: f64 = 4.0;
-    /// The shortest and the longest time between two counts of other clients' requests. The interval doubles after each count.
+    /// The shortest and the longest time between two counts of other clients' requests. The
+    /// interval doubles after each count.
     const COUNT_INTERVALS: (Duration, Duration) =
         (Duration::from_millis(40), Duration::from_millis(250));
-    /// If other clients send fewer requests per second than this, a scan ignores the rate limits. The heartbeats of a thousand idle sessions reach this rate.
+    /// If other clients send fewer requests per second than this, a scan ignores the rate limits.
+    /// The heartbeats of a thousand idle sessions reach this rate.
     const MAX_OTHER_REQUESTS: f64 = 100.0;
 
     pub(super) fn new(limits: ReadLimits) -> Self {
@@ -157,12 +176,14 @@ impl Throttle {
         }
     }
 
-    /// The target size of a reply with changed znodes. Only one request is sent per round trip, so a distant or overloaded server
-    /// gets larger batches. Otherwise the mirror would fall behind with nearly all of its budget unused.
+    /// The target size of a reply with changed znodes. Only one request is sent per round trip, so
+    /// a distant or overloaded server gets larger batches. Otherwise the mirror would fall behind
+    /// with nearly all of its budget unused.
     pub(super) fn update_batch_bytes(&self) -> usize {
         /// The share of one round trip's byte budget that a batch may use.
         const SHARE: f64 = 0.25;
-        /// The largest size to which a batch grows. Answers are also slow on a link with little bandwidth, and there the health probe would have to wait behind large ones.
+        /// The largest size to which a batch grows. Answers are also slow on a link with little
+        /// bandwidth, and there the health probe would have to wait behind large ones.
         const MAX_BYTES: usize = 128 * 1024;
 
         let limits = self.limits();
@@ -200,7 +221,8 @@ impl Throttle {
         self.count_due.is_some_and(|due| due <= now)
     }
 
-    /// Records the server's count of other clients' requests, which is `None` if the server did not report it.
+    /// Records the server's count of other clients' requests, which is `None` if the server did not
+    /// report it.
     pub(super) fn record_count(&mut self, now: Instant, count: Option<i64>) {
         let Some(count) = count else {
             return self.stop_counting();
@@ -227,7 +249,8 @@ impl Throttle {
         self.is_only_client = false;
     }
 
-    /// Records an answer, and computes when the next request may be sent. `requests` is more than 1 if the batch was sent as separate reads.
+    /// Records an answer, and computes when the next request may be sent. `requests` is more than 1
+    /// if the batch was sent as separate reads.
     pub(super) fn record_answer(
         &mut self,
         sent: Instant,
@@ -285,7 +308,8 @@ mod tests {
             }
         }
 
-        /// Reads for the given time, and returns the achieved rate as a multiple of the configured rate. `queue` returns how long the n-th request waits behind other clients.
+        /// Reads for the given time, and returns the achieved rate as a multiple of the configured
+        /// rate. `queue` returns how long the n-th request waits behind other clients.
         fn read(
             &mut self,
             throttle: &mut Throttle,
@@ -323,7 +347,8 @@ mod tests {
         Duration::ZERO
     }
 
-    /// Returns how long a request waits on a busy server. One in four requests doesn't have to wait.
+    /// Returns how long a request waits on a busy server. One in four requests doesn't have to
+    /// wait.
     fn busy(request: u32) -> Duration {
         Duration::from_micros(700) * (hash(request) % 4)
     }

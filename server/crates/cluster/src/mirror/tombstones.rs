@@ -1,4 +1,5 @@
-//! Remembers the most recently deleted znodes with their owners and times of deletion. The deletions come from the differences between revisions.
+//! Remembers the most recently deleted znodes with their owners and times of deletion. The
+//! deletions come from the differences between revisions.
 
 use std::collections::VecDeque;
 use std::iter::successors;
@@ -23,11 +24,13 @@ pub struct Tombstone {
     pub last_revision_at: Timestamp,
     /// When the mirror noticed the deletion.
     pub at: Timestamp,
-    /// The earliest possible time of the deletion. It is set only if the mirror was not following every change.
+    /// The earliest possible time of the deletion. It is set only if the mirror was not following
+    /// every change.
     pub after: Option<Timestamp>,
 }
 
-/// The most recently deleted znodes. Sequential znodes have their own list, so that busy locks and queues don't displace the others.
+/// The most recently deleted znodes. Sequential znodes have their own list, so that busy locks and
+/// queues don't displace the others.
 #[derive(Debug, Default)]
 pub(super) struct Tombstones {
     sequential: Mutex<List>,
@@ -90,7 +93,8 @@ fn memory_bytes(tombstone: &Tombstone) -> usize {
     OVERHEAD_BYTES + tombstone.path.as_str().len()
 }
 
-/// Returns whether a znode really does not exist. Being missing from the tree is not enough, because a znode also disappears from it when an ancestor becomes private or is left out.
+/// Returns whether a znode really does not exist. Being missing from the tree is not enough,
+/// because a znode also disappears from it when an ancestor becomes private or is left out.
 fn is_absent(tree: &Tree, path: &ZnodePath) -> bool {
     let mut ancestors = successors(path.parent(), ZnodePath::parent);
     let nearest = ancestors.find_map(|ancestor| tree.get(&ancestor).map(Znode::readable));

@@ -1,6 +1,9 @@
-//! Makes all decisions of the mirror during one session: what to read, what to publish, and whether the mirror is live. The tracker is a state machine without I/O, clock or mutex. The mirror's README explains its rules.
+//! Makes all decisions of the mirror during one session: what to read, what to publish, and whether
+//! the mirror is live. The tracker is a state machine without I/O, clock or mutex. The mirror's
+//! README explains its rules.
 //!
-//! Each input is handled in one [`Step`], which gives all parts of the tracker the time and the tree, and collects their outputs.
+//! Each input is handled in one [`Step`], which gives all parts of the tracker the time and the
+//! tree, and collects their outputs.
 
 mod age;
 mod apply;
@@ -51,11 +54,13 @@ pub(super) struct Tracker {
 
 #[derive(Debug)]
 struct Parts {
-    /// The dirty znodes and the directories to list. Events and checks don't change the tree themselves; they only add work here.
+    /// The dirty znodes and the directories to list. Events and checks don't change the tree
+    /// themselves; they only add work here.
     backlog: Backlog,
     /// Reads the znodes in the backlog, and applies the replies to the tree.
     updates: Updates,
-    /// `lock_polls`, `search` and `refreshes` compare znodes with the tree, to find the changes that have sent no event.
+    /// `lock_polls`, `search` and `refreshes` compare znodes with the tree, to find the changes
+    /// that have sent no event.
     lock_polls: LockPolls,
     search: Search,
     refreshes: BTreeMap<RefreshId, Refresh>,
@@ -64,7 +69,8 @@ struct Parts {
 }
 
 impl Tracker {
-    /// Creates the tracker of a session. The server must have all transactions that were confirmed before `synced_at`.
+    /// Creates the tracker of a session. The server must have all transactions that were confirmed
+    /// before `synced_at`.
     pub(super) fn new(setup: Setup, synced_at: Instant) -> Self {
         let parts = Parts {
             backlog: Backlog::default(),
@@ -84,7 +90,8 @@ impl Tracker {
         }
     }
 
-    /// Adds events that arrive during the scan to the backlog. After the scan, pass events as [`Input::Events`] instead.
+    /// Adds events that arrive during the scan to the backlog. After the scan, pass events as
+    /// [`Input::Events`] instead.
     pub(super) fn note_events(
         &mut self,
         events: Vec<ZnodeEvent>,
@@ -96,9 +103,12 @@ impl Tracker {
 
     /// Handles one input, and returns what the driver must do next.
     ///
-    /// The input is applied first, which may add work to the backlog or change the tree. Then a changed tree is published, and finally each part may send its next request. The requests come last, so that they take the new work and the new tree into account.
+    /// The input is applied first, which may add work to the backlog or change the tree. Then a
+    /// changed tree is published, and finally each part may send its next request. The requests
+    /// come last, so that they take the new work and the new tree into account.
     ///
-    /// The first input must be [`Input::Scanned`]. The caller must carry out the outputs in order, before it passes the next input.
+    /// The first input must be [`Input::Scanned`]. The caller must carry out the outputs in order,
+    /// before it passes the next input.
     pub(super) fn handle(
         &mut self,
         input: Input,
@@ -127,7 +137,8 @@ impl Tracker {
         self.parts.age.resume(now);
     }
 
-    /// Returns the time at which the tracker needs an [`Input::Tick`], unless another input comes first.
+    /// Returns the time at which the tracker needs an [`Input::Tick`], unless another input comes
+    /// first.
     pub(super) fn next_deadline(&self) -> Instant {
         self.deadline
     }
@@ -142,7 +153,8 @@ impl Parts {
                 self.next_upkeep = step.now;
             }
             Input::Events(events) => {
-                // A znode that was deleted before the mirror read it may have been a short hold of a lock. Stop delaying events, so that the next short hold is not missed too.
+                // A znode that was deleted before the mirror read it may have been a short hold of
+                // a lock. Stop delaying events, so that the next short hold is not missed too.
                 if events
                     .iter()
                     .any(|event| is_missed(event, step.setup, &step.tree))
@@ -235,7 +247,8 @@ impl Parts {
         }
     }
 
-    /// Lets each part of the tracker send its next request or finish its work. The age is updated last, because it depends on the backlog that the other parts leave.
+    /// Lets each part of the tracker send its next request or finish its work. The age is updated
+    /// last, because it depends on the backlog that the other parts leave.
     fn advance(&mut self, step: &mut Step<'_>) {
         let backlog = &mut self.backlog;
         self.refreshes

@@ -1,4 +1,5 @@
-//! Reports to the memory budget how much memory a scan or the updates have used, and how much they are about to use.
+//! Reports to the memory budget how much memory a scan or the updates have used, and how much they
+//! are about to use.
 
 use std::time::Duration;
 
@@ -8,11 +9,14 @@ use zooscope_protocol::Zxid;
 
 use crate::memory::{MemoryNeed, MemoryShare, Verdict};
 
-/// The estimated memory for each child in a listing. The name exists three times: in the reply, as a string, and in the list of pending reads.
+/// The estimated memory for each child in a listing. The name exists three times: in the reply, as
+/// a string, and in the list of pending reads.
 pub(super) const LISTED_CHILD_BYTES: u64 = 250;
-/// The extra memory for each child while a directory's map of children is built, because the list of children still exists then.
+/// The extra memory for each child while a directory's map of children is built, because the list
+/// of children still exists then.
 const SORTED_CHILD_BYTES: u64 = 64;
-/// The memory for each changed znode in the differences that the model, the journal and the recorder compute after a rescan.
+/// The memory for each changed znode in the differences that the model, the journal and the
+/// recorder compute after a rescan.
 const DIFFERENCE_BYTES: u64 = 400;
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 /// The memory is checked this often, and whenever the estimate has grown by [`CHECK_STEP_BYTES`].
@@ -22,7 +26,8 @@ const CHECK_STEP_BYTES: u64 = 512 * 1024;
 /// The error for a tree that does not fit into memory, and must be dropped.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct NoRoom {
-    /// The estimated memory available for all trees; see [`MemoryShare::measure_capacity`]. The value is meaningless if an earlier tree was still in memory during the scan.
+    /// The estimated memory available for all trees; see [`MemoryShare::measure_capacity`]. The
+    /// value is meaningless if an earlier tree was still in memory during the scan.
     pub(super) capacity: u64,
 }
 
@@ -31,7 +36,8 @@ pub(super) struct NoRoom {
 pub(super) struct ScanMemory<'a> {
     share: &'a MemoryShare,
     earlier: Option<EarlierTree>,
-    /// The footprint of all znodes that were read. `new` covers only the znodes that the earlier tree does not share.
+    /// The footprint of all znodes that were read. `new` covers only the znodes that the earlier
+    /// tree does not share.
     read: Footprint,
     new: Footprint,
     read_znodes: u64,
@@ -55,17 +61,20 @@ pub(super) struct EarlierTree {
 #[derive(Debug)]
 pub(super) struct LiveMemory<'a> {
     share: &'a MemoryShare,
-    /// The scan's estimate of the tree's size. Growth since the scan is measured against `scanned_rough_bytes`, the rough estimate for the same tree.
+    /// The scan's estimate of the tree's size. Growth since the scan is measured against
+    /// `scanned_rough_bytes`, the rough estimate for the same tree.
     scanned_bytes: u64,
     scanned_rough_bytes: u64,
-    /// The number of children that are about to be listed or read. It is reset once a memory check has found room for them.
+    /// The number of children that are about to be listed or read. It is reset once a memory check
+    /// has found room for them.
     expected_children: u64,
     /// When memory was last found short.
     refused_at: Option<Instant>,
     passed: Option<PassedCheck>,
 }
 
-/// The last memory check that passed. It is reused for a while, because each check reads a kernel file, which is too slow to do for every batch or change.
+/// The last memory check that passed. It is reused for a while, because each check reads a kernel
+/// file, which is too slow to do for every batch or change.
 #[derive(Debug, Clone, Copy)]
 struct PassedCheck {
     at: Instant,
@@ -116,13 +125,15 @@ impl<'a> ScanMemory<'a> {
         self.changed_znodes += u64::from(is_changed);
     }
 
-    /// Announces the children of a directory. Call this before listing the directory, because the listing alone may be too large.
+    /// Announces the children of a directory. Call this before listing the directory, because the
+    /// listing alone may be too large.
     pub(super) fn expect_children(&mut self, count: usize) {
         self.known_znodes += count as u64;
         self.max_children = self.max_children.max(count as u64);
     }
 
-    /// Checks that there is enough memory to read more, and waits if a shortage may be temporary. Call this before each batch.
+    /// Checks that there is enough memory to read more, and waits if a shortage may be temporary.
+    /// Call this before each batch.
     pub(super) async fn check_reading(&mut self) -> Result<(), NoRoom> {
         let lists = match self.earlier {
             None => {
@@ -134,7 +145,8 @@ impl<'a> ScanMemory<'a> {
         self.wait_for_room(lists).await
     }
 
-    /// Like [`Self::check_reading`], but checks that there is enough memory to publish the complete tree.
+    /// Like [`Self::check_reading`], but checks that there is enough memory to publish the complete
+    /// tree.
     pub(super) async fn check_publishing(&mut self) -> Result<(), NoRoom> {
         let deleted = self.earlier.map_or(0, |earlier| {
             (earlier.znodes + self.created_znodes).saturating_sub(self.read_znodes)
@@ -197,7 +209,8 @@ impl<'a> LiveMemory<'a> {
         self.expected_children = self.expected_children.max(count as u64);
     }
 
-    /// Returns whether there is enough memory to read more now, and fails if the tree must be dropped. This is cheap enough to call for every change.
+    /// Returns whether there is enough memory to read more now, and fails if the tree must be
+    /// dropped. This is cheap enough to call for every change.
     pub(super) fn check(&mut self, tree: &Tree) -> Result<bool, NoRoom> {
         if self
             .refused_at

@@ -1,4 +1,5 @@
-//! Keeps the earlier values of changed znodes. The oldest values are dropped to stay within a memory limit.
+//! Keeps the earlier values of changed znodes. The oldest values are dropped to stay within a
+//! memory limit.
 
 use std::collections::{HashMap, HashSet, VecDeque};
 
@@ -6,8 +7,9 @@ use parking_lot::Mutex;
 use zooscope_model::{Difference, Record, Tree, Znode};
 use zooscope_protocol::ZnodePath;
 
-/// Records the value that each change replaces, and the last value of a changed znode that is deleted. Changes that follow each other
-/// faster than the mirror reads are missed. The values of a znode are dropped when the console may no longer read it.
+/// Records the value that each change replaces, and the last value of a changed znode that is
+/// deleted. Changes that follow each other faster than the mirror reads are missed. The values of a
+/// znode are dropped when the console may no longer read it.
 #[derive(Debug)]
 pub struct EarlierValues {
     max_bytes: usize,
@@ -35,7 +37,8 @@ impl EarlierValues {
         }
     }
 
-    /// Records the values that differ between two trees. Returns the znodes that the console may no longer read.
+    /// Records the values that differ between two trees. Returns the znodes that the console may no
+    /// longer read.
     pub(super) fn record<'a>(
         &self,
         before: &Tree,
@@ -66,7 +69,8 @@ impl EarlierValues {
             };
 
             let is_needed = match after.get(path) {
-                // Compare the czxids too, because another znode may have been created at the same path.
+                // Compare the czxids too, because another znode may have been created at the same
+                // path.
                 Some(new) => {
                     let (old, new) = (old.stat(), new.stat());
                     old.czxid == new.czxid && old.version != new.version
@@ -87,7 +91,8 @@ impl EarlierValues {
         private
     }
 
-    /// Drops all values. This is needed when the tree is dropped, because the console would then not notice that it has lost permission to read a znode.
+    /// Drops all values. This is needed when the tree is dropped, because the console would then
+    /// not notice that it has lost permission to read a znode.
     pub(super) fn clear(&self) {
         *self.values.lock() = Values::default();
     }
@@ -104,7 +109,8 @@ impl EarlierValues {
 }
 
 impl Values {
-    /// Drops the values of a znode, and returns whether it had any. The znode's path stays in `oldest`.
+    /// Drops the values of a znode, and returns whether it had any. The znode's path stays in
+    /// `oldest`.
     fn forget(&mut self, path: &ZnodePath) -> bool {
         let Some(values) = self.by_path.remove(path) else {
             return false;

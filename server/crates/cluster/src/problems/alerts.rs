@@ -1,4 +1,5 @@
-//! Decides when alerts fire, escalate and end. The alert metric and all receivers only reflect these records, and make no decisions of their own.
+//! Decides when alerts fire, escalate and end. The alert metric and all receivers only reflect
+//! these records, and make no decisions of their own.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
@@ -15,25 +16,30 @@ use super::incidents::Incidents;
 
 /// How long an ended alert is kept. Prometheus repeats a resolved alert for the same time.
 const KEEP_ENDED_MS: u64 = 15 * 60_000;
-/// The extra time that an alert waits after a hold, claim or pause has reached its limit, because the finding may need a few samples to appear.
+/// The extra time that an alert waits after a hold, claim or pause has reached its limit, because
+/// the finding may need a few samples to appear.
 const DETECTION_DELAY_MS: u64 = 10_000;
-/// An alert stays open for a running hold, claim or pause only if that has at most this limit. With a higher limit, it may be ordinary work that takes hours.
+/// An alert stays open for a running hold, claim or pause only if that has at most this limit. With
+/// a higher limit, it may be ordinary work that takes hours.
 const MAX_AWAITED_LIMIT_MS: u64 = 60 * 60_000;
 const MAX_FINDINGS: usize = 2 * Cause::MAX_SYMPTOMS;
 
-/// The saved form of an alert. An alert covers one incident, or several incidents of a problem that flaps.
+/// The saved form of an alert. An alert covers one incident, or several incidents of a problem that
+/// flaps.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AlertRecord {
     /// The alert's id, which is the number of its first incident.
     pub id: u64,
     /// The number of the alert's newest incident.
     pub incident: u64,
-    /// The alert's findings in the order in which they appeared, one for each code and scope. A filter matches the alert if it matches any of them.
+    /// The alert's findings in the order in which they appeared, one for each code and scope. A
+    /// filter matches the alert if it matches any of them.
     pub findings: Vec<Finding>,
     /// The alert's severity. It never falls, and does not rise while the incident is muted.
     pub severity: Severity,
     pub state: AlertState,
-    /// Whether the alert began within ten minutes of an earlier alert for the same problem, or has covered several overdue holds, claims or pauses.
+    /// Whether the alert began within ten minutes of an earlier alert for the same problem, or has
+    /// covered several overdue holds, claims or pauses.
     pub is_flapping: bool,
 }
 
@@ -54,7 +60,8 @@ pub enum AlertState {
 pub struct Alert {
     pub record: Arc<AlertRecord>,
     pub incident: Arc<IncidentRecord>,
-    /// Whether the last sample showed the alert's problem, and the incident is not muted. Receivers are notified of a new or escalated alert only while this is true.
+    /// Whether the last sample showed the alert's problem, and the incident is not muted. Receivers
+    /// are notified of a new or escalated alert only while this is true.
     pub may_page: bool,
 }
 
@@ -94,7 +101,8 @@ impl Alert {
         }
     }
 
-    /// Returns the finding that gives the alert its labels, and the alert's severity. Both ignore findings that are hidden from the reader. Returns `None` if the whole alert is hidden.
+    /// Returns the finding that gives the alert its labels, and the alert's severity. Both ignore
+    /// findings that are hidden from the reader. Returns `None` if the whole alert is hidden.
     pub fn identity(&self, reader: &dyn Reader) -> Option<(&Finding, Severity)> {
         let counts = |finding: &&Finding| is_serious(finding) && finding.is_visible_to(reader);
         let first = self.record.findings.iter().find(counts)?;
@@ -103,12 +111,15 @@ impl Alert {
             return Some((first, self.record.severity));
         }
 
-        // The cause is hidden from the reader, so the severity must not exceed that of the first visible, serious symptom.
+        // The cause is hidden from the reader, so the severity must not exceed that of the first
+        // visible, serious symptom.
         let symptom = self.incident.symptoms.iter().find(counts)?;
         Some((first, self.record.severity.min(symptom.severity)))
     }
 
-    /// Returns whether this alert is about the problem `key`. The alert's first finding counts as well as its newest incident, because a recurring deadlock may begin as a plain wait each time.
+    /// Returns whether this alert is about the problem `key`. The alert's first finding counts as
+    /// well as its newest incident, because a recurring deadlock may begin as a plain wait each
+    /// time.
     fn is_about(&self, key: &ProblemKey) -> bool {
         let first = self.record.findings.first();
         self.incident.key() == *key || first.is_some_and(|first| ProblemKey::of(first) == *key)
@@ -120,7 +131,8 @@ impl Alert {
         until.is_some_and(|until| until.millis_until(at) >= FLAP_WINDOW_MS)
     }
 
-    /// Raises the alert's severity to that of its incident, and adds the incident's new findings. Returns whether the alert has changed.
+    /// Raises the alert's severity to that of its incident, and adds the incident's new findings.
+    /// Returns whether the alert has changed.
     fn escalate(&mut self) -> bool {
         let severity = self.incident.finding.severity;
         let mut has_changed = severity > self.record.severity;
@@ -129,7 +141,8 @@ impl Alert {
         }
 
         for finding in self.incident.findings() {
-            // A known finding of the same kind is replaced only if it was not serious and the new one is.
+            // A known finding of the same kind is replaced only if it was not serious and the new
+            // one is.
             let known = &self.record.findings;
             let is_covered = known
                 .iter()
@@ -145,7 +158,9 @@ impl Alert {
         has_changed
     }
 
-    /// Returns whether the alert should stay open for a hold, claim or pause that began soon after the incident ended and has not reached its limit yet. That limit may be longer than the flap window.
+    /// Returns whether the alert should stay open for a hold, claim or pause that began soon after
+    /// the incident ended and has not reached its limit yet. That limit may be longer than the flap
+    /// window.
     fn awaits_stall(&self, state: &ClusterState, now: Timestamp) -> bool {
         let lesson = self.incident.lesson;
         let is_ordinary_now = lesson.is_some_and(|lesson| lesson.state == LessonState::Learned);
@@ -161,7 +176,10 @@ impl Alert {
 
     /// Returns the state that an open alert should have now.
     ///
-    /// An alert fires while its incident is open, and normally ends with it. The alert of a flapping problem cools instead for as long as the problem may return: during the flap window, while its cause is back but not an incident yet, or while a new stall has yet to reach its limit.
+    /// An alert fires while its incident is open, and normally ends with it. The alert of a
+    /// flapping problem cools instead for as long as the problem may return: during the flap
+    /// window, while its cause is back but not an incident yet, or while a new stall has yet to
+    /// reach its limit.
     fn next_state(
         &self,
         incidents: &Incidents,
@@ -186,7 +204,8 @@ impl Alert {
 }
 
 impl Alerts {
-    /// Restores the saved alerts after a restart. An alert whose incident no longer exists is dropped.
+    /// Restores the saved alerts after a restart. An alert whose incident no longer exists is
+    /// dropped.
     pub(super) fn load(records: Vec<AlertRecord>, incidents: &Incidents) -> Self {
         let mut alerts = Self::default();
         for record in records {
@@ -208,9 +227,12 @@ impl Alerts {
         self.by_id.insert(alert.record.id, alert);
     }
 
-    /// Updates the alerts from the incidents, which must already have been updated for the sample at `now`. `state` is `None` while there is no live data.
+    /// Updates the alerts from the incidents, which must already have been updated for the sample
+    /// at `now`. `state` is `None` while there is no live data.
     ///
-    /// First each alert gets the current version of its incident. Then each incident that this sample has shown opens, continues or escalates an alert. Alerts are ended last, so that a new incident can take over the alert of its problem before that alert ends.
+    /// First each alert gets the current version of its incident. Then each incident that this
+    /// sample has shown opens, continues or escalates an alert. Alerts are ended last, so that a
+    /// new incident can take over the alert of its problem before that alert ends.
     pub(super) fn update(
         &mut self,
         incidents: &Incidents,
@@ -240,7 +262,9 @@ impl Alerts {
         self.set_states(|alert| alert.next_state(incidents, state, now));
     }
 
-    /// Attaches a new incident to an open alert for the same problem, and returns the id of that alert. Such an alert is either cooling, or belongs to a deadlock that has just turned back into a stuck lock.
+    /// Attaches a new incident to an open alert for the same problem, and returns the id of that
+    /// alert. Such an alert is either cooling, or belongs to a deadlock that has just turned back
+    /// into a stuck lock.
     fn continue_alert(&mut self, incident: &Arc<IncidentRecord>) -> Option<u64> {
         let key = incident.key();
         let alert = self.by_id.values_mut().rfind(|alert| {
@@ -260,7 +284,8 @@ impl Alerts {
             self.insert(AlertRecord::new(incident), incident);
         }
 
-        // Take the alert out of the map, so that it can be changed while the other alerts are searched.
+        // Take the alert out of the map, so that it can be changed while the other alerts are
+        // searched.
         let Some(mut alert) = self.by_id.remove(&id) else {
             return;
         };
@@ -273,7 +298,8 @@ impl Alerts {
         self.by_id.insert(id, alert);
     }
 
-    /// Returns whether another alert for the same problem has an incident that ended shortly before this incident began.
+    /// Returns whether another alert for the same problem has an incident that ended shortly before
+    /// this incident began.
     fn has_just_ended(&self, incident: &IncidentRecord) -> bool {
         let key = incident.key();
         let mut ended = self
@@ -307,7 +333,8 @@ impl Alerts {
         }
     }
 
-    /// Removes the alerts that ended long ago. Call this only after the listener has received the alerts, because it may have missed the end of one before a restart.
+    /// Removes the alerts that ended long ago. Call this only after the listener has received the
+    /// alerts, because it may have missed the end of one before a restart.
     pub(super) fn remove_old(&mut self, now: Timestamp) {
         self.by_id.retain(|id, alert| {
             let is_old = alert

@@ -13,24 +13,30 @@ use zooscope_protocol::history::problem::{
 use zooscope_protocol::{Finding, FindingCode, SessionId, Severity, Timestamp, ZnodePath};
 
 const MAX_BLOCKERS: usize = 16;
-/// A problem that returns within this time counts as flapping. Its alert then ends only after the problem has been gone for this long.
+/// A problem that returns within this time counts as flapping. Its alert then ends only after the
+/// problem has been gone for this long.
 pub(super) const FLAP_WINDOW_MS: u64 = 10 * 60_000;
-/// If two samples are further apart than this, the exact time of a change between them counts as unknown.
+/// If two samples are further apart than this, the exact time of a change between them counts as
+/// unknown.
 pub(super) const MAX_SAMPLE_GAP_MS: u64 = 5_000;
 
 /// The saved form of an incident. It must be redacted before users see it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct IncidentRecord {
     pub id: u64,
-    /// The newest finding of the incident's cause at its peak severity. Once the incident has ended, this is the finding about its worst blocker.
+    /// The newest finding of the incident's cause at its peak severity. Once the incident has
+    /// ended, this is the finding about its worst blocker.
     pub finding: Finding,
     pub since: Timestamp,
     pub until: Option<Timestamp>,
-    /// When the console last saw the incident's cause. After a crash of the console, this may be up to a minute too early.
+    /// When the console last saw the incident's cause. After a crash of the console, this may be up
+    /// to a minute too early.
     pub seen_at: Option<Timestamp>,
-    /// When the last overdue hold, claim or pause ended. This is set while the incident stays open in case another one follows.
+    /// When the last overdue hold, claim or pause ended. This is set while the incident stays open
+    /// in case another one follows.
     pub gone_at: Option<Timestamp>,
-    /// Whether an overdue hold, claim or pause closely followed another one. If so, the alert ends as late as that of a flapping problem.
+    /// Whether an overdue hold, claim or pause closely followed another one. If so, the alert ends
+    /// as late as that of a flapping problem.
     #[serde(default)]
     pub has_recurred: bool,
     /// Whether the incident ended only because the console can no longer see the fault.
@@ -39,11 +45,13 @@ pub struct IncidentRecord {
     /// Whether the incident ended only because the settings in `rules` changed.
     #[serde(default)]
     pub is_ended_by_setting: bool,
-    /// The settings for each of the incident's [subjects](Self::subjects) at the last sample, or `None` before the first sample.
+    /// The settings for each of the incident's [subjects](Self::subjects) at the last sample, or
+    /// `None` before the first sample.
     pub rules: Option<Vec<PathRules>>,
     pub sessions: Vec<SessionId>,
     pub muted_until: Option<Timestamp>,
-    /// The other findings that have belonged to the incident. Only the worst finding of each code and scope is kept.
+    /// The other findings that have belonged to the incident. Only the worst finding of each code
+    /// and scope is kept.
     pub symptoms: Vec<Finding>,
     /// The symptom that explains the severity of `finding`.
     pub severity_reason: Option<Finding>,
@@ -55,10 +63,12 @@ pub struct IncidentRecord {
     pub acted_at: Option<Timestamp>,
     /// The holders that have blocked other clients, with the longest hold first.
     pub blockers: Vec<Blocker>,
-    /// The finding from the time of the worst blocker. It is kept while the incident is open, and replaces `finding` when it ends.
+    /// The finding from the time of the worst blocker. It is kept while the incident is open, and
+    /// replaces `finding` when it ends.
     pub worst_phase: Option<Finding>,
     pub item: Option<ProblemItem>,
-    /// The higher limit that the console has learned from this incident. It is `None` while the incident is open.
+    /// The higher limit that the console has learned from this incident. It is `None` while the
+    /// incident is open.
     pub lesson: Option<Lesson>,
 }
 
@@ -97,7 +107,8 @@ impl IncidentRecord {
         ProblemKey::of(&self.finding)
     }
 
-    /// Returns the paths that the incident is about: its lock, queue or directory, or all locks of a deadlock.
+    /// Returns the paths that the incident is about: its lock, queue or directory, or all locks of
+    /// a deadlock.
     pub fn subjects(&self) -> impl Iterator<Item = &ZnodePath> {
         self.finding
             .deadlocked_locks()
@@ -115,13 +126,15 @@ impl IncidentRecord {
         std::iter::once(&self.finding).chain(&self.symptoms)
     }
 
-    /// Returns the overdue holds, claims or pauses of the incident's own lock or queue that the console may learn from, or `None` if there were none.
+    /// Returns the overdue holds, claims or pauses of the incident's own lock or queue that the
+    /// console may learn from, or `None` if there were none.
     pub fn stalls(&self) -> Option<StallPeriod<'_>> {
         let own = self.findings().filter(|it| it.about == self.finding.about);
         StallPeriod::new(own, self.since..=self.seen_at.unwrap_or(self.since))
     }
 
-    /// Returns the name of the client, item or server that causes the incident. If clients wait for a lock, that is the [holder](Self::holder).
+    /// Returns the name of the client, item or server that causes the incident. If clients wait for
+    /// a lock, that is the [holder](Self::holder).
     pub fn blocker(&self) -> Option<String> {
         let named = self.finding.blocker();
         named.or_else(|| Some(self.holder()?.client.label()))
@@ -133,7 +146,8 @@ impl IncidentRecord {
         present.or(self.blockers.first())
     }
 
-    /// If the incident ended while the console had no live data, returns the earliest possible time of its end. The real end lies between that time and `until`.
+    /// If the incident ended while the console had no live data, returns the earliest possible time
+    /// of its end. The real end lies between that time and `until`.
     pub fn ended_after(&self) -> Option<Timestamp> {
         let until = self.until.filter(|_| self.is_resolved())?;
         self.seen_at
@@ -145,7 +159,9 @@ impl IncidentRecord {
         self.muted_until.filter(|until| *until > now)
     }
 
-    /// Returns a copy that is redacted for a reader. If the cause is hidden, the first visible symptom that is at least a warning takes its place. Without such a symptom, the result is `None`.
+    /// Returns a copy that is redacted for a reader. If the cause is hidden, the first visible
+    /// symptom that is at least a warning takes its place. Without such a symptom, the result is
+    /// `None`.
     pub fn redacted(&self, reader: &dyn Reader) -> Option<Self> {
         let mut record = self.clone();
         record.symptoms.redact(reader);
@@ -190,9 +206,11 @@ impl IncidentRecord {
         Some(record)
     }
 
-    /// Merges the cause from the current sample into the incident. Severity, harm, symptoms and clients only ever grow.
+    /// Merges the cause from the current sample into the incident. Severity, harm, symptoms and
+    /// clients only ever grow.
     ///
-    /// Returns whether the incident has changed enough to be saved. Minor changes are saved along with the next such change.
+    /// Returns whether the incident has changed enough to be saved. Minor changes are saved along
+    /// with the next such change.
     pub(super) fn observe(&mut self, cause: &Cause) -> bool {
         let is_worse = cause.finding.severity > self.finding.severity || cause.harm > self.harm;
         let symptom_count = self.symptoms.len();
@@ -211,7 +229,8 @@ impl IncidentRecord {
 
         let mut has_news = is_worse || was_gone || self.symptoms.len() != symptom_count;
         for client in &cause.clients {
-            // Don't add clients that acquire the lock after the blocker is gone, because they are not to blame.
+            // Don't add clients that acquire the lock after the blocker is gone, because they are
+            // not to blame.
             let is_successor =
                 !client.is_waiter && cause.blockers.is_empty() && !self.blockers.is_empty();
             has_news |= !is_successor && self.add_client(client);
@@ -228,7 +247,8 @@ impl IncidentRecord {
         has_news
     }
 
-    /// Adds a blocker or updates a known one. Returns whether the blocker is new, blocks more clients than before, or has a new name.
+    /// Adds a blocker or updates a known one. Returns whether the blocker is new, blocks more
+    /// clients than before, or has a new name.
     fn add_blocker(&mut self, blocker: &Blocker) -> bool {
         let mut clients = self.clients.iter_mut();
         if let Some(client) = clients.find(|client| client.is_same(&blocker.client)) {
@@ -260,7 +280,8 @@ impl IncidentRecord {
     }
 
     fn follow_worst_phase(&mut self, cause: &Cause) {
-        // Remember the loss of a server as the worst phase, because the server's lag during its recovery is only a consequence.
+        // Remember the loss of a server as the worst phase, because the server's lag during its
+        // recovery is only a consequence.
         if cause.finding.profile().role == FindingRole::LostServer {
             self.worst_phase = Some(cause.finding.clone());
         }
@@ -278,7 +299,8 @@ impl IncidentRecord {
         }
     }
 
-    /// Ends the incident, and restores the finding from its worst phase. Any waits that were seen after the fix are only consequences.
+    /// Ends the incident, and restores the finding from its worst phase. Any waits that were seen
+    /// after the fix are only consequences.
     pub(super) fn close(&mut self, until: Timestamp) {
         self.until = Some(until);
         self.gone_at = None;
@@ -295,7 +317,8 @@ impl IncidentRecord {
         }
     }
 
-    /// Replaces the main finding, but keeps the peak severity. If the old finding is of another kind, it becomes a symptom.
+    /// Replaces the main finding, but keeps the peak severity. If the old finding is of another
+    /// kind, it becomes a symptom.
     pub(super) fn replace_finding(&mut self, finding: &Finding) {
         let new = Finding {
             severity: finding.severity.max(self.finding.severity),
@@ -322,7 +345,8 @@ impl IncidentRecord {
         }
     }
 
-    /// Adds a client or updates a known one, which keeps its original role. Returns whether the client, its address or its name is new.
+    /// Adds a client or updates a known one, which keeps its original role. Returns whether the
+    /// client, its address or its name is new.
     fn add_client(&mut self, client: &ProblemClient) -> bool {
         if let Some(known) = self.clients.iter_mut().find(|known| known.is_same(client)) {
             let has_new_address = client.address.is_some() && client.address != known.address;
@@ -344,9 +368,13 @@ impl IncidentRecord {
     }
 }
 
-/// Updates a known client's name if a better one is available, and returns whether it has changed. A client gets a better name when it registers after joining the line, or when its pod or host is found.
+/// Updates a known client's name if a better one is available, and returns whether it has changed.
+/// A client gets a better name when it registers after joining the line, or when its pod or host is
+/// found.
 fn rename(known: &mut ProblemClient, now: &ProblemClient) -> bool {
-    // Keep a known location if the new sample has none, because a pod that has ended cannot be found again after the console restarts. To withdraw a wrong name, the sample has a location without a name.
+    // Keep a known location if the new sample has none, because a pod that has ended cannot be
+    // found again after the console restarts. To withdraw a wrong name, the sample has a location
+    // without a name.
     let known_name = known.location.as_ref().and_then(|location| location.name());
     let has_lost_location = known_name.is_some() && now.location.is_none();
     let has_new_location = now.location.is_some() && now.location != known.location;
@@ -362,7 +390,8 @@ fn rename(known: &mut ProblemClient, now: &ProblemClient) -> bool {
     is_better
 }
 
-/// Returns whether a finding is about a *stall*: a single overdue hold, claim or pause. The end of a stall does not show that the problem is over, because the next one may be overdue too.
+/// Returns whether a finding is about a *stall*: a single overdue hold, claim or pause. The end of
+/// a stall does not show that the problem is over, because the next one may be overdue too.
 pub(super) fn is_stall(finding: &Finding) -> bool {
     matches!(
         finding.code(),

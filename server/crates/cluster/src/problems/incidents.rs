@@ -1,6 +1,8 @@
-//! Opens an incident when a cause has lasted long enough, and closes it when the cause has been gone long enough.
+//! Opens an incident when a cause has lasted long enough, and closes it when the cause has been
+//! gone long enough.
 //!
-//! A *stall* is an overdue hold, claim or pause. The incident of a stall stays open for a while after the stall ends, so that a series of stalls becomes one incident.
+//! A *stall* is an overdue hold, claim or pause. The incident of a stall stays open for a while
+//! after the stall ends, so that a series of stalls becomes one incident.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
@@ -25,19 +27,24 @@ use crate::recorder::summary_database::KEEP_MS;
 pub(super) const INTERVAL: Duration = Duration::from_secs(1);
 /// How long a cause must exist to open an incident, and how long it must be gone to close it.
 const MIN_DURATION: Duration = Duration::from_secs(10);
-/// Replaces [`MIN_DURATION`] for problems of the ensemble. It is shorter because their findings are already based on several samples.
+/// Replaces [`MIN_DURATION`] for problems of the ensemble. It is shorter because their findings are
+/// already based on several samples.
 const MIN_ENSEMBLE_DURATION: Duration = Duration::from_secs(2);
 /// How long the ensemble's findings need to appear again after a restart.
 const ENSEMBLE_SAMPLES_DURATION: Duration = Duration::from_secs(15);
 /// How long it takes to get two reports from the servers, which some findings need as evidence.
 const WATCH_REPORTS_DURATION: Duration = Duration::from_secs(30);
-/// The longest gap in live data across which timers are kept. After a longer gap, the causes that are not incidents yet are forgotten.
+/// The longest gap in live data across which timers are kept. After a longer gap, the causes that
+/// are not incidents yet are forgotten.
 const MAX_LAPSE: Duration = Duration::from_secs(60);
-/// The longest time that an incident stays open in case another hold, claim or pause becomes overdue. With this value, the alert ends within two minutes of the last one.
+/// The longest time that an incident stays open in case another hold, claim or pause becomes
+/// overdue. With this value, the alert ends within two minutes of the last one.
 const MAX_STALL_GAP: Duration = Duration::from_secs(110);
-/// How long the lesson of an ended incident is still updated. During this time, the servers may still report that a holder's session has expired.
+/// How long the lesson of an ended incident is still updated. During this time, the servers may
+/// still report that a holder's session has expired.
 const LESSON_DELAY_MS: u64 = 300_000;
-/// Incidents that are at most this far apart may share the examples that their lessons are based on. In the model, the examples of one incident are at most a day apart.
+/// Incidents that are at most this far apart may share the examples that their lessons are based
+/// on. In the model, the examples of one incident are at most a day apart.
 const MAX_SHARED_LESSON_MS: u64 = 86_400_000;
 /// How often an open incident is saved if only its `seen_at` has changed.
 const SAVE_INTERVAL_MS: i64 = 60_000;
@@ -52,7 +59,8 @@ pub(super) struct Incidents {
     open: BTreeMap<u64, OpenIncident>,
     /// The ended incidents whose lesson may still change.
     learning: BTreeSet<u64>,
-    /// Overdue holds, claims or pauses belong to the same incident if the gap between them is shorter than this.
+    /// Overdue holds, claims or pauses belong to the same incident if the gap between them is
+    /// shorter than this.
     stall_gap: Duration,
     /// The time of the last update with live data.
     live_at: Option<Instant>,
@@ -67,13 +75,16 @@ struct PendingCause {
     since: Timestamp,
     /// When the cause last appeared.
     appeared: Instant,
-    /// The total duration of the cause's earlier appearances. It is zero except for successive stalls, whose durations add up.
+    /// The total duration of the cause's earlier appearances. It is zero except for successive
+    /// stalls, whose durations add up.
     earlier: Duration,
     is_stall: bool,
     is_about_ensemble: bool,
-    /// When the cause disappeared. The entry is kept a little longer, because the mirror shows a release before the outcome of the action is known.
+    /// When the cause disappeared. The entry is kept a little longer, because the mirror shows a
+    /// release before the outcome of the action is known.
     gone_since: Option<Instant>,
-    /// The cause as of the last sample in which it had a blocker. If a user releases that blocker, the incident is opened from this copy.
+    /// The cause as of the last sample in which it had a blocker. If a user releases that blocker,
+    /// the incident is opened from this copy.
     with_blocker: Option<Cause>,
 }
 
@@ -82,21 +93,25 @@ struct OpenIncident {
     /// When the incident's cause disappeared, or `None` while the cause is present.
     gone_since: Option<ClockReading>,
     relearning: Option<Relearning>,
-    /// Whether a user has acted on the incident or changed its settings since the current stall was found. If so, the incident does not stay open to wait for another stall.
+    /// Whether a user has acted on the incident or changed its settings since the current stall was
+    /// found. If so, the incident does not stay open to wait for another stall.
     is_handled: bool,
 }
 
-/// Keeps an incident open after a restart of the console. Some findings are based on changes observed over time, and the console needs a while to observe them again.
+/// Keeps an incident open after a restart of the console. Some findings are based on changes
+/// observed over time, and the console needs a while to observe them again.
 #[derive(Debug)]
 struct Relearning {
     restarted: Timestamp,
     time_to_detect: Duration,
-    /// The time by which the console should have found the fault again. It is set when the first live data arrives.
+    /// The time by which the console should have found the fault again. It is set when the first
+    /// live data arrives.
     deadline: Option<Instant>,
 }
 
 impl Relearning {
-    /// Returns whether the fault may still exist, although the restarted console has not found it again yet.
+    /// Returns whether the fault may still exist, although the restarted console has not found it
+    /// again yet.
     fn may_continue(&self, record: &IncidentRecord, now: Instant) -> bool {
         let mut blockers = record.blockers.iter();
         let is_fixed = if record.blockers.is_empty() {
@@ -112,13 +127,15 @@ impl Relearning {
 impl Incidents {
     /// Restores the saved incidents after a restart.
     ///
-    /// The console needs time to find some causes again, so the open incidents get a grace period. Without it, they would close now and open again a moment later.
+    /// The console needs time to find some causes again, so the open incidents get a grace period.
+    /// Without it, they would close now and open again a moment later.
     pub(super) fn load(
         records: Vec<IncidentRecord>,
         thresholds: &Thresholds,
         now: ClockReading,
     ) -> Self {
-        // Leave enough time for the next stall to show. A stall becomes overdue only after the lowest limit, and a crashed client needs time to come back.
+        // Leave enough time for the next stall to show. A stall becomes overdue only after the
+        // lowest limit, and a crashed client needs time to come back.
         let stall_gap = Duration::from_secs(thresholds.waiting.warn.saturating_mul(4));
         let mut incidents = Self {
             stall_gap: stall_gap.saturating_sub(MIN_DURATION).min(MAX_STALL_GAP),
@@ -158,11 +175,16 @@ impl Incidents {
         incidents
     }
 
-    /// Adjusts the timers after a gap in live data, so that the gap counts neither towards opening an incident nor towards closing one.
+    /// Adjusts the timers after a gap in live data, so that the gap counts neither towards opening
+    /// an incident nor towards closing one.
     ///
-    /// After a short gap, the timers are moved forward by its length. After a long gap they start again. The timers of findings that need the servers' reports also start again after a new session, because the reports were lost with the old session. The ensemble's timers don't depend on live data, and are left alone.
+    /// After a short gap, the timers are moved forward by its length. After a long gap they start
+    /// again. The timers of findings that need the servers' reports also start again after a new
+    /// session, because the reports were lost with the old session. The ensemble's timers don't
+    /// depend on live data, and are left alone.
     pub(super) fn resume(&mut self, has_same_session: bool, now: ClockReading) {
-        // The lapse is the length of the gap. It is `None` if the gap was too long, or if this is the first live data.
+        // The lapse is the length of the gap. It is `None` if the gap was too long, or if this is
+        // the first live data.
         let lapse = self
             .live_at
             .map(|at| now.instant.saturating_duration_since(at + INTERVAL))
@@ -207,13 +229,15 @@ impl Incidents {
                 Duration::ZERO
             };
 
-            // If the cause disappeared before the gap, keep that time as the end of the incident. Only the timer starts again.
+            // If the cause disappeared before the gap, keep that time as the end of the incident.
+            // Only the timer starts again.
             let time = gone_since.map_or(now.time, |gone| gone.time);
             *gone_since = Some(not_before(ClockReading { time, ..now }, delay));
         }
     }
 
-    /// Keeps incidents open while the queries for their evidence are paused, and afterwards until the servers have had time to report again. Call this before each update.
+    /// Keeps incidents open while the queries for their evidence are paused, and afterwards until
+    /// the servers have had time to report again. Call this before each update.
     pub(super) fn keep_open(&mut self, is_paused: impl Fn(&Finding) -> bool, now: ClockReading) {
         for (id, open) in &mut self.open {
             if self
@@ -226,7 +250,9 @@ impl Incidents {
         }
     }
 
-    /// After a restart, keeps the incident of a queue without a consumer open for as long as the queue does not move. The usual grace period may be too short, because the restart has reset the queue's timer, and its limit may be above all thresholds.
+    /// After a restart, keeps the incident of a queue without a consumer open for as long as the
+    /// queue does not move. The usual grace period may be too short, because the restart has reset
+    /// the queue's timer, and its limit may be above all thresholds.
     pub(super) fn follow_pauses(
         &mut self,
         is_stalled: impl Fn(&ZnodePath) -> bool,
@@ -248,9 +274,13 @@ impl Incidents {
 
     /// Opens, updates and closes incidents from the causes of one sample.
     ///
-    /// Each serious cause updates its own incident, takes over the incident of one of its symptoms, or waits to become a new incident. Closing comes last, because only then is it known which incidents still have a cause.
+    /// Each serious cause updates its own incident, takes over the incident of one of its symptoms,
+    /// or waits to become a new incident. Closing comes last, because only then is it known which
+    /// incidents still have a cause.
     ///
-    /// If `is_live` is false, `causes` has only the ensemble's causes, and all other incidents stay as they are. An incident for which `is_out_of_sight` returns true closes as unwatched instead of resolved.
+    /// If `is_live` is false, `causes` has only the ensemble's causes, and all other incidents stay
+    /// as they are. An incident for which `is_out_of_sight` returns true closes as unwatched
+    /// instead of resolved.
     pub(super) fn update(
         &mut self,
         causes: &[Cause],
@@ -276,7 +306,8 @@ impl Incidents {
             let key = cause.key();
             let own = by_key.remove(&key);
 
-            // The incident of a wait that has turned out to be a symptom of this cause is still present.
+            // The incident of a wait that has turned out to be a symptom of this cause is still
+            // present.
             let absorbed = cause.absorbed_keys().into_iter();
             let absorbed: Vec<u64> = absorbed.filter_map(|key| by_key.remove(&key)).collect();
             present.extend(own.iter().chain(&absorbed));
@@ -290,7 +321,8 @@ impl Incidents {
             }
         }
 
-        // The pending causes that are left in `earlier` were not in this sample. Keep them for a short while, or until live data is back.
+        // The pending causes that are left in `earlier` were not in this sample. Keep them for a
+        // short while, or until live data is back.
         earlier.retain(|_, pending| {
             if !is_live && !pending.is_about_ensemble {
                 return true;
@@ -303,7 +335,8 @@ impl Incidents {
         self.pending.extend(earlier);
         self.mark_seen(&present, now.time);
 
-        // While the whole ensemble is down, its other problems cannot be seen, so keep their incidents open.
+        // While the whole ensemble is down, its other problems cannot be seen, so keep their
+        // incidents open.
         let hides_servers = causes.iter().any(|cause| {
             let fact = cause.finding.statement.fact();
             matches!(fact, Some(FindingFact::EnsembleDown(outage)) if outage.hides_servers())
@@ -317,9 +350,11 @@ impl Incidents {
         self.close_old(&present, is_live, is_out_of_sight, now);
     }
 
-    /// Closes the incidents whose cause has disappeared because the settings of their lock or queue changed, even if the change came with a restart. Call this after each update with live data.
+    /// Closes the incidents whose cause has disappeared because the settings of their lock or queue
+    /// changed, even if the change came with a restart. Call this after each update with live data.
     ///
-    /// If a lock is no longer recognised because its setting was removed, its incident is left to close as unwatched instead.
+    /// If a lock is no longer recognised because its setting was removed, its incident is left to
+    /// close as unwatched instead.
     pub(super) fn follow_settings(
         &mut self,
         declarations: &Declarations,
@@ -338,7 +373,8 @@ impl Incidents {
                 return true;
             }
 
-            // The settings have changed, or are seen for the first time. A change ends the incident only if the cause is absent from this sample and had not already gone by itself.
+            // The settings have changed, or are seen for the first time. A change ends the incident
+            // only if the cause is absent from this sample and had not already gone by itself.
             let has_kind = rules.iter().any(|rules| rules.kind.is_some());
             let was_gone =
                 open.relearning.is_none() && open.gone_since.is_some_and(|gone| gone.time < now);
@@ -362,7 +398,9 @@ impl Incidents {
         });
     }
 
-    /// Opens an incident if the cause has lasted long enough, and returns its id. Otherwise the cause is remembered as pending. `earlier` is the cause's pending entry from the previous sample.
+    /// Opens an incident if the cause has lasted long enough, and returns its id. Otherwise the
+    /// cause is remembered as pending. `earlier` is the cause's pending entry from the previous
+    /// sample.
     fn open_if_lasting(
         &mut self,
         cause: &Cause,
@@ -380,7 +418,8 @@ impl Incidents {
         };
 
         if let Some(earlier) = earlier {
-            // A cause that never disappeared keeps its timer. A stall that follows another stall adds their durations. Any other cause that returns starts from zero.
+            // A cause that never disappeared keeps its timer. A stall that follows another stall
+            // adds their durations. Any other cause that returns starts from zero.
             match earlier.gone_since {
                 None => {
                     pending.since = earlier.since;
@@ -412,7 +451,8 @@ impl Incidents {
             .is_some_and(|pending| pending.gone_since.is_none())
     }
 
-    /// Opens an incident without waiting for its cause to last, unless the problem already has an open incident.
+    /// Opens an incident without waiting for its cause to last, unless the problem already has an
+    /// open incident.
     pub(super) fn open_at_once(&mut self, cause: &Cause, now: Timestamp) {
         if !self
             .open_records()
@@ -422,7 +462,8 @@ impl Incidents {
         }
     }
 
-    /// Sets `seen_at` of the incidents whose cause is present. For this alone, an incident is saved only once in each [`SAVE_INTERVAL_MS`].
+    /// Sets `seen_at` of the incidents whose cause is present. For this alone, an incident is saved
+    /// only once in each [`SAVE_INTERVAL_MS`].
     fn mark_seen(&mut self, present: &HashSet<u64>, now: Timestamp) {
         let interval = |time: Timestamp| time.0 / SAVE_INTERVAL_MS;
 
@@ -446,7 +487,9 @@ impl Incidents {
         self.open.keys().filter_map(|id| self.records.get(id))
     }
 
-    /// Returns the end of the mute that an incident for this cause inherits. A mute carries over to later incidents of the same problem, and from a deadlock to a lock that stays stuck after it.
+    /// Returns the end of the mute that an incident for this cause inherits. A mute carries over to
+    /// later incidents of the same problem, and from a deadlock to a lock that stays stuck after
+    /// it.
     fn inherited_mute(&self, cause: &Cause, now: Timestamp) -> Option<Timestamp> {
         let key = cause.key();
         let newest = self.records.values().rfind(|record| {
@@ -466,7 +509,9 @@ impl Incidents {
             return;
         };
 
-        // After a restart, only a finding that is based on observed changes or on a long hold shows that the fault was found again. A brief wait has the same key as a series of failed attempts, but is no evidence of that series.
+        // After a restart, only a finding that is based on observed changes or on a long hold shows
+        // that the fault was found again. A brief wait has the same key as a series of failed
+        // attempts, but is no evidence of that series.
         let is_seen_again = cause.findings().any(|finding| {
             (matches!(finding.profile().evidence, Evidence::Changes(_))
                 || finding.long_hold().is_some())
@@ -512,7 +557,9 @@ impl Incidents {
         id
     }
 
-    /// Returns whether the cause is a stall that began soon after the previous incident of the same problem ended. The start of the stall counts, because with a high limit the new incident opens much later.
+    /// Returns whether the cause is a stall that began soon after the previous incident of the same
+    /// problem ended. The start of the stall counts, because with a high limit the new incident
+    /// opens much later.
     fn follows_stall(&self, cause: &Cause) -> bool {
         let began = cause.finding.began().filter(|_| is_stall(&cause.finding));
         let key = cause.key();
@@ -527,9 +574,12 @@ impl Incidents {
         })
     }
 
-    /// Closes the open incidents whose cause has been gone for long enough. `present` has the incidents whose cause still exists.
+    /// Closes the open incidents whose cause has been gone for long enough. `present` has the
+    /// incidents whose cause still exists.
     ///
-    /// Each incident waits for its minimum duration, and the incident of a stall also waits for a possible next stall. The recorded end is the time at which the cause disappeared, not the end of that wait.
+    /// Each incident waits for its minimum duration, and the incident of a stall also waits for a
+    /// possible next stall. The recorded end is the time at which the cause disappeared, not the
+    /// end of that wait.
     fn close_old(
         &mut self,
         present: &HashSet<u64>,
@@ -586,7 +636,8 @@ impl Incidents {
         });
     }
 
-    /// Removes the ended incidents that are too old or exceed the maximum number. The newest incident is always kept, so that no id is used twice.
+    /// Removes the ended incidents that are too old or exceed the maximum number. The newest
+    /// incident is always kept, so that no id is used twice.
     pub(super) fn remove_old(&mut self, now: Timestamp) {
         let newest = self.records.keys().next_back().copied();
         let mut surplus = self.records.len().saturating_sub(MAX_KEPT);
@@ -620,7 +671,8 @@ impl Incidents {
         });
     }
 
-    /// Mutes an incident and all later incidents of the same problem. The later ones are included because the alert of a flapping problem has the id of its first incident.
+    /// Mutes an incident and all later incidents of the same problem. The later ones are included
+    /// because the alert of a flapping problem has the id of its first incident.
     pub(super) fn mute(&mut self, id: u64, until: Option<Timestamp>) {
         let key = self.records.get(&id).map(|record| record.key());
         let same = self
@@ -635,7 +687,8 @@ impl Incidents {
         }
     }
 
-    /// Updates the blockers of the open incidents: extends the holds that still exist until `now`, and marks the others as ended. Call this only with live data.
+    /// Updates the blockers of the open incidents: extends the holds that still exist until `now`,
+    /// and marks the others as ended. Call this only with live data.
     pub(super) fn follow_holds(&mut self, is_held: impl Fn(&Blocker) -> bool, now: Timestamp) {
         for id in self.open.keys() {
             let Some(record) = self.records.get_mut(id) else {
@@ -664,7 +717,8 @@ impl Incidents {
         }
     }
 
-    /// Marks the blockers whose session has expired. This sends no alert. Closed incidents are updated too, because the servers may report an expiry only after the incident has closed.
+    /// Marks the blockers whose session has expired. This sends no alert. Closed incidents are
+    /// updated too, because the servers may report an expiry only after the incident has closed.
     pub(super) fn record_expiries(&mut self, holds: &[EndedHold]) {
         if holds.is_empty() {
             return;
@@ -682,7 +736,8 @@ impl Incidents {
                     continue;
                 };
 
-                // If the incident closed without seeing the end of the hold, the expiry is not part of it.
+                // If the incident closed without seeing the end of the hold, the expiry is not part
+                // of it.
                 let has_outlasted = record.until.is_some() && blocker.end == Some(HoldEnd::NotSeen);
                 if !has_outlasted {
                     expired.push((index, at));
@@ -698,7 +753,8 @@ impl Incidents {
         }
     }
 
-    /// Notes that an action has deleted the znode of a blocker. If the blocker's problem is not an incident yet, it becomes one now, so that the action has an incident report.
+    /// Notes that an action has deleted the znode of a blocker. If the blocker's problem is not an
+    /// incident yet, it becomes one now, so that the action has an incident report.
     pub(super) fn record_release(
         &mut self,
         znode: &ZnodePath,
@@ -709,7 +765,8 @@ impl Incidents {
         let is_released =
             |blocker: &Blocker| blocker.czxid == czxid && blocker.client.znode == *znode;
 
-        // First open incidents for the pending causes with this blocker, so that the loop below records the release in them too.
+        // First open incidents for the pending causes with this blocker, so that the loop below
+        // records the release in them too.
         let pending = self.pending.values_mut().filter_map(|pending| {
             let cause = pending
                 .with_blocker
@@ -738,7 +795,8 @@ impl Incidents {
             if blocker.end.is_none() {
                 blocker.until = now;
             }
-            // Don't overwrite a release that names its user. The mirror also reports this console's own releases from their markers, which name no user.
+            // Don't overwrite a release that names its user. The mirror also reports this console's
+            // own releases from their markers, which name no user.
             if !matches!(blocker.end, Some(HoldEnd::Released { .. })) {
                 blocker.end = Some(end.clone());
             }
@@ -747,7 +805,8 @@ impl Incidents {
         }
     }
 
-    /// Notes a user's action in each open incident that is about this znode or one of its ancestors.
+    /// Notes a user's action in each open incident that is about this znode or one of its
+    /// ancestors.
     pub(super) fn record_action(&mut self, path: &ZnodePath, now: Timestamp) {
         for (id, open) in &mut self.open {
             let Some(record) = self.records.get_mut(id) else {
@@ -767,7 +826,8 @@ impl Incidents {
         }
     }
 
-    /// Copies into recently ended incidents what the model has learned from them. Call this after each update with live data.
+    /// Copies into recently ended incidents what the model has learned from them. Call this after
+    /// each update with live data.
     pub(super) fn follow_lessons(&mut self, state: &ClusterState, now: Timestamp) {
         self.learning.retain(|id| {
             let Some(record) = self.records.get_mut(id) else {
@@ -777,7 +837,8 @@ impl Incidents {
                 return false;
             };
 
-            // Keep following the lesson while the incident's hold is still running. A hold outlasts its incident if all waiters have given up.
+            // Keep following the lesson while the incident's hold is still running. A hold outlasts
+            // its incident if all waiters have given up.
             let running = stalls.running_stall(state);
             let is_running = running.is_some_and(|stall| Some(stall.since) < record.seen_at);
             let lesson = stalls.lesson(state, now);
@@ -791,7 +852,9 @@ impl Incidents {
         });
     }
 
-    /// Marks the lesson of an incident as forgotten. Call this after the model has forgotten the incident's durations. Other lessons of the same problem are checked again, because they may have been based on the same examples.
+    /// Marks the lesson of an incident as forgotten. Call this after the model has forgotten the
+    /// incident's durations. Other lessons of the same problem are checked again, because they may
+    /// have been based on the same examples.
     pub(super) fn mark_as_fault(&mut self, id: u64) {
         let Some(record) = self.records.get_mut(&id).map(Arc::make_mut) else {
             return;
@@ -854,7 +917,8 @@ fn min_duration(finding: &Finding) -> Duration {
     }
 }
 
-/// Returns a value for `gone_since` that keeps the time of `now` as the end of the incident, but starts the timer for closing it only after `delay`.
+/// Returns a value for `gone_since` that keeps the time of `now` as the end of the incident, but
+/// starts the timer for closing it only after `delay`.
 fn not_before(now: ClockReading, delay: Duration) -> ClockReading {
     ClockReading {
         instant: now.instant + delay,
@@ -862,7 +926,8 @@ fn not_before(now: ClockReading, delay: Duration) -> ClockReading {
     }
 }
 
-/// Returns how long a restarted console may need to detect an incident's findings again. Returns `None` if none of them is based on changes that must be observed over time.
+/// Returns how long a restarted console may need to detect an incident's findings again. Returns
+/// `None` if none of them is based on changes that must be observed over time.
 fn time_to_detect(record: &IncidentRecord, thresholds: &Thresholds) -> Option<Duration> {
     let times = record.findings().filter_map(|finding| {
         if let Evidence::Changes(threshold) = finding.profile().evidence {
@@ -871,7 +936,8 @@ fn time_to_detect(record: &IncidentRecord, thresholds: &Thresholds) -> Option<Du
 
         let hold = finding.long_hold()?;
         if hold.has_timeouts || hold.demand == Demand::Attempts {
-            // Rare attempts to get the lock can take longer to detect than any threshold. Allow twice as long as the first detection took, to include the wait for the first attempt.
+            // Rare attempts to get the lock can take longer to detect than any threshold. Allow
+            // twice as long as the first detection took, to include the wait for the first attempt.
             let first_time = Duration::from_millis(hold.since.millis_until(record.since));
             return Some(
                 thresholds
@@ -880,7 +946,8 @@ fn time_to_detect(record: &IncidentRecord, thresholds: &Thresholds) -> Option<Du
             );
         }
 
-        // After a restart, the model no longer knows when the hold began, and assumes that the holder first waited in line.
+        // After a restart, the model no longer knows when the hold began, and assumes that the
+        // holder first waited in line.
         Some(Duration::from_millis(hold.usual_ms?.into()).saturating_mul(hold.waiter_count))
     });
 
@@ -933,7 +1000,8 @@ mod tests {
             self.run_causes(seconds, causes)
         }
 
-        /// Runs the simulation for `seconds`, and returns each alert as its time, `+` or `-`, and its severity. Each cause gets a new client every second.
+        /// Runs the simulation for `seconds`, and returns each alert as its time, `+` or `-`, and
+        /// its severity. Each cause gets a new client every second.
         fn run_causes(&mut self, seconds: u64, mut causes: Vec<Cause>) -> Vec<String> {
             let mut alerts = Vec::new();
             for _ in 0..seconds {
@@ -1033,7 +1101,8 @@ mod tests {
         assert_eq!(run.newest().id, 2);
     }
 
-    /// Returns a cause in which the client with this session has held `/l` since the second `since`, and blocks `blocked` clients.
+    /// Returns a cause in which the client with this session has held `/l` since the second
+    /// `since`, and blocks `blocked` clients.
     fn hold(run: &Simulation, session: i64, since: i64, blocked: u32) -> Cause {
         let path = ZnodePath::parse("/l").unwrap();
         let znode = path.child(&format!("holder-{session}")).unwrap();

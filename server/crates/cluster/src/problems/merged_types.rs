@@ -1,4 +1,5 @@
-//! Upgrades saved incidents, alerts and notifications that contain one of the three finding types that were merged into `held_long`.
+//! Upgrades saved incidents, alerts and notifications that contain one of the three finding types
+//! that were merged into `held_long`.
 
 use serde_json::{Value, json};
 use zooscope_protocol::{FindingCode, Timestamp};
@@ -6,7 +7,8 @@ use zooscope_protocol::{FindingCode, Timestamp};
 /// The codes that now stand for [`FindingCode::HeldLong`].
 pub const MERGED_TYPES: [&str; 3] = ["contenders_give_up", "overdue_hold", "self_wait"];
 
-/// Converts the findings of the old types anywhere in saved JSON. Their facts are converted instead of dropped, because masks are applied to facts.
+/// Converts the findings of the old types anywhere in saved JSON. Their facts are converted instead
+/// of dropped, because masks are applied to facts.
 pub fn upgrade_findings(json: &mut Value) {
     upgrade(json, &json!(Timestamp::default()));
 }

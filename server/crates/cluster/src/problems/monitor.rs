@@ -38,14 +38,19 @@ use crate::recorder::{Recorder, Summary};
 const EXPIRY_INTERVAL: Duration = Duration::from_secs(10);
 /// How often session details are requested while clients are blocked.
 const SESSION_INFO_INTERVAL: Duration = Duration::from_secs(60);
-/// How long session details are requested continuously after a lock was released by an action, so that the warning about the old holder ends soon after its session does. After this time, the recorder's request once a minute is enough.
+/// How long session details are requested continuously after a lock was released by an action, so
+/// that the warning about the old holder ends soon after its session does. After this time, the
+/// recorder's request once a minute is enough.
 const RELEASE_FOLLOW_UP_MS: u64 = 10 * 60 * 1_000;
-/// The maximum number of locks whose watches are requested. The watches can explain why an incident does not end.
+/// The maximum number of locks whose watches are requested. The watches can explain why an incident
+/// does not end.
 const MAX_WATCHED_LOCKS: usize = 16;
 
-/// Delivers alerts. It is called once a second from the thread that detects incidents, and must not block.
+/// Delivers alerts. It is called once a second from the thread that detects incidents, and must not
+/// block.
 pub trait AlertListener: Debug + Send + Sync {
-    /// Receives all open alerts of a cluster and those that ended in the last 15 minutes, the oldest first.
+    /// Receives all open alerts of a cluster and those that ended in the last 15 minutes, the
+    /// oldest first.
     fn update(&self, cluster: &str, alerts: Vec<Alert>, now: Timestamp);
 
     /// Returns the listener's own problems, which every cluster then reports.
@@ -69,7 +74,8 @@ pub struct Monitor {
     alerts: Mutex<Alerts>,
     /// Keeps the calls to the listener in order. Lock this mutex before `incidents` and `alerts`.
     notifying: Mutex<()>,
-    /// Keeps the saves in order. Lock this mutex before `incidents` and `alerts`. Detection never locks it, because a save may hang on the disk.
+    /// Keeps the saves in order. Lock this mutex before `incidents` and `alerts`. Detection never
+    /// locks it, because a save may hang on the disk.
     saving: Mutex<()>,
     unsaved: Notify,
     storage: OnceLock<StorageCheck>,
@@ -81,9 +87,11 @@ pub struct Monitor {
 
 #[derive(Debug, Default)]
 struct Sampling {
-    /// The time at which the mirror had become live, as of the last sample. A different value reveals an interruption, however short it was.
+    /// The time at which the mirror had become live, as of the last sample. A different value
+    /// reveals an interruption, however short it was.
     live_since: Option<Timestamp>,
-    /// The mirror's session at the last live sample. A new session means that the servers' reports were lost.
+    /// The mirror's session at the last live sample. A new session means that the servers' reports
+    /// were lost.
     session: Option<SessionId>,
     expired_at: Option<Instant>,
     demanded_at: Option<Instant>,
@@ -136,7 +144,8 @@ impl Monitor {
                 }
 
                 let monitor = self.clone();
-                // Use a blocking thread, because computing the findings of a large cluster takes a while.
+                // Use a blocking thread, because computing the findings of a large cluster takes a
+                // while.
                 run_blocking(move || monitor.observe()).await;
             }
         };
@@ -169,7 +178,8 @@ impl Monitor {
         }
     }
 
-    /// Opens an incident for a halted mirror right away. This cannot wait for the next sample, because the task that failed may be the monitor's own. This call blocks.
+    /// Opens an incident for a halted mirror right away. This cannot wait for the next sample,
+    /// because the task that failed may be the monitor's own. This call blocks.
     pub(crate) fn report_halt(&self) {
         let now = self.mirror.clock().read();
         let mut incidents = self.incidents.lock();
@@ -182,7 +192,8 @@ impl Monitor {
         self.save();
     }
 
-    /// Returns the finding about a halted mirror, or `None` if it has not halted. After the cluster restarts, the ensemble's watcher reports the same problem until the mirror is live.
+    /// Returns the finding about a halted mirror, or `None` if it has not halted. After the cluster
+    /// restarts, the ensemble's watcher reports the same problem until the mirror is live.
     fn halt_finding(&self) -> Option<Finding> {
         let revision =
             Some(self.mirror.current()).filter(|revision| Mirror::is_halted(revision))?;
@@ -210,7 +221,8 @@ impl Monitor {
             self.stop_watching(|finding| !finding.is_about_ensemble());
         }
 
-        // Right after the machine resumes from suspend, the mirror still reports its old tree as live, so check the age of its last answer too.
+        // Right after the machine resumes from suspend, the mirror still reports its old tree as
+        // live, so check the age of its last answer too.
         if last_answer.is_some_and(|at| at.millis_until(now.time) > MAX_SAMPLE_GAP_MS) {
             self.sampling.lock().live_since = None;
             self.update_incidents(None, now);
@@ -219,7 +231,8 @@ impl Monitor {
         }
     }
 
-    /// Updates the incidents from the newest revision, and requests the session details and watches that they need.
+    /// Updates the incidents from the newest revision, and requests the session details and watches
+    /// that they need.
     pub(crate) fn sample(&self, revision: &Revision, now: ClockReading) {
         let mut sampling = self.sampling.lock();
         if revision.info.status != ClusterStatus::Live {
@@ -248,7 +261,8 @@ impl Monitor {
 
         self.update_incidents(Some(revision), now);
 
-        // Locks that cannot be judged without their watches come first. Their watches are requested at once, without waiting for an incident or for the next minute.
+        // Locks that cannot be judged without their watches come first. Their watches are requested
+        // at once, without waiting for an incident or for the next minute.
         let urgent = revision.locks_that_need_watches().take(MAX_WATCHED_LOCKS);
         let mut locks: Vec<ZnodePath> = urgent.cloned().collect();
         if !locks.iter().all(|it| sampling.demanded_locks.contains(it)) {
@@ -274,7 +288,8 @@ impl Monitor {
             sampling.demanded_locks = locks;
         }
 
-        // Locks that seem to have two holders get a separate request, so that they wait neither for an incident nor for the interval of the request above.
+        // Locks that seem to have two holders get a separate request, so that they wait neither for
+        // an incident nor for the interval of the request above.
         let downgrades = revision.locks_with_possible_downgrade();
         let locks: Vec<&ZnodePath> = downgrades.take(MAX_WATCHED_LOCKS).collect();
         let demanded_at = &mut sampling.downgrades_demanded_at;
@@ -284,9 +299,11 @@ impl Monitor {
         }
     }
 
-    /// Updates the incidents and alerts, and notifies the listener. `revision` is `None` while the mirror is not live, and then only the ensemble's incidents change.
+    /// Updates the incidents and alerts, and notifies the listener. `revision` is `None` while the
+    /// mirror is not live, and then only the ensemble's incidents change.
     fn update_incidents(&self, revision: Option<&Revision>, now: ClockReading) {
-        // Computing the causes takes a while in a large cluster, so do it before locking the incidents.
+        // Computing the causes takes a while in a large cluster, so do it before locking the
+        // incidents.
         let mut causes = self.ensemble_causes();
         causes.extend(revision.into_iter().flat_map(views::causes));
 
@@ -325,7 +342,8 @@ impl Monitor {
         self.notify(now.time);
     }
 
-    /// Closes all incidents of a stopped cluster that will not start again. Otherwise receivers would keep its alerts open for ever. This call blocks.
+    /// Closes all incidents of a stopped cluster that will not start again. Otherwise receivers
+    /// would keep its alerts open for ever. This call blocks.
     pub fn close_incidents(&self) {
         self.stop_watching(|_| true);
         self.save();
@@ -373,7 +391,8 @@ impl Monitor {
         }
     }
 
-    /// Requests session details once for each new blocker, because the client's address can no longer be found after its session ends.
+    /// Requests session details once for each new blocker, because the client's address can no
+    /// longer be found after its session ends.
     fn request_addresses(&self, causes: &[Cause]) {
         let blockers = causes.iter().flat_map(|cause| &cause.blockers);
         let unknown = blockers.filter(|blocker| blocker.client.address.is_none());
@@ -388,7 +407,8 @@ impl Monitor {
         *requested = sessions;
     }
 
-    /// Returns the current problems of the ensemble and of the console itself, the worst first. These are available even while the mirror is not live.
+    /// Returns the current problems of the ensemble and of the console itself, the worst first.
+    /// These are available even while the mirror is not live.
     pub fn ensemble_causes(&self) -> Vec<Cause> {
         let mut findings = self.ensemble.findings();
         if let Some(halt) = self.halt_finding() {
@@ -415,12 +435,15 @@ impl Monitor {
         self.alerts.lock().all()
     }
 
-    /// Delays the opening and the escalation of an incident's alert until a time. `None` ends the mute.
+    /// Delays the opening and the escalation of an incident's alert until a time. `None` ends the
+    /// mute.
     pub fn mute(&self, incident: u64, until: Option<Timestamp>) {
         self.incidents.lock().mute(incident, until);
     }
 
-    /// Makes the model forget the durations that it learned from an ended incident, and saves the result. Does nothing if the incident is still open or has no such durations. This call blocks.
+    /// Makes the model forget the durations that it learned from an ended incident, and saves the
+    /// result. Does nothing if the incident is still open or has no such durations. This call
+    /// blocks.
     pub fn mark_as_fault(&self, incident: u64) {
         let record = self.incidents.lock().get(incident).cloned();
         let Some(record) = record.filter(|record| record.until.is_some()) else {
@@ -430,7 +453,8 @@ impl Monitor {
             return;
         };
 
-        // If the incident is marked as a fault a second time, keep what the model has learned since the first time.
+        // If the incident is marked as a fault a second time, keep what the model has learned since
+        // the first time.
         let lesson = record
             .lesson
             .filter(|it| it.state != LessonState::Forgotten);
@@ -441,13 +465,15 @@ impl Monitor {
         self.save();
     }
 
-    /// Notes an action of a user in the open incidents of its znode. Call it after the outcome is in the audit log.
+    /// Notes an action of a user in the open incidents of its znode. Call it after the outcome is
+    /// in the audit log.
     pub fn record_action(&self, path: &ZnodePath) {
         let now = self.mirror.clock().now();
         self.incidents.lock().record_action(path, now);
     }
 
-    /// Notes that a user has deleted a znode, which may belong to the blocker of an incident. `user` is `None` if authentication is off.
+    /// Notes that a user has deleted a znode, which may belong to the blocker of an incident.
+    /// `user` is `None` if authentication is off.
     pub fn record_release(&self, znode: &ZnodePath, czxid: Zxid, user: Option<&str>) {
         let user = user.map(str::to_owned);
         self.record_end(znode, czxid, &HoldEnd::Released { user });
@@ -458,13 +484,15 @@ impl Monitor {
         self.incidents.lock().record_release(znode, czxid, end, now);
     }
 
-    /// Returns how long ago the monitor last completed a sample. Sampling continues even without live data. The result is zero for a data directory.
+    /// Returns how long ago the monitor last completed a sample. Sampling continues even without
+    /// live data. The result is zero for a data directory.
     pub fn stalled_for(&self) -> Duration {
         let sampled_at = *self.sampled_at.lock();
         sampled_at.map_or(Duration::ZERO, |at| at.elapsed())
     }
 
-    /// Returns a counter that grows whenever [`Self::incidents`] or [`Self::ensemble_causes`] may have changed, and at least once a second.
+    /// Returns a counter that grows whenever [`Self::incidents`] or [`Self::ensemble_causes`] may
+    /// have changed, and at least once a second.
     pub fn version(&self) -> u64 {
         let incidents = self.incidents.lock().version();
         incidents + self.ensemble.version()
@@ -481,7 +509,8 @@ impl Monitor {
     }
 }
 
-/// Returns whether the console cannot tell if a finding has ended, because the query that would show it is paused.
+/// Returns whether the console cannot tell if a finding has ended, because the query that would
+/// show it is paused.
 fn is_paused(finding: &Finding, revision: &Revision) -> bool {
     let lacks_report = match finding.profile().evidence {
         Evidence::Sessions => revision.session_report.are_sessions_paused(),
@@ -491,9 +520,12 @@ fn is_paused(finding: &Finding, revision: &Revision) -> bool {
     lacks_report && needs_report(finding, revision)
 }
 
-/// Returns whether a report from the servers is still needed to tell if a finding has ended. None is needed if one of the finding's znodes is gone, or if the servers that still answer have reported all its sessions.
+/// Returns whether a report from the servers is still needed to tell if a finding has ended. None
+/// is needed if one of the finding's znodes is gone, or if the servers that still answer have
+/// reported all its sessions.
 fn needs_report(finding: &Finding, revision: &Revision) -> bool {
-    // For a herd, check the lock itself, because the znode that the herd watches changes with each holder.
+    // For a herd, check the lock itself, because the znode that the herd watches changes with each
+    // holder.
     let paths: Vec<_> = match finding.code() {
         FindingCode::Herd => finding.about.path().into_iter().collect(),
         _ => finding.members.iter().collect(),
@@ -518,7 +550,9 @@ fn needs_report(finding: &Finding, revision: &Revision) -> bool {
     owners.peek().is_none() || !owners.all(is_reported)
 }
 
-/// Returns whether the console can no longer see an incident's fault. There are three reasons: an ACL or `leave_out` now hides its znodes; the znodes are no longer recognised, for example after a change of the recipes; or a server now has too many watches to list them.
+/// Returns whether the console can no longer see an incident's fault. There are three reasons: an
+/// ACL or `leave_out` now hides its znodes; the znodes are no longer recognised, for example after
+/// a change of the recipes; or a server now has too many watches to list them.
 fn is_out_of_sight(record: &IncidentRecord, revision: &Revision) -> bool {
     let is_hidden = |path: ZnodePath| {
         let mut ancestors = std::iter::successors(Some(path), ZnodePath::parent);

@@ -16,7 +16,8 @@ use zooscope_protocol::{Finding, FindingCode, Timestamp};
 
 use super::incident_record::IncidentRecord;
 
-/// The problems of a cluster at one moment. Redact causes and incidents first, because rows and counts are made from them.
+/// The problems of a cluster at one moment. Redact causes and incidents first, because rows and
+/// counts are made from them.
 #[derive(Debug)]
 pub struct Problems {
     causes: Vec<Cause>,
@@ -31,7 +32,8 @@ pub struct Problems {
 #[derive(Debug)]
 pub struct ProblemHistory {
     pub row: ProblemRow,
-    /// Up to 100 incidents of the problem. The open one comes first, followed by the most recently ended ones.
+    /// Up to 100 incidents of the problem. The open one comes first, followed by the most recently
+    /// ended ones.
     pub records: Vec<Arc<IncidentRecord>>,
 }
 
@@ -42,7 +44,8 @@ struct Moment {
 }
 
 impl Problems {
-    /// Collects the current problems. If `is_complete` is false, the mirror's causes may be missing or outdated. `records` must have the newest incident first.
+    /// Collects the current problems. If `is_complete` is false, the mirror's causes may be missing
+    /// or outdated. `records` must have the newest incident first.
     pub fn present(
         causes: Vec<Cause>,
         is_complete: bool,
@@ -62,7 +65,9 @@ impl Problems {
         }
     }
 
-    /// Collects the problems at a past time. If `is_recorded` is false, that time was not recorded, and `causes` are the last known ones, if any. `records` are the incidents as they are now, the newest first.
+    /// Collects the problems at a past time. If `is_recorded` is false, that time was not recorded,
+    /// and `causes` are the last known ones, if any. `records` are the incidents as they are now,
+    /// the newest first.
     pub fn past(
         causes: Vec<Cause>,
         is_recorded: bool,
@@ -81,11 +86,13 @@ impl Problems {
         }
     }
 
-    /// Returns the rows that match a filter. Each row has at most 20 clients, and omits the queue item.
+    /// Returns the rows that match a filter. Each row has at most 20 clients, and omits the queue
+    /// item.
     pub fn list(mut self, filter: &ProblemFilter) -> ProblemList {
         const MAX_CLIENTS: usize = 20;
 
-        // Drop the incidents of ended problems early. Every page subscribes to the open problems, and most incidents belong to problems that have ended.
+        // Drop the incidents of ended problems early. Every page subscribes to the open problems,
+        // and most incidents belong to problems that have ended.
         if filter.open == Some(true) {
             let unended = self.records.iter().filter(|record| record.until.is_none());
             let causes = self.causes.iter().map(Cause::key);
@@ -117,7 +124,8 @@ impl Problems {
         }
     }
 
-    /// Returns the problem with this key. If that problem has become a symptom of another, the other problem is returned.
+    /// Returns the problem with this key. If that problem has become a symptom of another, the
+    /// other problem is returned.
     pub fn find(mut self, key: &ProblemKey) -> Option<ProblemHistory> {
         if let Some(id) = key.incident() {
             return self.find_incident(id);
@@ -130,7 +138,8 @@ impl Problems {
         self.into_history()
     }
 
-    /// Returns the history of a problem up to this incident. If the incident is open and has become a symptom of another problem, the other problem is returned.
+    /// Returns the history of a problem up to this incident. If the incident is open and has become
+    /// a symptom of another problem, the other problem is returned.
     fn find_incident(mut self, id: u64) -> Option<ProblemHistory> {
         let record = self.records.iter().find(|record| record.id == id)?.clone();
         let key = record.key();
@@ -159,7 +168,8 @@ impl Problems {
         Some(history)
     }
 
-    /// Returns one row for each incident, the newest first. An open incident that has become a symptom of another problem is left out.
+    /// Returns one row for each incident, the newest first. An open incident that has become a
+    /// symptom of another problem is left out.
     pub fn occurrences(self) -> Vec<ProblemRow> {
         let (open, ended): (Vec<_>, Vec<_>) = self
             .records
@@ -190,7 +200,8 @@ impl Problems {
     }
 }
 
-/// Returns the key of the problem that has absorbed `key` as a symptom, so that the link in an earlier alert still works. Returns `None` if `key` has a row of its own.
+/// Returns the key of the problem that has absorbed `key` as a symptom, so that the link in an
+/// earlier alert still works. Returns `None` if `key` has a row of its own.
 fn absorbing_key(
     key: &ProblemKey,
     causes: &[Cause],
@@ -207,7 +218,9 @@ fn absorbing_key(
     cause.map(Cause::key).or_else(|| Some(record?.key()))
 }
 
-/// Returns a sort key that puts open incidents first, and then the most recently ended ones. The id cannot be used, because an incident that began as a wait may have a lower id than an earlier incident of the same problem.
+/// Returns a sort key that puts open incidents first, and then the most recently ended ones. The id
+/// cannot be used, because an incident that began as a wait may have a lower id than an earlier
+/// incident of the same problem.
 fn recency(record: &IncidentRecord) -> (bool, Reverse<Option<Timestamp>>) {
     (record.until.is_some(), Reverse(record.until))
 }
@@ -233,7 +246,8 @@ fn records_at(mut records: Vec<Arc<IncidentRecord>>, at: Timestamp) -> Vec<Arc<I
     records
 }
 
-/// Returns one row for each problem key, sorted as the list shows them. `records` must have the newest incident first.
+/// Returns one row for each problem key, sorted as the list shows them. `records` must have the
+/// newest incident first.
 fn rows(causes: Vec<Cause>, records: &[Arc<IncidentRecord>], moment: Moment) -> Vec<ProblemRow> {
     let mut by_key: BTreeMap<ProblemKey, Vec<&IncidentRecord>> = BTreeMap::new();
     for record in records {
@@ -259,7 +273,8 @@ fn rows(causes: Vec<Cause>, records: &[Arc<IncidentRecord>], moment: Moment) -> 
             Some(_) => ProblemState::Resolved,
             // This incident is already shown as a symptom in another row.
             None if absorbed.contains(&key) => continue,
-            // In the past, trust the incident even without a cause, because the recording has neither the ensemble's samples nor the servers' watches.
+            // In the past, trust the incident even without a cause, because the recording has
+            // neither the ensemble's samples nor the servers' watches.
             None if moment.is_past => ProblemState::Open,
             None => ProblemState::Unconfirmed,
         };
@@ -290,7 +305,8 @@ fn row(
 ) -> ProblemRow {
     let is_open = state == ProblemState::Open;
     let newest = records.first();
-    // An open problem has no incident during its first seconds, or while its severity is only info. Its newest incident is then an earlier, ended one.
+    // An open problem has no incident during its first seconds, or while its severity is only info.
+    // Its newest incident is then an earlier, ended one.
     let current = newest.filter(|record| !is_open || record.until.is_none());
     let count = records.len() + usize::from(current.is_none());
 
@@ -353,14 +369,16 @@ fn row(
     }
 }
 
-/// Returns the sentence for a row: the current facts of an open problem, or else what happened. `blockers` are the blockers whose hold has ended, the worst first.
+/// Returns the sentence for a row: the current facts of an open problem, or else what happened.
+/// `blockers` are the blockers whose hold has ended, the worst first.
 fn sentence(finding: &Finding, state: ProblemState, blockers: &[Blocker]) -> String {
     let role = finding.profile().role;
     let blocker = main_blocker(role, blockers).map(Blocker::sentence);
 
     match (state, blocker) {
         (ProblemState::Open, None) => finding.statement.to_string(),
-        // Name the earlier blocker first, because the clients that still wait after its hold has ended are not to blame.
+        // Name the earlier blocker first, because the clients that still wait after its hold has
+        // ended are not to blame.
         (ProblemState::Open, Some(blocker)) if role == FindingRole::Wait => {
             format!("{blocker} Now: {}", finding.statement)
         }
@@ -373,7 +391,8 @@ fn sentence(finding: &Finding, state: ProblemState, blockers: &[Blocker]) -> Str
     }
 }
 
-/// Returns the short summary for a row. Waits that continue after a long hold are its aftermath, so their summary still names the blocker of that hold.
+/// Returns the short summary for a row. Waits that continue after a long hold are its aftermath, so
+/// their summary still names the blocker of that hold.
 fn summary(cause: &Cause, state: ProblemState, blockers: &[Blocker]) -> Summary {
     let finding = &cause.finding;
     let role = finding.profile().role;
@@ -421,7 +440,8 @@ fn is_aftermath(finding: &Finding, state: ProblemState) -> bool {
     state != ProblemState::Open || finding.blocker().is_none()
 }
 
-/// Returns the name of the blocker, and its client if the blocker is a client. The client is looked up by its znode, because several clients may share a name.
+/// Returns the name of the blocker, and its client if the blocker is a client. The client is looked
+/// up by its znode, because several clients may share a name.
 fn blocker(
     cause: &Cause,
     state: ProblemState,
@@ -462,7 +482,8 @@ fn blocker(
     (name, client.cloned())
 }
 
-/// Returns the blocker to name in a row: for a deadlock the holder that was released, and otherwise the one with the longest hold.
+/// Returns the blocker to name in a row: for a deadlock the holder that was released, and otherwise
+/// the one with the longest hold.
 fn main_blocker(role: FindingRole, blockers: &[Blocker]) -> Option<&Blocker> {
     let is_released = |blocker: &&Blocker| {
         matches!(

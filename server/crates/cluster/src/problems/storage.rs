@@ -15,13 +15,16 @@ use zooscope_protocol::{Finding, FindingFact, FindingScope, Severity};
 use crate::options::Options;
 use crate::recorder::{Recorder, Summary};
 
-/// Below this much free space, the console warns. The recorder begins to delete old files at 576 MiB. The texts of [`LowDiskSpace`] mention both limits.
+/// Below this much free space, the console warns. The recorder begins to delete old files at 576
+/// MiB. The texts of [`LowDiskSpace`] mention both limits.
 const LOW_MIB: u64 = 768;
 const LOW_MIB_WITHOUT_RECORDING: u64 = 64;
 
-/// Reports the state of the program's audit log. No cluster allows actions while that log cannot be written.
+/// Reports the state of the program's audit log. No cluster allows actions while that log cannot be
+/// written.
 pub trait AuditStatus: Debug + Send + Sync {
-    /// Returns why the audit log cannot be written, or `None` if it can. This is called once a second, and must not block.
+    /// Returns why the audit log cannot be written, or `None` if it can. This is called once a
+    /// second, and must not block.
     fn fault(&self) -> Option<AuditLogUnwritable>;
 }
 
@@ -91,7 +94,8 @@ impl StorageCheck {
         findings.collect()
     }
 
-    /// Starts or ends the warning about low disk space. The warning ends only a little above its limit, so that it does not come and go with each temporary file.
+    /// Starts or ends the warning about low disk space. The warning ends only a little above its
+    /// limit, so that it does not come and go with each temporary file.
     fn observe_space(&self, free_mib: u64) {
         let mut low_space = self.low_space.lock();
         let has_recording = self.has_recording;

@@ -1,7 +1,8 @@
 //! The rows that describe znodes, and the compressed form in which a file stores many of them.
 //!
-//! A block is a zlib stream of columns, because the values of one column resemble each other. A hold on a new directory takes about
-//! 30 bytes, of which 16 are the UUID in the name of its znode. A change of this format needs a step in the schema of the files.
+//! A block is a zlib stream of columns, because the values of one column resemble each other. A
+//! hold on a new directory takes about 30 bytes, of which 16 are the UUID in the name of its znode.
+//! A change of this format needs a step in the schema of the files.
 
 mod texts;
 
@@ -20,12 +21,15 @@ use self::texts::{TextReader, TextWriter};
 pub(super) const MAX_ROWS: usize = 4_096;
 
 const NUMBER_COLUMNS: usize = 20;
-/// The number of bits for flags in the flags column. The higher bits of that column store `Row::timed_out`, which is nearly always 0.
+/// The number of bits for flags in the flags column. The higher bits of that column store
+/// `Row::timed_out`, which is nearly always 0.
 const FLAG_BITS: u32 = 16;
 
-/// The number of leading columns that store the difference from the previous row, because their values rise slowly.
+/// The number of leading columns that store the difference from the previous row, because their
+/// values rise slowly.
 const RISING_COLUMNS: usize = 4;
-/// The size from which a column gets its own Huffman code. For a shorter column, that would cost more than it saves.
+/// The size from which a column gets its own Huffman code. For a shorter column, that would cost
+/// more than it saves.
 const MIN_SEPARATE_BYTES: usize = 256;
 /// The value in the column of locks which means that the lock is the znode's parent directory.
 const PARENT: &str = ".";
@@ -41,7 +45,8 @@ pub(super) struct Row {
     /// The lock to which the znode belongs, or its queue if the znode is a claim or an item.
     pub(super) lock: Option<ZnodePath>,
     pub(super) is_claim: bool,
-    /// Whether the row describes an item that left its queue at `since`, or a count of missed items. See the module `item_rows`.
+    /// Whether the row describes an item that left its queue at `since`, or a count of missed
+    /// items. See the module `item_rows`.
     pub(super) is_item: bool,
     /// The id under which the znode's `LockRecipe` is stored in the table `value`.
     pub(super) recipe: Option<i64>,
@@ -56,7 +61,8 @@ pub(super) struct Row {
     /// Whether the console saw the znode's creation and its acquisition of the lock.
     pub(super) is_observed: bool,
     pub(super) end: Option<ContenderEnd>,
-    /// If this is not 0, the row does not describe a znode, but stores a [`TurnCount`] for the lock at `path`.
+    /// If this is not 0, the row does not describe a znode, but stores a [`TurnCount`] for the lock
+    /// at `path`.
     pub(super) missed: u32,
 }
 
@@ -71,7 +77,8 @@ pub(super) struct TurnCount {
 }
 
 impl TurnCount {
-    /// Decodes a count from its row. Earlier versions of the console did not set `is_observed` in these rows, so their outcome is unknown.
+    /// Decodes a count from its row. Earlier versions of the console did not set `is_observed` in
+    /// these rows, so their outcome is unknown.
     pub(super) fn of(row: &Row) -> Self {
         let kind = match (row.is_observed, row.timed_out) {
             (false, _) => CountedTurn::Missed(TurnOutcome::Unknown),
@@ -115,7 +122,8 @@ impl Row {
         self.until.unwrap_or(Timestamp(i64::MAX))
     }
 
-    /// Returns the row's values for the numeric columns. `session` is the index of the znode's owner among the sessions of the block.
+    /// Returns the row's values for the numeric columns. `session` is the index of the znode's
+    /// owner among the sessions of the block.
     fn numbers(&self, session: i64) -> [i64; NUMBER_COLUMNS] {
         let stat = &self.record.stat;
         let offset = |at: Option<Timestamp>| at.map_or(0, |at| at.0.wrapping_sub(self.since.0));
@@ -231,7 +239,8 @@ impl Row {
     }
 }
 
-/// Encodes how a contender ended as two numbers: a code that starts at 1, and the id of the session that deleted the znode, or 0.
+/// Encodes how a contender ended as two numbers: a code that starts at 1, and the id of the session
+/// that deleted the znode, or 0.
 pub(super) fn end_numbers(end: ContenderEnd) -> (i64, i64) {
     match end {
         ContenderEnd::Released => (1, 0),
@@ -361,7 +370,8 @@ fn take_column<'a>(bytes: &mut &'a [u8]) -> Option<&'a [u8]> {
     Some(column)
 }
 
-/// Encodes a column of numbers. Repetitions of the last value are counted instead of stored, because most columns have the same value in all rows.
+/// Encodes a column of numbers. Repetitions of the last value are counted instead of stored,
+/// because most columns have the same value in all rows.
 fn encode_numbers(numbers: &[i64]) -> io::Result<Vec<u8>> {
     let last = numbers.last();
     let last_other = numbers.iter().rposition(|number| Some(number) != last);

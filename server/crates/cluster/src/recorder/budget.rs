@@ -1,6 +1,8 @@
 //! Keeps the recording within `history.max_mib`, and forecasts how far back it will reach.
 //!
-//! While there is room, nothing is thinned out. When space runs short, the order of priority is: all holds of the last day, the long holds of older days, the contended holds of older days, and finally the items of queues.
+//! While there is room, nothing is thinned out. When space runs short, the order of priority is:
+//! all holds of the last day, the long holds of older days, the contended holds of older days, and
+//! finally the items of queues.
 
 use std::collections::VecDeque;
 use std::path::Path;
@@ -39,12 +41,14 @@ enum Step {
 #[derive(Debug, Default)]
 pub(super) struct Growth {
     samples: VecDeque<(Timestamp, u64)>,
-    /// The time at which measuring began. The first minute is not counted, because a new file begins with a full snapshot, and SQLite's logs grow to their usual size.
+    /// The time at which measuring began. The first minute is not counted, because a new file
+    /// begins with a full snapshot, and SQLite's logs grow to their usual size.
     started: Option<Timestamp>,
 }
 
 impl Recorder {
-    /// Periodically shrinks the recording to its size limit. This runs in its own task, because thinning a file takes seconds and would stall the recording thread.
+    /// Periodically shrinks the recording to its size limit. This runs in its own task, because
+    /// thinning a file takes seconds and would stall the recording thread.
     pub(super) async fn enforce_limit(self: Arc<Self>, stop: CancellationToken) {
         let mut ticks = clock::ticks(CHECK_INTERVAL);
         while stop.run_until_cancelled(ticks.tick()).await.is_some() {
@@ -54,7 +58,8 @@ impl Recorder {
         }
     }
 
-    /// Thins out or deletes closed files until the recording fits into its limit. This function blocks.
+    /// Thins out or deletes closed files until the recording fits into its limit. This function
+    /// blocks.
     pub(super) fn fit_into_limit(&self, stop: &CancellationToken) {
         let bytes = folder_bytes(&self.folder);
         let periods = self.periods.lock();
@@ -69,7 +74,9 @@ impl Recorder {
         while !stop.is_cancelled() && !self.has_room() && self.shrink() {}
     }
 
-    /// Returns the part of the size limit that the recording may fill. The rest is reserved for the temporary copy of a file that is being thinned out, and for what is recorded in the meantime.
+    /// Returns the part of the size limit that the recording may fill. The rest is reserved for the
+    /// temporary copy of a file that is being thinned out, and for what is recorded in the
+    /// meantime.
     fn usable_bytes(&self) -> u64 {
         self.max_bytes() / 16 * 15
     }
@@ -98,7 +105,8 @@ impl Recorder {
         let (index, kept) = match next_step(closed, size, self.max_bytes(), self.clock.now()) {
             Step::DropItems(index) => (index, None),
             Step::Thin(index, kept) => (index, Some(kept)),
-            // A nearly full disk is no reason to delete a file here. The recording thread does that if the disk gets even fuller.
+            // A nearly full disk is no reason to delete a file here. The recording thread does that
+            // if the disk gets even fuller.
             Step::DeleteOldest => return !self.is_within_limit() && periods.delete_oldest(),
         };
 
@@ -128,7 +136,8 @@ impl Recorder {
         true
     }
 
-    /// Handles a file that could not be thinned out, and deletes the oldest file if that is needed to stay within the limit. Returns whether another step may free more space.
+    /// Handles a file that could not be thinned out, and deletes the oldest file if that is needed
+    /// to stay within the limit. Returns whether another step may free more space.
     fn give_up_thinning(&self, path: &Path, earlier: &RecordedFile, error: &Error) -> bool {
         let mut periods = self.periods.lock();
         let Some(file) = periods.files.iter_mut().find(|file| file.path == path) else {
@@ -150,7 +159,8 @@ impl Recorder {
         folder_bytes(&self.folder) > self.max_bytes() && periods.delete_oldest()
     }
 
-    /// Forecasts how far back the recording will reach. Returns `None` until its growth has been measured.
+    /// Forecasts how far back the recording will reach. Returns `None` until its growth has been
+    /// measured.
     pub(super) fn forecast(&self) -> Option<RecordingForecast> {
         let bytes_per_day = self.growth.lock().bytes_per_day()?;
         let keep_ms = u64::from(self.limits.keep_days) * DAY_MS.unsigned_abs();
@@ -170,11 +180,13 @@ impl Recorder {
         };
         let full_detail_ms = full_detail_beside(thinned_bytes);
 
-        // The forecast uses the most thinned files. Files that still have contended holds can shrink further, so they only give a lower bound for the reach.
+        // The forecast uses the most thinned files. Files that still have contended holds can
+        // shrink further, so they only give a lower bound for the reach.
         let sparsest = thinned.iter().filter_map(|file| file.kept).min();
         thinned.retain(|file| file.kept == sparsest);
 
-        // The thinned files may grow to half of the limit, which leaves less room for the files with full detail.
+        // The thinned files may grow to half of the limit, which leaves less room for the files
+        // with full detail.
         let half = self.max_bytes() / 2;
         let thinned_ms = density(&thinned).map_or(0, |rate| lasts_ms(half, rate));
         let final_ms = full_detail_beside(half) + thinned_ms;
@@ -226,7 +238,8 @@ fn next_step(
         return Step::Thin(index, KeptHolds::Long);
     }
 
-    // Not even one day of full detail fits beside the long holds, so thinned files and full files each get half of the limit.
+    // Not even one day of full detail fits beside the long holds, so thinned files and full files
+    // each get half of the limit.
     let thinned = closed.iter().filter(|file| file.kept.is_some());
     let thinned_bytes: u64 = thinned.map(size).sum();
     match oldest(None, i64::MAX) {

@@ -26,7 +26,8 @@ pub struct ChangesQuery {
 }
 
 impl Recorder {
-    /// Returns the changes nearest to the moment of the query, the oldest first. Znodes that `is_visible` rejects are skipped. The notes are not redacted.
+    /// Returns the changes nearest to the moment of the query, the oldest first. Znodes that
+    /// `is_visible` rejects are skipped. The notes are not redacted.
     ///
     /// # Errors
     /// If a file cannot be read. A damaged file is set aside, and causes no error.
@@ -71,7 +72,8 @@ impl Recorder {
     }
 }
 
-/// Gives a change that happened during a gap a time range instead of an exact time. If the change is an acquisition, the duration of its wait is unknown too.
+/// Gives a change that happened during a gap a time range instead of an exact time. If the change
+/// is an acquisition, the duration of its wait is unknown too.
 fn add_bounds(change: &mut LockChange, gaps: &[RecordingGap]) {
     change.between = TimeBounds::of_change(change.at, gaps);
 
@@ -93,13 +95,15 @@ pub(super) fn read_changes(
     query: &ChangesQuery,
     is_visible: &impl Fn(&ZnodePath) -> bool,
 ) -> rusqlite::Result<Vec<LockChange>> {
-    /// More rows than changes are read, because not every start or end of a row is a step of a client.
+    /// More rows than changes are read, because not every start or end of a row is a step of a
+    /// client.
     const ROWS_PER_CHANGE: usize = 4;
 
     let mut file = open_read_only(file)?;
     let file = file.transaction()?;
 
-    // The read is repeated with more rows until it finds enough changes. With too few, the caller would continue in the next file, and skip the rest of this one.
+    // The read is repeated with more rows until it finds enough changes. With too few, the caller
+    // would continue in the next file, and skip the rest of this one.
     let mut count = query.limit.max(1).saturating_mul(ROWS_PER_CHANGE);
     loop {
         let (changes, has_more) = read_nearest(&file, query, is_visible, count)?;
@@ -110,7 +114,8 @@ pub(super) fn read_changes(
     }
 }
 
-/// Finds the nearest `count` times at which rows begin or end. Returns the changes at those times, and whether the file may have more such times.
+/// Finds the nearest `count` times at which rows begin or end. Returns the changes at those times,
+/// and whether the file may have more such times.
 fn read_nearest(
     file: &Connection,
     query: &ChangesQuery,
@@ -184,7 +189,8 @@ fn read_nearest(
     Ok((changes.collect(), times.len() == count))
 }
 
-/// Returns the steps of the contenders in chronological order. Where one row of a znode ends and its next row begins, the client has neither left nor arrived.
+/// Returns the steps of the contenders in chronological order. Where one row of a znode ends and
+/// its next row begins, the client has neither left nor arrived.
 fn client_steps(contenders: &[ZnodeRecord]) -> Vec<(Timestamp, ContenderStep, &ZnodeRecord)> {
     let key = |row: &ZnodeRecord, at| (row.path.clone(), row.znode.record.stat.creation(), at);
     let starts: HashSet<_> = contenders.iter().map(|row| key(row, row.since)).collect();
@@ -201,7 +207,8 @@ fn client_steps(contenders: &[ZnodeRecord]) -> Vec<(Timestamp, ContenderStep, &Z
             steps.push((row.since, ContenderStep::StartedWaiting, row));
         }
 
-        // If the console did not observe the znode's creation, the start of its row is only the time of discovery, and does not count as an acquisition.
+        // If the console did not observe the znode's creation, the start of its row is only the
+        // time of discovery, and does not count as an acquisition.
         if let Some(at) = row
             .acquired
             .filter(|at| *at > row.since || (is_arrival && *at == row.since))
@@ -229,7 +236,8 @@ fn client_steps(contenders: &[ZnodeRecord]) -> Vec<(Timestamp, ContenderStep, &Z
             }
             ContenderStep::Acquired { .. } => 1,
             ContenderStep::StartedWaiting => 2,
-            // This contender arrived and left within the same millisecond, so its end is sorted last.
+            // This contender arrived and left within the same millisecond, so its end is sorted
+            // last.
             ContenderStep::StoppedHolding { .. } | ContenderStep::StoppedWaiting { .. } => 3,
         };
         (*at, rank)

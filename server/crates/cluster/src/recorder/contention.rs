@@ -1,4 +1,6 @@
-//! Statistics of waiting and holding at each lock, summed up in time buckets that are called columns. They are kept longer than the detailed recording, and cover any range within the last 14 days.
+//! Statistics of waiting and holding at each lock, summed up in time buckets that are called
+//! columns. They are kept longer than the detailed recording, and cover any range within the last
+//! 14 days.
 
 mod collector;
 mod columns;

@@ -1,4 +1,5 @@
-//! The statistics of a lock's timeline: how long it was held and awaited, and how often it was acquired.
+//! The statistics of a lock's timeline: how long it was held and awaited, and how often it was
+//! acquired.
 
 use zooscope_model::{CountedTurn, TurnOutcome};
 use zooscope_protocol::Timestamp;
@@ -19,7 +20,8 @@ pub(super) struct Tenure {
     /// Whether the console saw both the arrival and the acquisition.
     pub(super) is_start_observed: bool,
     pub(super) is_end_observed: bool,
-    /// Whether the contender's wait is visible. It is not at a single-znode lock, whose clients create the znode only when they get the lock.
+    /// Whether the contender's wait is visible. It is not at a single-znode lock, whose clients
+    /// create the znode only when they get the lock.
     pub(super) shows_wait: bool,
 }
 
@@ -79,7 +81,8 @@ impl Observation<'_> {
             waited_histogram: histogram(&waited),
             held: percentiles(held),
             waited: percentiles(waited),
-            // Hand-over times are omitted if they are all zero. With most recipes, the first waiter holds the lock as soon as the holder is gone.
+            // Hand-over times are omitted if they are all zero. With most recipes, the first waiter
+            // holds the lock as soon as the holder is gone.
             hand_over: percentiles(self.hand_overs()).filter(|hand_over| hand_over.max_ms > 0),
         }
     }
@@ -88,7 +91,8 @@ impl Observation<'_> {
         let seconds = self.from.millis_until(self.to).div_ceil(COLUMNS * 1_000);
         let column_ms = seconds.max(1) * 1_000;
 
-        // Columns are aligned to their width, so that their values stay stable while the range moves with the current time.
+        // Columns are aligned to their width, so that their values stay stable while the range
+        // moves with the current time.
         let offset = self.from.0.rem_euclid(column_ms.cast_signed());
         let from = Timestamp(self.from.0.saturating_sub(offset));
         let columns = |counts: Vec<(Timestamp, u64)>| {
@@ -133,7 +137,8 @@ impl Observation<'_> {
         })
     }
 
-    /// Measures the time from `start` to `end`, or returns `None` if that time is outside the range.
+    /// Measures the time from `start` to `end`, or returns `None` if that time is outside the
+    /// range.
     fn sample(
         &self,
         start: Timestamp,
@@ -145,7 +150,8 @@ impl Observation<'_> {
             return None;
         }
 
-        // An end during a gap is only noticed after the gap, so the duration is only known up to the start of the gap.
+        // An end during a gap is only noticed after the gap, so the duration is only known up to
+        // the start of the gap.
         let is_around = |gap: &&RecordingGap| {
             gap.since < last_seen && gap.until.is_none_or(|until| last_seen <= until)
         };

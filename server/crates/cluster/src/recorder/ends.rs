@@ -1,6 +1,7 @@
 //! Determines why the znodes of a live cluster were deleted, which ZooKeeper's events do not say.
 //!
-//! The tree shows whether the session still has other znodes. The servers' session reports show whether the session is gone, and for a long or contended hold, also why.
+//! The tree shows whether the session still has other znodes. The servers' session reports show
+//! whether the session is gone, and for a long or contended hold, also why.
 
 use std::collections::{HashMap, HashSet};
 use std::time::Duration;
@@ -16,12 +17,15 @@ mod tests;
 
 /// How long after the deletion of its znodes a server may still list a session that has ended.
 const LISTING_DELAY_MS: u64 = 1_000;
-/// The tolerance for the console's estimate of when a session expires, in addition to the server's rounding.
+/// The tolerance for the console's estimate of when a session expires, in addition to the server's
+/// rounding.
 const EXPIRY_TOLERANCE_MS: i64 = 2_000;
-/// How long the last sighting of a session is kept, and how long an ended hold waits for a session report.
+/// How long the last sighting of a session is kept, and how long an ended hold waits for a session
+/// report.
 const MAX_AGE_MS: u64 = 120_000;
 const MAX_INTERVAL: Duration = Duration::from_secs(60);
-/// The interval between queries grows by this much for each line of `dump`. A large ensemble is queried less often, because a server is busy while it answers.
+/// The interval between queries grows by this much for each line of `dump`. A large ensemble is
+/// queried less often, because a server is busy while it answers.
 const INTERVAL_PER_DUMP_LINE: Duration = Duration::from_micros(250);
 const MAX_AWAITED: usize = 10_000;
 
@@ -103,7 +107,8 @@ impl EndedHold {
 }
 
 impl EndTracker {
-    /// Notes a change if it is a deletion. `before` is `None` after a gap, when the time of the deletion is unknown.
+    /// Notes a change if it is a deletion. `before` is `None` after a gap, when the time of the
+    /// deletion is unknown.
     pub(super) fn add(
         &mut self,
         row: Option<i64>,
@@ -143,7 +148,8 @@ impl EndTracker {
             .retain(|_, sighting| sighting.at.millis_until(report.at) < MAX_AGE_MS);
 
         for (session, client) in &report.clients {
-            // Once the leader has reported a session, a connection alone no longer counts as a sighting. A follower that is cut off keeps the connection of an expired session.
+            // Once the leader has reported a session, a connection alone no longer counts as a
+            // sighting. A follower that is cut off keeps the connection of an expired session.
             let known = self.sightings.get(session);
             let needs_leader = known.is_some_and(|known| known.expires.is_some());
             if client.expires.is_some() || !needs_leader && client.connected == Some(true) {
@@ -157,7 +163,9 @@ impl EndTracker {
         }
     }
 
-    /// Returns the causes of deletions that have become known since the last call. Call it once a second: that delay lets the mirror read all znodes that were deleted together. `removed` returns the znodes that console actions have deleted.
+    /// Returns the causes of deletions that have become known since the last call. Call it once a
+    /// second: that delay lets the mirror read all znodes that were deleted together. `removed`
+    /// returns the znodes that console actions have deleted.
     pub(super) fn take(
         &mut self,
         newest: &Revision,
@@ -177,7 +185,8 @@ impl EndTracker {
         for (znode, cause) in deleted.into_iter().zip(causes) {
             let needs_report = match cause {
                 None => znode.is_followed,
-                // A report must confirm this, because the tree looks the same if a client deletes its znodes in one multi.
+                // A report must confirm this, because the tree looks the same if a client deletes
+                // its znodes in one multi.
                 Some(ContenderEnd::SessionEnded) => true,
                 Some(cause) => {
                     known.push(znode.end(cause));
@@ -201,7 +210,8 @@ impl EndTracker {
         known
     }
 
-    /// Returns how often the sessions must be queried, which is as often as the tracked holders ping. Returns `None` if no hold needs the queries.
+    /// Returns how often the sessions must be queried, which is as often as the tracked holders
+    /// ping. Returns `None` if no hold needs the queries.
     pub(super) fn session_interval(&self, newest: &Revision, now: Timestamp) -> Option<Duration> {
         let report = &newest.session_report;
         if !report.sources.is_empty() && report.clients.is_empty() && !report.are_sessions_paused()
@@ -243,7 +253,8 @@ impl DeletedZnode {
         }
     }
 
-    /// Decides from the session reports how the hold ended. Returns `None` if a later report is needed.
+    /// Decides from the session reports how the hold ended. Returns `None` if a later report is
+    /// needed.
     fn verdict(
         &self,
         sightings: &HashMap<SessionId, Sighting>,
@@ -273,7 +284,8 @@ impl DeletedZnode {
 }
 
 impl Sighting {
-    /// Decides why a session is gone. It counts as expired only if its client was silent, and its hold ended when the expiry was due.
+    /// Decides why a session is gone. It counts as expired only if its client was silent, and its
+    /// hold ended when the expiry was due.
     fn verdict(&self, ended: Timestamp) -> Verdict {
         let Some(expires) = self.expires else {
             return Verdict::Gone;
@@ -283,7 +295,8 @@ impl Sighting {
         let is_early = after_expiry_ms < -EXPIRY_TOLERANCE_MS;
         let is_late = after_expiry_ms > MAX_TICK_MS + EXPIRY_TOLERANCE_MS;
 
-        // A server never expires a session early, so the tolerance only has to cover differences between the clocks.
+        // A server never expires a session early, so the tolerance only has to cover differences
+        // between the clocks.
         let was_due = after_expiry_ms >= -EXPIRY_TOLERANCE_MS / 2;
 
         if self.is_silent && was_due && !is_late {
@@ -297,7 +310,8 @@ impl Sighting {
 }
 
 impl Verdict {
-    /// Combines this verdict with the cause that the tree suggests. `in_tree` is `SessionEnded` if the znode was deleted together with other znodes of its session.
+    /// Combines this verdict with the cause that the tree suggests. `in_tree` is `SessionEnded` if
+    /// the znode was deleted together with other znodes of its session.
     fn cause(self, in_tree: Option<ContenderEnd>) -> Option<ContenderEnd> {
         match (self, in_tree) {
             (Self::Alive, _) => Some(ContenderEnd::Released),

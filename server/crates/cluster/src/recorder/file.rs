@@ -1,6 +1,9 @@
 //! Defines the tables of a recording file, and writes them.
 //!
-//! Once a second, the rows that have changed are appended to the table `journal`. When the journal has grown large enough, the rows that have ended move permanently to the table `block`, and the journal is rewritten with the remaining rows. So each row is either in one block, or defined by its last entry in the journal.
+//! Once a second, the rows that have changed are appended to the table `journal`. When the journal
+//! has grown large enough, the rows that have ended move permanently to the table `block`, and the
+//! journal is rewritten with the remaining rows. So each row is either in one block, or defined by
+//! its last entry in the journal.
 
 #[cfg(test)]
 mod tests;
@@ -28,13 +31,16 @@ use super::lock_filter;
 const PAGE_BYTES: u32 = 1_024;
 /// The length of SQLite's write-ahead log, which counts towards the size of the recording.
 const MAX_LOG_PAGES: u32 = 128;
-/// The journal must grow by at least this many rows before its ended rows move to blocks, because small blocks compress badly.
+/// The journal must grow by at least this many rows before its ended rows move to blocks, because
+/// small blocks compress badly.
 const MIN_JOURNAL_ROWS: usize = 2_048;
 /// The fixed overhead of one journal entry, expressed as a number of rows.
 const ROWS_PER_ENTRY: usize = 4;
-/// How long a row stays in the journal after it has ended. By then, the cause of the end is usually known.
+/// How long a row stays in the journal after it has ended. By then, the cause of the end is usually
+/// known.
 const CAUSE_DELAY_MS: u64 = 3_000;
-/// Rows that last longer than this go into separate blocks. Otherwise, most blocks would span a long time, and would have to be read for any moment.
+/// Rows that last longer than this go into separate blocks. Otherwise, most blocks would span a
+/// long time, and would have to be read for any moment.
 const MAX_SHORT_ROW_MS: u64 = 180_000;
 
 pub(super) const SCHEMA: DatabaseSchema = DatabaseSchema {
@@ -42,7 +48,8 @@ pub(super) const SCHEMA: DatabaseSchema = DatabaseSchema {
     steps: &[TABLES, CLIENT_NAMES, LOCATIONS, BLOCKS, LEAVE_OUT, ITEMS],
 };
 
-/// The first version of the tables. Times are in milliseconds by the console's clock, except for `ctime`. `mtime` is relative to `ctime`.
+/// The first version of the tables. Times are in milliseconds by the console's clock, except for
+/// `ctime`. `mtime` is relative to `ctime`.
 const TABLES: &str = "
 CREATE TABLE period (since INTEGER NOT NULL, until INTEGER NOT NULL, cause TEXT) STRICT;
 CREATE TABLE gap (since INTEGER NOT NULL, until INTEGER NOT NULL, cause TEXT NOT NULL) STRICT;
@@ -59,17 +66,21 @@ CREATE TABLE znode (
 ) STRICT;
 ";
 
-/// Adds the column `client_name`, which refers to a `RecordedName` that is stored as JSON in the table `value`.
+/// Adds the column `client_name`, which refers to a `RecordedName` that is stored as JSON in the
+/// table `value`.
 const CLIENT_NAMES: &str = "ALTER TABLE znode ADD COLUMN client_name INTEGER;";
 
-/// The `Location` of each session as JSON. A session belongs to one process, so it has one location for all its holds.
+/// The `Location` of each session as JSON. A session belongs to one process, so it has one location
+/// for all its holds.
 const LOCATIONS: &str =
     "CREATE TABLE location (session INTEGER PRIMARY KEY, location TEXT NOT NULL) STRICT;";
 
-/// Replaces the tables `znode` and `missed` by compressed blocks. A file in the old format loses its rows, and its whole period becomes a gap.
+/// Replaces the tables `znode` and `missed` by compressed blocks. A file in the old format loses
+/// its rows, and its whole period becomes a gap.
 ///
 /// - The columns `znodes` hold a compressed block of rows.
-/// - `block` also has the time range of its rows, whether they describe the znodes of locks, and a Bloom filter of their locks.
+/// - `block` also has the time range of its rows, whether they describe the znodes of locks, and a
+///   Bloom filter of their locks.
 /// - `cause` has the causes of ends that became known after the row had moved to a block.
 /// - The same value may be stored in `value` under several ids.
 /// - `period.thinned` is `NULL` while the file has all its rows.
@@ -92,10 +103,13 @@ CREATE TABLE block (
 CREATE TABLE cause (znode INTEGER PRIMARY KEY, code INTEGER NOT NULL, deleter INTEGER NOT NULL) STRICT;
 "#;
 
-/// Adds a column for the patterns of the setting `leave_out`, as JSON. When these patterns change, a new file is started.
+/// Adds a column for the patterns of the setting `leave_out`, as JSON. When these patterns change,
+/// a new file is started.
 const LEAVE_OUT: &str = "ALTER TABLE period ADD COLUMN leave_out TEXT;";
 
-/// Adds queue items. `block.kind` is 2 for items, 1 for the znodes of locks, and 0 otherwise. It reuses an existing column, because a new column would be stored after the large blob, and be slow to read.
+/// Adds queue items. `block.kind` is 2 for items, 1 for the znodes of locks, and 0 otherwise. It
+/// reuses an existing column, because a new column would be stored after the large blob, and be
+/// slow to read.
 ///
 /// `period.items` counts the item rows, and is `NULL` if the file lacks its items and short claims.
 const ITEMS: &str = "
@@ -190,7 +204,8 @@ pub(crate) enum Error {
 }
 
 impl RecordingFile {
-    /// Creates a recording file. If there is a gap between the previous file and this one, `cause` is its cause.
+    /// Creates a recording file. If there is a gap between the previous file and this one, `cause`
+    /// is its cause.
     pub(super) fn create(
         path: &Path,
         since: Timestamp,
@@ -242,7 +257,8 @@ impl RecordingFile {
         self.connection.execute_batch("COMMIT")
     }
 
-    /// Like [`Self::commit`], but writes only every few seconds while nothing changes. It must not be the last commit of a file.
+    /// Like [`Self::commit`], but writes only every few seconds while nothing changes. It must not
+    /// be the last commit of a file.
     pub(super) fn commit_if_due(&mut self, until: Timestamp) -> rusqlite::Result<()> {
         const IDLE_COMMIT_MS: u64 = 5_000;
 
@@ -259,7 +275,8 @@ impl RecordingFile {
             return Ok(());
         }
 
-        // Rewriting the journal writes all current rows, so it is only done after a proportional number of changes.
+        // Rewriting the journal writes all current rows, so it is only done after a proportional
+        // number of changes.
         self.journal_rows += changed.len() + ROWS_PER_ENTRY;
         if self.journal_rows < MIN_JOURNAL_ROWS.max(self.rows.len() / 2) {
             return self.append_to_journal(changed.iter().filter_map(|id| self.rows.get(id)));
@@ -425,7 +442,8 @@ impl RecordingFile {
         self.execute(sql, [id, code, deleter])
     }
 
-    /// Returns a row for modification, and marks it to be written by the next commit. Returns `None` if the row has already moved to a block.
+    /// Returns a row for modification, and marks it to be written by the next commit. Returns
+    /// `None` if the row has already moved to a block.
     fn edit(&mut self, id: i64) -> Option<&mut Row> {
         let row = self.rows.get_mut(&id)?;
         self.changed.insert(id);
@@ -499,7 +517,8 @@ impl RecordingFile {
             .transpose()
     }
 
-    /// Returns the id of a value in the table `value`, and inserts the value unless it is cached. The cache is bounded, so a value can be inserted more than once.
+    /// Returns the id of a value in the table `value`, and inserts the value unless it is cached.
+    /// The cache is bounded, so a value can be inserted more than once.
     fn intern(&self, value: &[u8]) -> rusqlite::Result<i64> {
         const MAX_KNOWN_BYTES: usize = 4 * 1024 * 1024;
 
@@ -551,7 +570,8 @@ pub(super) fn create_database(path: &Path, page_bytes: u32) -> Result<Connection
 
 /// Compresses rows that will no longer change into blocks. Each block has only rows of one kind.
 pub(super) fn insert_blocks(connection: &Connection, mut rows: Vec<Row>) -> rusqlite::Result<()> {
-    /// A queue with at least this many items gets its own blocks, so that queries for other queues can skip them.
+    /// A queue with at least this many items gets its own blocks, so that queries for other queues
+    /// can skip them.
     const MIN_ITEMS_OF_BUSY_QUEUE: usize = 256;
 
     let mut item_counts: HashMap<Option<ZnodePath>, usize> = HashMap::new();
@@ -598,7 +618,8 @@ fn encode(rows: &[&Row]) -> rusqlite::Result<Vec<u8>> {
     block::encode(rows).map_err(|error| rusqlite::Error::ToSqlConversionFailure(error.into()))
 }
 
-/// Returns whether one row can describe both states of a znode. Members of groups rewrite their data all the time, so only their first value is kept.
+/// Returns whether one row can describe both states of a znode. Members of groups rewrite their
+/// data all the time, so only their first value is kept.
 fn is_same_version(before: &RecordedZnode, after: &RecordedZnode) -> bool {
     let old = &before.record;
     let new = &after.record;

@@ -1,6 +1,8 @@
 //! Feeds fourteen days of locks to the recorder and the monitor, with a simulated clock.
 //!
-//! `ZOOSCOPE_FORTNIGHT_STEP` sets the seconds between two groups of holds, and must divide 60. A value of 1 simulates 150 holds per second with a limit of 1 GiB, both scaled down by a factor of 50, and needs `--release`. Without the variable, there are few holds, each with a lot of data.
+//! `ZOOSCOPE_FORTNIGHT_STEP` sets the seconds between two groups of holds, and must divide 60. A
+//! value of 1 simulates 150 holds per second with a limit of 1 GiB, both scaled down by a factor of
+//! 50, and needs `--release`. Without the variable, there are few holds, each with a lot of data.
 
 use std::ops::Range;
 use std::path::Path;
@@ -34,7 +36,8 @@ const INCIDENTS: i64 = 20;
 /// The time between two incidents. It is a multiple of every possible step length.
 const INCIDENT_INTERVAL_MS: i64 = 1_000 * 60_000;
 const STUCK_MS: i64 = 45_000;
-/// How long each incident is simulated second by second. The monitor needs a sample each second until it has closed the incident.
+/// How long each incident is simulated second by second. The monitor needs a sample each second
+/// until it has closed the incident.
 const INCIDENT_MS: i64 = 90_000;
 
 #[derive(Clone, Copy)]
@@ -307,7 +310,8 @@ impl Simulation {
         ((at - START) / self.load.step_ms).cast_unsigned() * self.load.holds_per_step
     }
 
-    /// Returns the holder of a lock at a past time, or `None` if the recording has no such lock at that time.
+    /// Returns the holder of a lock at a past time, or `None` if the recording has no such lock at
+    /// that time.
     async fn holder(&self, lock: &ZnodePath, at: i64) -> Option<Option<SessionId>> {
         let past = self
             .recorder
@@ -416,9 +420,11 @@ mod heavy {
             Some(seconds) => Load {
                 step_ms: i64::from(seconds) * 1_000,
                 holds_per_step: 3,
-                // Contention is rare here, because the contention map lists up to 100 locks in each column regardless of the load, and so does not scale down.
+                // Contention is rare here, because the contention map lists up to 100 locks in each
+                // column regardless of the load, and so does not scale down.
                 contended_every: 500,
-                // Each hold also has the random bytes of the skipped holds' names, so that the recording still reaches its limit.
+                // Each hold also has the random bytes of the skipped holds' names, so that the
+                // recording still reaches its limit.
                 extra_bytes: usize::from(seconds - 1) * 16,
                 max_mib: 1_024 / 50,
             },

@@ -1,6 +1,8 @@
 //! Converts between an item that has left its queue and its row in the recording.
 //!
-//! Instead of the item's data, the row holds an [`ItemSummary`] followed by the item's claims, encoded with postcard. Changing these types requires a migration step in the schema of the files.
+//! Instead of the item's data, the row holds an [`ItemSummary`] followed by the item's claims,
+//! encoded with postcard. Changing these types requires a migration step in the schema of the
+//! files.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +16,8 @@ use zooscope_protocol::{PathPattern, SessionId, Stat, Timestamp, ZnodePath, Zxid
 use super::block::Row;
 use super::removals::Removals;
 
-/// The mirror may show the end of a claim this long before that of its item, although one transaction has deleted both.
+/// The mirror may show the end of a claim this long before that of its item, although one
+/// transaction has deleted both.
 const MAX_CLAIM_LEAD_MS: u64 = 250;
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -38,11 +41,13 @@ struct StoredClaim {
     returned_by: Option<StoredAction>,
 }
 
-/// An [`ItemAction`] as JSON. Postcard would store the index of the action's kind, and that index changes between versions.
+/// An [`ItemAction`] as JSON. Postcard would store the index of the action's kind, and that index
+/// changes between versions.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct StoredAction(String);
 
-/// Converts an item that has left its queue into a row, without the names that come from masked znodes.
+/// Converts an item that has left its queue into a row, without the names that come from masked
+/// znodes.
 pub(super) fn item_row(item: &Departure, removals: &Removals, masks: &[PathPattern]) -> Row {
     let removed_by = StoredAction::of(removals, &item.path, item.czxid);
     let stored = |claim: &PastClaim| StoredClaim::new(claim, item, removals, masks);
@@ -101,14 +106,16 @@ fn queue_row(queue: &ZnodePath, at: Timestamp) -> Row {
 }
 
 impl ItemSummary {
-    /// Decodes the summary of an item's row. Returns `None` for a row that only counts missed items.
+    /// Decodes the summary of an item's row. Returns `None` for a row that only counts missed
+    /// items.
     pub(super) fn of(row: &Row) -> Option<Self> {
         let (summary, _) = postcard::take_from_bytes(&row.record.data).ok()?;
         Some(summary)
     }
 }
 
-/// Decodes an item from its row, without hidden claims and masked names. Returns `None` for a row that only counts missed items.
+/// Decodes an item from its row, without hidden claims and masked names. Returns `None` for a row
+/// that only counts missed items.
 pub(super) fn left_item(
     row: &Row,
     addresses: &BTreeMap<SessionId, String>,

@@ -1,4 +1,5 @@
-//! Reads the items that have left a queue, the newest first. Each request decodes a limited number of rows, and reports how far back in time it got.
+//! Reads the items that have left a queue, the newest first. Each request decodes a limited number
+//! of rows, and reports how far back in time it got.
 
 #[cfg(test)]
 mod tests;
@@ -21,7 +22,8 @@ use super::periods::Periods;
 use super::reader::{Scope, for_each_item, read_addresses};
 use super::{Recorder, unless_damaged};
 
-/// The row limit for the waiting times is lower than that for a search, because an open page requests them repeatedly.
+/// The row limit for the waiting times is lower than that for a search, because an open page
+/// requests them repeatedly.
 const MAX_ROWS_FOR_WAITS: usize = 50_000;
 const MAX_ROWS_FOR_SEARCH: usize = 500_000;
 /// An item is written a little after it has left, so it may be in the next file.
@@ -49,7 +51,8 @@ struct Scan<'a> {
 type Addresses = BTreeMap<SessionId, String>;
 
 impl Recorder {
-    /// Returns the items that have left a queue, without the items, claims and names that `reader` may not see.
+    /// Returns the items that have left a queue, without the items, claims and names that `reader`
+    /// may not see.
     ///
     /// # Errors
     /// If a file cannot be read. A damaged file is set aside, and causes no error.
@@ -96,7 +99,8 @@ impl Recorder {
         .await
     }
 
-    /// Returns the waiting times of the items that left the queue between `from` and `to`. Hidden items are included.
+    /// Returns the waiting times of the items that left the queue between `from` and `to`. Hidden
+    /// items are included.
     ///
     /// # Errors
     /// If a file cannot be read. A damaged file is set aside, and causes no error.
@@ -146,7 +150,8 @@ fn removal_of(row: &Row) -> Option<ItemRemoval> {
     })
 }
 
-/// Returns the most recent actions that removed items. Equal actions in quick succession are the steps of one job, and count as one.
+/// Returns the most recent actions that removed items. Equal actions in quick succession are the
+/// steps of one job, and count as one.
 fn last_actions(removals: &[ItemRemoval]) -> Vec<ItemRemoval> {
     const MAX_ACTIONS: usize = 20;
     const MAX_STEP_MS: u64 = 2_000;
@@ -172,7 +177,8 @@ impl<'a> Scan<'a> {
         }
     }
 
-    /// Visits the rows, the newest first, and returns the time back to which the scan got. Returns `None` if items were not recorded for any part of the range.
+    /// Visits the rows, the newest first, and returns the time back to which the scan got. Returns
+    /// `None` if items were not recorded for any part of the range.
     fn run(
         mut self,
         periods: &Mutex<Periods>,
@@ -229,7 +235,8 @@ impl<'a> Scan<'a> {
     }
 }
 
-/// Returns the point for an item in the chart of waiting times. Returns `None` unless the console saw a consumer take the item.
+/// Returns the point for an item in the chart of waiting times. Returns `None` unless the console
+/// saw a consumer take the item.
 fn dot_of(row: &Row) -> Option<ItemDot> {
     let item = ItemSummary::of(row).filter(|item| row.is_observed && item.removed_by.is_none())?;
     Some(ItemDot {
@@ -240,7 +247,8 @@ fn dot_of(row: &Row) -> Option<ItemDot> {
     })
 }
 
-/// Chooses a sample of the points for the chart. Whether a point is chosen depends on its own values, so most points stay while the range moves with the current time.
+/// Chooses a sample of the points for the chart. Whether a point is chosen depends on its own
+/// values, so most points stay while the range moves with the current time.
 fn choose_dots(dots: Vec<ItemDot>) -> Vec<ItemDot> {
     const MAX_RETURNING: usize = 500;
     const MAX_LONGEST: usize = 50;

@@ -4,7 +4,8 @@ use rusqlite::{Connection, Transaction, params};
 use zooscope_model::Lessons;
 use zooscope_protocol::{Timestamp, ZnodePath};
 
-/// Writes the lessons that differ from `saved`, and deletes the lessons that have expired at `retention_time`.
+/// Writes the lessons that differ from `saved`, and deletes the lessons that have expired at
+/// `retention_time`.
 pub(crate) fn save(
     transaction: &Transaction<'_>,
     lessons: &Lessons,

@@ -1,4 +1,5 @@
-//! A Bloom filter of the locks in a block. With it, the timeline of a lock decodes only a few of the blocks of a day.
+//! A Bloom filter of the locks in a block. With it, the timeline of a lock decodes only a few of
+//! the blocks of a day.
 //!
 //! Filters are saved, so their hash must never change.
 
@@ -8,7 +9,8 @@ use zooscope_protocol::ZnodePath;
 
 use super::block::Row;
 
-/// The number of hash functions. With one byte of filter per lock, this gives about 2 % false positives.
+/// The number of hash functions. With one byte of filter per lock, this gives about 2 % false
+/// positives.
 const HASH_COUNT: usize = 5;
 const MIN_BYTES: usize = 8;
 
@@ -29,7 +31,8 @@ pub(super) fn of_rows(rows: &[&Row]) -> Vec<u8> {
     filter
 }
 
-/// Returns whether the block of this filter may have rows of the lock. False positives are possible, but false negatives are not.
+/// Returns whether the block of this filter may have rows of the lock. False positives are
+/// possible, but false negatives are not.
 pub(super) fn may_contain(filter: &[u8], lock: &ZnodePath) -> bool {
     filter.is_empty()
         || bits(hash(lock), filter.len()).all(|(index, mask)| filter[index] & mask != 0)
@@ -41,7 +44,8 @@ fn hash(lock: &ZnodePath) -> u64 {
     lock.as_str().bytes().fold(0xcbf2_9ce4_8422_2325, step)
 }
 
-/// Returns the byte index and the bit mask of each filter bit for a hash. They are derived with Knuth's linear congruential generator.
+/// Returns the byte index and the bit mask of each filter bit for a hash. They are derived with
+/// Knuth's linear congruential generator.
 fn bits(mut state: u64, bytes: usize) -> impl Iterator<Item = (usize, u8)> {
     (0..HASH_COUNT).map(move |_| {
         state = state

@@ -16,7 +16,8 @@ const KINDS: [(MarkKind, &str); 5] = [
     (MarkKind::ServerOutage, "server_outage"),
 ];
 
-/// Saves marks, replacing the earlier version of a mark that has been extended. Also deletes the marks that have expired at `retention_time`.
+/// Saves marks, replacing the earlier version of a mark that has been extended. Also deletes the
+/// marks that have expired at `retention_time`.
 pub(crate) fn save(
     transaction: &Transaction<'_>,
     marks: &[EnsembleMark],

@@ -18,7 +18,8 @@ use zooscope_protocol::{Timestamp, ZnodePath};
 use super::file::SCHEMA;
 use super::thinned_copy;
 
-/// The disk space that the recording leaves free for the audit log, because actions fail if that log cannot be written.
+/// The disk space that the recording leaves free for the audit log, because actions fail if that
+/// log cannot be written.
 pub(super) const MIN_FREE_BYTES: u64 = 512 * 1024 * 1024;
 
 /// The extension of files that cannot be read.
@@ -50,16 +51,19 @@ pub(super) struct RecordedFile {
     pub(super) gaps: Vec<RecordingGap>,
     /// Whether the file was found damaged and set aside. Its whole period then counts as a gap.
     pub(super) is_damaged: bool,
-    /// Which holds remain after thinning, or `None` if the file has all holds. The field is set before the file is thinned out, so check it after reading the file.
+    /// Which holds remain after thinning, or `None` if the file has all holds. The field is set
+    /// before the file is thinned out, so check it after reading the file.
     pub(super) kept: Option<KeptHolds>,
-    /// The number of rows for queue items. It is `None` if the file lacks its items and short claims, because it was thinned out or written by an older version.
+    /// The number of rows for queue items. It is `None` if the file lacks its items and short
+    /// claims, because it was thinned out or written by an older version.
     pub(super) item_rows: Option<u32>,
     /// The subtrees that were left out of the mirror while this file was written.
     pub(super) leave_out: LeaveOut,
 }
 
 impl RecordedFile {
-    /// Returns whether an upgrade has discarded the rows of this file. Unlike other gaps, such a period has no last known state to show.
+    /// Returns whether an upgrade has discarded the rows of this file. Unlike other gaps, such a
+    /// period has no last known state to show.
     pub(super) fn is_older_format(&self) -> bool {
         let mut causes = self.gaps.iter().map(|gap| gap.cause.code());
         causes.any(|cause| cause == GapCauseCode::OlderFormat)
@@ -67,7 +71,8 @@ impl RecordedFile {
 }
 
 impl Periods {
-    /// Reads the periods of all files in the folder. An unreadable file leaves a gap, and a damaged file is also renamed.
+    /// Reads the periods of all files in the folder. An unreadable file leaves a gap, and a damaged
+    /// file is also renamed.
     pub(super) fn load(folder: &Path) -> Self {
         let paths = numbers(folder)
             .into_iter()
@@ -95,7 +100,8 @@ impl Periods {
         }
     }
 
-    /// Returns the path for a new file. Its number is higher than that of any existing file, including unreadable ones.
+    /// Returns the path for a new file. Its number is higher than that of any existing file,
+    /// including unreadable ones.
     pub(super) fn next_path(&self, folder: &Path) -> PathBuf {
         let last = self.files.last().map(|file| number(&file.path));
         let last = last.max(numbers(folder).pop_last()).unwrap_or_default();
@@ -123,7 +129,8 @@ impl Periods {
             .any(|file| file.path == path && !file.is_damaged)
     }
 
-    /// Returns the intact files that begin no later than `now`. A file can begin in the future if it was written while the clock was ahead.
+    /// Returns the intact files that begin no later than `now`. A file can begin in the future if
+    /// it was written while the clock was ahead.
     pub(super) fn readable_files(&self, now: Timestamp) -> Vec<RecordedFile> {
         self.files
             .iter()
@@ -132,7 +139,8 @@ impl Periods {
             .collect()
     }
 
-    /// Returns the intact file that covers a time, or else the last file before that time. If files overlap because the clock was set back, the newer file wins.
+    /// Returns the intact file that covers a time, or else the last file before that time. If files
+    /// overlap because the clock was set back, the newer file wins.
     pub(super) fn file_at(&self, at: Timestamp) -> Option<&RecordedFile> {
         let earlier = self
             .files
@@ -146,12 +154,14 @@ impl Periods {
         self.files.iter().find(|file| file.path == path)?.kept
     }
 
-    /// Returns the thinned periods, the oldest first. Consecutive files that were thinned to the same level form one period.
+    /// Returns the thinned periods, the oldest first. Consecutive files that were thinned to the
+    /// same level form one period.
     pub(super) fn thinned(&self) -> Vec<ThinnedPeriod> {
         self.periods_with(|file| file.kept)
     }
 
-    /// Like [`Self::thinned`], for the claims of queues. Short claims are dropped together with the items.
+    /// Like [`Self::thinned`], for the claims of queues. Short claims are dropped together with the
+    /// items.
     pub(super) fn thinned_claims(&self) -> Vec<ThinnedPeriod> {
         self.periods_with(|file| file.item_rows.is_none().then_some(KeptHolds::Long))
     }
@@ -173,7 +183,8 @@ impl Periods {
         periods
     }
 
-    /// Returns the time since which the recording has full detail, with no file thinned out or discarded by an upgrade.
+    /// Returns the time since which the recording has full detail, with no file thinned out or
+    /// discarded by an upgrade.
     pub(super) fn full_since(&self) -> Option<Timestamp> {
         let newest_first = self.files.iter().rev();
         let full = newest_first.take_while(|file| file.kept.is_none() && !file.is_older_format());
@@ -197,7 +208,8 @@ impl Periods {
         without_overlaps(between.chain(within).chain(self.open_gap.clone()).collect())
     }
 
-    /// The times in which the children of a directory were left out. The gap of the newest file has no end.
+    /// The times in which the children of a directory were left out. The gap of the newest file has
+    /// no end.
     pub(super) fn left_out_gaps(&self, directory: &ZnodePath) -> Vec<RecordingGap> {
         let gap = |(index, file): (usize, &RecordedFile)| {
             file.leave_out.top_of(directory)?;
@@ -210,7 +222,8 @@ impl Periods {
         self.files.iter().enumerate().filter_map(gap).collect()
     }
 
-    /// The gap between a file and the one before it. After a jump of the clock, other files may cover a part of that time.
+    /// The gap between a file and the one before it. After a jump of the clock, other files may
+    /// cover a part of that time.
     fn gap_before(&self, index: usize) -> Option<RecordingGap> {
         let (earlier, later) = self.files.split_at(index);
         let before = earlier.last()?;
@@ -247,7 +260,8 @@ impl Periods {
     /// The files that cannot be read, the oldest first.
     fn unreadable_files(&self, folder: &Path) -> Vec<PathBuf> {
         let mut numbers = numbers(folder);
-        // The newest file may be intact although it is not in the index: the recording thread adds a new file only after writing its snapshot.
+        // The newest file may be intact although it is not in the index: the recording thread adds
+        // a new file only after writing its snapshot.
         numbers.pop_last();
         for file in &self.files {
             numbers.remove(&number(&file.path));
@@ -271,7 +285,8 @@ impl Periods {
             return false;
         };
 
-        // The result is `false` if the deletion fails, so that the caller does not retry it forever.
+        // The result is `false` if the deletion fails, so that the caller does not retry it
+        // forever.
         self.delete(path);
         self.unreadable_files(folder).len() < files.len()
     }
@@ -291,12 +306,13 @@ impl Periods {
         remove_file(path);
     }
 
-    /// Deletes the files that have expired, and more while the disk is almost full, but never the newest one. Returns whether enough
-    /// of the disk is free.
+    /// Deletes the files that have expired, and more while the disk is almost full, but never the
+    /// newest one. Returns whether enough of the disk is free.
     pub(super) fn make_room(&mut self, folder: &Path, keep_days: u32, now: Timestamp) -> bool {
         let oldest = Timestamp(now.0 - i64::from(keep_days) * DAY_MS);
 
-        // All closed files are checked, not just the first. A file that was written while the clock was ahead may not expire for a long time, and must not keep later files from expiring.
+        // All closed files are checked, not just the first. A file that was written while the clock
+        // was ahead may not expire for a long time, and must not keep later files from expiring.
         let closed = self.closed_files().iter();
         let expired = closed.filter(|file| file.until < oldest);
         for path in Vec::from_iter(expired.map(|file| file.path.clone())) {
@@ -312,7 +328,8 @@ impl Periods {
     }
 }
 
-/// Sorts gaps, and trims each one so that it does not overlap an earlier gap. A gap of zero length is kept, because it marks that the clock was set back.
+/// Sorts gaps, and trims each one so that it does not overlap an earlier gap. A gap of zero length
+/// is kept, because it marks that the clock was set back.
 pub(super) fn without_overlaps(mut gaps: Vec<RecordingGap>) -> Vec<RecordingGap> {
     gaps.sort_by_key(|gap| gap.since);
 
@@ -357,7 +374,8 @@ fn open_upgraded(path: &Path) -> rusqlite::Result<Connection> {
     if version != 0 && version != i64::from(SCHEMA.version()) {
         drop(file);
         let file = SCHEMA.open(path, "normal")?;
-        // A migration may have deleted most rows. If reclaiming their space fails here, it is reclaimed when the file is thinned out.
+        // A migration may have deleted most rows. If reclaiming their space fails here, it is
+        // reclaimed when the file is thinned out.
         file.execute_batch("VACUUM").ok();
         return Ok(file);
     }
@@ -410,7 +428,8 @@ fn parse_json<T: DeserializeOwned>(json: &str) -> rusqlite::Result<T> {
     })
 }
 
-/// Returns whether an error shows that the file is damaged. Other errors may be temporary, for example while the disk is full.
+/// Returns whether an error shows that the file is damaged. Other errors may be temporary, for
+/// example while the disk is full.
 pub(super) fn is_damage(error: &rusqlite::Error) -> bool {
     matches!(error.sqlite_error_code(), Some(ErrorCode::DatabaseCorrupt | ErrorCode::NotADatabase))
         // The tables are strict, so a value of the wrong type is damage too.
@@ -437,7 +456,8 @@ fn file_path(folder: &Path, number: u32) -> PathBuf {
     folder.join(format!("{number:06}.db"))
 }
 
-/// Returns whether a path is a recording file, including its SQLite journal and a file that was set aside as damaged.
+/// Returns whether a path is a recording file, including its SQLite journal and a file that was set
+/// aside as damaged.
 pub(crate) fn is_period_file(path: &Path) -> bool {
     number(path) > 0
 }

@@ -1,4 +1,5 @@
-//! Turns the recorded samples of a queue into columns of time. A sample is valid until the next one.
+//! Turns the recorded samples of a queue into columns of time. A sample is valid until the next
+//! one.
 
 use std::path::Path;
 
@@ -53,7 +54,8 @@ pub(super) struct QueueColumns {
 }
 
 impl Recorder {
-    /// Returns the history of a queue between `from` and `to`. All values are unknown if `queue` is `None`, or if the path was not a queue.
+    /// Returns the history of a queue between `from` and `to`. All values are unknown if `queue` is
+    /// `None`, or if the path was not a queue.
     ///
     /// # Errors
     /// If a file cannot be read. A damaged file is set aside, and causes no error.
@@ -215,13 +217,16 @@ impl Sample {
         serde_json::from_str(text).ok()
     }
 
-    /// Returns the last time at which this sample's oldest item is known to have been in the queue. The item's age is only counted up to that time.
+    /// Returns the last time at which this sample's oldest item is known to have been in the queue.
+    /// The item's age is only counted up to that time.
     fn oldest_last_seen(&self, at: Timestamp, next_at: Timestamp, next: Option<Self>) -> Timestamp {
         if next.is_some_and(|next| next.oldest == self.oldest) {
             return next_at;
         }
 
-        // An unchanged queue gets no new samples, so its item was still there one round before the next sample. That does not hold for a busy queue, whose samples may have been skipped because many other queues changed too.
+        // An unchanged queue gets no new samples, so its item was still there one round before the
+        // next sample. That does not hold for a busy queue, whose samples may have been skipped
+        // because many other queues changed too.
         let is_moving = self.out_rate.is_some_and(|rate| rate > 0.0);
         let previous_round = Timestamp(next_at.0.saturating_sub_unsigned(SAMPLE_INTERVAL_MS));
         if is_moving {

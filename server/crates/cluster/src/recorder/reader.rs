@@ -1,4 +1,5 @@
-//! Reads the files of a recording. Each function reads into memory and closes the file, because an open one cannot be compacted.
+//! Reads the files of a recording. Each function reads into memory and closes the file, because an
+//! open one cannot be compacted.
 
 use std::collections::hash_map::Entry;
 use std::collections::{BTreeMap, BinaryHeap, HashMap};
@@ -31,17 +32,20 @@ pub(super) struct ZnodeRecord {
     pub(super) acquired: Option<Timestamp>,
     pub(super) end: Option<ContenderEnd>,
     pub(super) is_observed: bool,
-    /// Whether the end of the znode was recorded. This is `false` if the znode ended between two files.
+    /// Whether the end of the znode was recorded. This is `false` if the znode ended between two
+    /// files.
     pub(super) is_end_observed: bool,
 }
 
 /// Selects the blocks to read. Those blocks may also contain rows outside the scope.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Scope<'a> {
-    /// The start of the time range. The scope covers rows that exist at some time from `from` up to and including `to`.
+    /// The start of the time range. The scope covers rows that exist at some time from `from` up to
+    /// and including `to`.
     pub(super) from: Timestamp,
     pub(super) to: Timestamp,
-    /// Restricts the scope to this lock and its contenders. The rows of the lock's own znode are included even if they ended before `from`.
+    /// Restricts the scope to this lock and its contenders. The rows of the lock's own znode are
+    /// included even if they ended before `from`.
     pub(super) lock: Option<&'a ZnodePath>,
 }
 
@@ -157,7 +161,8 @@ pub(super) fn read_lock(
     })
 }
 
-/// The nearest time at which a contender of a visible lock joined or ended. `lock` may also be a queue.
+/// The nearest time at which a contender of a visible lock joined or ended. `lock` may also be a
+/// queue.
 pub(super) fn nearest_change(
     file: &Path,
     from: Timestamp,
@@ -342,7 +347,9 @@ fn read_rows(
     Ok(rows)
 }
 
-/// Visits the rows of the blocks in a scope and of the journal, except for queue items. If the file is still being written, call this within one transaction, because rows move from the journal to blocks.
+/// Visits the rows of the blocks in a scope and of the journal, except for queue items. If the file
+/// is still being written, call this within one transaction, because rows move from the journal to
+/// blocks.
 pub(super) fn for_each_row(
     file: &Connection,
     scope: &Scope<'_>,
@@ -358,7 +365,8 @@ pub(super) fn for_each_row(
         .try_for_each(visit)
 }
 
-/// Visits the rows of queue items block by block, until `visit` breaks. The items of each queue come newest first.
+/// Visits the rows of queue items block by block, until `visit` breaks. The items of each queue
+/// come newest first.
 pub(super) fn for_each_item(
     file: &Connection,
     scope: &Scope<'_>,
@@ -442,7 +450,8 @@ impl<'a> RecordBuilder<'a> {
     pub(super) fn record(&mut self, row: Row) -> rusqlite::Result<ZnodeRecord> {
         let end = self.late_cause(&row)?.or(row.end);
 
-        // A claim counts as acquired from its start: a consumer does not wait, and the console may recognize the claim only later.
+        // A claim counts as acquired from its start: a consumer does not wait, and the console may
+        // recognize the claim only later.
         let (lock, queue, acquired) = match row.is_claim {
             true => (None, row.lock, Some(row.since)),
             false => (row.lock, None, row.acquired),

@@ -1,4 +1,5 @@
-//! Saves the forcibly released holders whose sessions may still exist. They go into the summary database, so that a restart of the console does not clear their problems.
+//! Saves the forcibly released holders whose sessions may still exist. They go into the summary
+//! database, so that a restart of the console does not clear their problems.
 
 use rusqlite::{Connection, Transaction};
 use zooscope_model::ReleasedHolder;
@@ -27,7 +28,8 @@ pub(crate) fn save(
     Ok(())
 }
 
-/// Reads the released holders, the oldest first. Their sessions count as not listed by any server until the next session report arrives.
+/// Reads the released holders, the oldest first. Their sessions count as not listed by any server
+/// until the next session report arrives.
 pub(crate) fn read(connection: &Connection) -> rusqlite::Result<Vec<ReleasedHolder>> {
     let mut select = connection.prepare("SELECT holder FROM released ORDER BY id")?;
     let rows = select.query_map([], |row| {

@@ -1,11 +1,13 @@
-//! Remembers the znodes that console actions have deleted recently. The recorder looks up here who ended a hold or moved an item.
+//! Remembers the znodes that console actions have deleted recently. The recorder looks up here who
+//! ended a hold or moved an item.
 
 use std::collections::{HashMap, HashSet, VecDeque};
 
 use zooscope_protocol::history::item_history::ItemAction;
 use zooscope_protocol::{ZnodePath, Zxid};
 
-/// The number of remembered deletions. It is more than a job can delete in the few seconds before its items are recorded.
+/// The number of remembered deletions. It is more than a job can delete in the few seconds before
+/// its items are recorded.
 const MAX_REMOVALS: usize = 50_000;
 const MAX_NEWEST: usize = 1_000;
 

@@ -1,4 +1,5 @@
-//! Saves the history of the servers in the summary database. Roles and findings are saved whenever they change, and metrics are saved in time columns.
+//! Saves the history of the servers in the summary database. Roles and findings are saved whenever
+//! they change, and metrics are saved in time columns.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -65,7 +66,8 @@ fn for_each_metric(sql: impl Fn(Metric) -> String) -> String {
     Metric::ALL.map(sql).join(", ")
 }
 
-/// Moves a server's metrics into the table `load`, so that only the fields that rarely change remain in `server`.
+/// Moves a server's metrics into the table `load`, so that only the fields that rarely change
+/// remain in `server`.
 fn move_figures(
     transaction: &Transaction<'_>,
     server: &mut EnsembleServer,
@@ -119,7 +121,8 @@ fn column_start(at: i64, width: i64) -> i64 {
     at - at.rem_euclid(width)
 }
 
-/// Returns the last saved state up to a time, without its metrics. The field `at` of the result is when that state was last seen.
+/// Returns the last saved state up to a time, without its metrics. The field `at` of the result is
+/// when that state was last seen.
 pub(crate) fn last_state(
     connection: &Connection,
     at: Timestamp,
@@ -180,7 +183,8 @@ pub(crate) fn history(
     Ok(history)
 }
 
-/// Fills the columns that a slow round left empty with the values of the previous round, which were still the newest at that time.
+/// Fills the columns that a slow round left empty with the values of the previous round, which were
+/// still the newest at that time.
 fn fill_late_rounds(history: &mut LoadHistory) {
     const MAX_FILLED: usize = 2;
 

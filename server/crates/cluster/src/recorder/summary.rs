@@ -1,4 +1,5 @@
-//! Saves the compact data that is kept longer than the detailed recording of holds, and answers queries about it.
+//! Saves the compact data that is kept longer than the detailed recording of holds, and answers
+//! queries about it.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -33,7 +34,8 @@ const EXPLAIN_INTERVAL: Duration = Duration::from_secs(30);
 /// A query for contention first saves the newest sums, but at most once in this interval.
 const MIN_SAVE_INTERVAL: Duration = Duration::from_millis(500);
 
-/// The long-term history of a cluster: contention, lessons, released holders, elections, outages and the states of the servers. Most of it is kept for 14 days.
+/// The long-term history of a cluster: contention, lessons, released holders, elections, outages
+/// and the states of the servers. Most of it is kept for 14 days.
 #[derive(Debug)]
 pub struct Summary {
     cluster: String,
@@ -45,9 +47,11 @@ pub struct Summary {
     /// The summary database, in which the monitor also keeps its incidents.
     pub(crate) database: SummaryDatabase,
     saved: Mutex<Saved>,
-    /// When the states of the ensemble were last saved. The mutex is held during a save, which keeps the states in order.
+    /// When the states of the ensemble were last saved. The mutex is held during a save, which
+    /// keeps the states in order.
     servers_saved_at: Mutex<Option<Instant>>,
-    /// When the contention sums were last saved. The mutex is held during a save, which keeps the sums in order.
+    /// When the contention sums were last saved. The mutex is held during a save, which keeps the
+    /// sums in order.
     sums_saved_at: Mutex<Option<Instant>>,
     explained_at: Mutex<Option<Instant>>,
 }
@@ -60,7 +64,8 @@ struct Saved {
 }
 
 impl Summary {
-    /// Opens the summary database, and passes the lessons and released holders of earlier runs to the mirror.
+    /// Opens the summary database, and passes the lessons and released holders of earlier runs to
+    /// the mirror.
     pub(crate) fn open(
         options: &Options,
         mirror: &Mirror,
@@ -98,7 +103,8 @@ impl Summary {
         Ok(Arc::new(summary))
     }
 
-    /// Reads from the database. After an error, it logs the error and returns the default value, so that the console starts anyway.
+    /// Reads from the database. After an error, it logs the error and returns the default value, so
+    /// that the console starts anyway.
     pub(crate) fn read_or_log<T: Default>(
         &self,
         subject: &str,
@@ -144,7 +150,8 @@ impl Summary {
         self.explain_overloads(Instant::now());
     }
 
-    /// Saves the data that is due for saving. `revision` must be the newest revision at the time `now`.
+    /// Saves the data that is due for saving. `revision` must be the newest revision at the time
+    /// `now`.
     pub(crate) fn save_revision(&self, revision: &Revision, now: Instant) {
         let mut saved = self.saved.lock();
         self.save_released_holders(revision, &mut saved);
@@ -170,10 +177,12 @@ impl Summary {
         }
     }
 
-    /// Determines the main causes of waiting at overloaded locks, and passes them to the mirror. The findings about those locks appear even before their causes are known.
+    /// Determines the main causes of waiting at overloaded locks, and passes them to the mirror.
+    /// The findings about those locks appear even before their causes are known.
     pub(crate) fn explain_overloads(&self, now: Instant) {
         const MAX_LOCKS: usize = 100;
-        /// How far before the start of an overload the analysis begins. The cause may predate the first timeout, and is compared with the time before it.
+        /// How far before the start of an overload the analysis begins. The cause may predate the
+        /// first timeout, and is compared with the time before it.
         const LEAD_MS: i64 = 30 * 60 * 1_000;
 
         let revision = self.mirror.current();
@@ -193,7 +202,8 @@ impl Summary {
         }
     }
 
-    /// Locks `saved_at` if a save is due. Returns `None` at once if the disk hangs, because queries also trigger saves, and must not queue up behind it.
+    /// Locks `saved_at` if a save is due. Returns `None` at once if the disk hangs, because queries
+    /// also trigger saves, and must not queue up behind it.
     fn begin_saving<'a>(
         &self,
         saved_at: &'a Mutex<Option<Instant>>,
@@ -260,7 +270,8 @@ impl Summary {
         }
     }
 
-    /// Closes the database file. Call this before the folder of a stopped cluster is renamed, which Windows refuses while a file in it is open.
+    /// Closes the database file. Call this before the folder of a stopped cluster is renamed, which
+    /// Windows refuses while a file in it is open.
     pub(crate) fn close(&self) {
         self.database.close();
     }
@@ -272,7 +283,8 @@ impl Summary {
             .unwrap_or_default()
     }
 
-    /// Returns the state of the servers at a past time, or `None` if the console was not running then. This call blocks on SQLite.
+    /// Returns the state of the servers at a past time, or `None` if the console was not running
+    /// then. This call blocks on SQLite.
     ///
     /// # Errors
     /// If SQLite cannot read the database.
@@ -297,7 +309,9 @@ impl Summary {
         })
     }
 
-    /// Returns the elections and outages in a time range, the oldest first. This call blocks on SQLite, so make it outside the async runtime. If the database cannot be read, the error is logged and the result is empty.
+    /// Returns the elections and outages in a time range, the oldest first. This call blocks on
+    /// SQLite, so make it outside the async runtime. If the database cannot be read, the error is
+    /// logged and the result is empty.
     pub fn marks(&self, from: Timestamp, to: Timestamp) -> Vec<EnsembleMark> {
         let marks = self
             .database
@@ -313,7 +327,8 @@ impl Summary {
         })
     }
 
-    /// How long clients were blocked at visible locks. Waits for SQLite, so call it outside the async runtime.
+    /// How long clients were blocked at visible locks. Waits for SQLite, so call it outside the
+    /// async runtime.
     ///
     /// # Errors
     /// If SQLite cannot read the database.
@@ -330,7 +345,8 @@ impl Summary {
         Ok(map)
     }
 
-    /// Returns which clients wait, and why, at one lock, at a family of locks, or at all visible locks. This call blocks on SQLite.
+    /// Returns which clients wait, and why, at one lock, at a family of locks, or at all visible
+    /// locks. This call blocks on SQLite.
     ///
     /// # Errors
     /// If SQLite cannot read the database.
@@ -351,7 +367,8 @@ impl Summary {
         Ok(profile)
     }
 
-    /// Returns the contention sums of one lock, for a range that may have too many turns to show them individually in the timeline. This call blocks on SQLite.
+    /// Returns the contention sums of one lock, for a range that may have too many turns to show
+    /// them individually in the timeline. This call blocks on SQLite.
     ///
     /// # Errors
     /// If SQLite cannot read the database.
@@ -365,7 +382,8 @@ impl Summary {
         Ok(SummedRange::new(lock, sums))
     }
 
-    /// Returns the statistics of a lock family, given one of its locks or its pattern. They are empty if any lock of the family may be hidden from the reader. This call blocks on SQLite.
+    /// Returns the statistics of a lock family, given one of its locks or its pattern. They are
+    /// empty if any lock of the family may be hidden from the reader. This call blocks on SQLite.
     ///
     /// # Errors
     /// If SQLite cannot read the database.

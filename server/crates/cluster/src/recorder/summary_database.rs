@@ -1,4 +1,5 @@
-//! `history/CLUSTER/summary.db`: contention, incidents and the load of the servers, which are small and therefore kept the longest.
+//! `history/CLUSTER/summary.db`: contention, incidents and the load of the servers, which are small
+//! and therefore kept the longest.
 
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -41,9 +42,10 @@ pub(super) const SCHEMA: DatabaseSchema = DatabaseSchema {
     ],
 };
 
-/// `wait` has one row for each column of the contention map, lock and session. Columns start at multiples of their width.
-/// `damage` has the time at which this file replaced a damaged one. `mark.server` is empty if the mark has none. `hold.durations`
-/// has four bytes for each hold: its milliseconds, big-endian. `released.holder` is JSON.
+/// `wait` has one row for each column of the contention map, lock and session. Columns start at
+/// multiples of their width. `damage` has the time at which this file replaced a damaged one.
+/// `mark.server` is empty if the mark has none. `hold.durations` has four bytes for each hold: its
+/// milliseconds, big-endian. `released.holder` is JSON.
 const TABLES: &str = "
 CREATE TABLE place (id INTEGER PRIMARY KEY, path TEXT NOT NULL UNIQUE) STRICT;
 CREATE TABLE wait (
@@ -59,8 +61,8 @@ CREATE TABLE hold (family TEXT PRIMARY KEY, at INTEGER NOT NULL, durations BLOB 
 CREATE TABLE released (id INTEGER PRIMARY KEY, holder TEXT NOT NULL) STRICT;
 ";
 
-/// `ensemble.state` is JSON. `load` has the highest value of each `Metric` in each column of time. Some files of version 5 have
-/// both tables already.
+/// `ensemble.state` is JSON. `load` has the highest value of each `Metric` in each column of time.
+/// Some files of version 5 have both tables already.
 const SERVER_TABLES: &str = "
 CREATE TABLE IF NOT EXISTS ensemble (since INTEGER PRIMARY KEY, until INTEGER NOT NULL, state TEXT NOT NULL) STRICT;
 CREATE TABLE IF NOT EXISTS load (
@@ -70,8 +72,8 @@ CREATE TABLE IF NOT EXISTS load (
 ) STRICT, WITHOUT ROWID;
 ";
 
-/// `coverage` has one row for each column of the contention map in which the console was counting. Earlier versions did not store
-/// that, so their columns with waits count as complete.
+/// `coverage` has one row for each column of the contention map in which the console was counting.
+/// Earlier versions did not store that, so their columns with waits count as complete.
 const COVERAGE: &str = "
 ALTER TABLE wait ADD COLUMN acquisitions INTEGER NOT NULL DEFAULT 0;
 CREATE TABLE coverage (
@@ -80,7 +82,8 @@ CREATE TABLE coverage (
 INSERT INTO coverage (width, start, recorded_ms) SELECT DISTINCT width, start, width FROM wait;
 ";
 
-/// Adds the field `count` to each saved state. Earlier versions did not store it, but counted the servers by their roles when they displayed a state.
+/// Adds the field `count` to each saved state. Earlier versions did not store it, but counted the
+/// servers by their roles when they displayed a state.
 const SERVER_COUNT: &str = "
 UPDATE ensemble SET state = json_set(state, '$.count', json((
     SELECT json_object(
@@ -91,8 +94,9 @@ UPDATE ensemble SET state = json_set(state, '$.count', json((
 ))) WHERE json_valid(state);
 ";
 
-/// `family` has one row for each column of time and each family of locks that was used in it. `held` and `waited` are histograms in
-/// postcard's format. `is_partial` is 1 if rows were deleted from the column, because it had too many.
+/// `family` has one row for each column of time and each family of locks that was used in it.
+/// `held` and `waited` are histograms in postcard's format. `is_partial` is 1 if rows were deleted
+/// from the column, because it had too many.
 const FAMILIES: &str = "
 CREATE TABLE family_column (
     width INTEGER NOT NULL, start INTEGER NOT NULL, recorded_ms INTEGER NOT NULL, is_partial INTEGER NOT NULL, PRIMARY KEY (width, start)
@@ -103,21 +107,26 @@ CREATE TABLE family (
 ) STRICT, WITHOUT ROWID;
 ";
 
-/// Adds three columns to `hold`. `role` is JSON, and `longest_ms` is `NULL` in the rows of earlier versions.
+/// Adds three columns to `hold`. `role` is JSON, and `longest_ms` is `NULL` in the rows of earlier
+/// versions.
 const ROLES: &str = "
 ALTER TABLE hold ADD COLUMN longest_ms INTEGER;
 ALTER TABLE hold ADD COLUMN earlier_longest_ms INTEGER NOT NULL DEFAULT 0;
 ALTER TABLE hold ADD COLUMN role TEXT;
 ";
 
-/// Adds the column `known_since` to `hold`. In the same version, incidents gained the optional fields `seen_at` and `severity_reason`.
+/// Adds the column `known_since` to `hold`. In the same version, incidents gained the optional
+/// fields `seen_at` and `severity_reason`.
 const KNOWN_SINCE: &str = "ALTER TABLE hold ADD COLUMN known_since INTEGER;";
 
 /// Adds an empty field `paused` to each saved state, because earlier versions never paused queries.
 const PAUSED: &str =
     "UPDATE ensemble SET state = json_set(state, '$.paused', json('{}')) WHERE json_valid(state);";
 
-/// Moves alerts into their own table, where `alert.record` is JSON. Earlier versions stored an alert's fields in its incidents, and the newest of those had the current state. Without receivers, they announced nothing, but Prometheus still saw each open incident that was not muted, so those become alerts too.
+/// Moves alerts into their own table, where `alert.record` is JSON. Earlier versions stored an
+/// alert's fields in its incidents, and the newest of those had the current state. Without
+/// receivers, they announced nothing, but Prometheus still saw each open incident that was not
+/// muted, so those become alerts too.
 pub(crate) const ALERTS: &str = "
 CREATE TABLE alert (id INTEGER PRIMARY KEY, record TEXT NOT NULL) STRICT;
 INSERT OR REPLACE INTO alert SELECT coalesce(record ->> 'announced_as', id), json_object(
@@ -141,7 +150,9 @@ UPDATE incident SET record = json_remove(
 
 /// Replaces the table `hold` by `lesson`, where `lesson.record` is JSON.
 ///
-/// Earlier versions stored the durations of a queue under made-up paths. The longest of those durations becomes three peaks at different times of day, so that it still counts as normal. The longest hold of a lock may have been a hang, so it becomes only one peak.
+/// Earlier versions stored the durations of a queue under made-up paths. The longest of those
+/// durations becomes three peaks at different times of day, so that it still counts as normal. The
+/// longest hold of a lock may have been a hang, so it becomes only one peak.
 ///
 /// In the same version, three types of incidents were removed; see `upgrade_findings`.
 const LESSONS: &str = "
@@ -176,16 +187,20 @@ INSERT INTO lesson SELECT path, max(at), json_set(
 DROP TABLE hold;
 ";
 
-/// This step changes no table. In this version, incidents gained the optional fields `rules` and `is_ended_by_setting`.
+/// This step changes no table. In this version, incidents gained the optional fields `rules` and
+/// `is_ended_by_setting`.
 const SETTINGS: &str = "";
 
-/// The peaks of a lesson become its examples, which the model joins to incidents when it reads them. Incidents gain the optional fields
-/// `gone_at`, `has_recurred` and `lesson`.
+/// The peaks of a lesson become its examples, which the model joins to incidents when it reads
+/// them. Incidents gain the optional fields `gone_at`, `has_recurred` and `lesson`.
 const EXAMPLES: &str = r#"UPDATE lesson SET record = replace(record, '"peaks":', '"examples":');"#;
 
-/// Adds the table `turns`, which has one row per time column for each lock, or for the remaining locks of a family. `sums` is a `LockSums` and `client.key` is a `ClientKey`, both encoded with postcard. `coverage.bytes` is the total size of a column's rows.
+/// Adds the table `turns`, which has one row per time column for each lock, or for the remaining
+/// locks of a family. `sums` is a `LockSums` and `client.key` is a `ClientKey`, both encoded with
+/// postcard. `coverage.bytes` is the total size of a column's rows.
 ///
-/// Afterwards, `contention::upgrade` moves the rows of `wait` and `family` into `turns`, and drops those tables. In the same version, incidents gained the type `overloaded`.
+/// Afterwards, `contention::upgrade` moves the rows of `wait` and `family` into `turns`, and drops
+/// those tables. In the same version, incidents gained the type `overloaded`.
 const TURNS: &str = "
 CREATE TABLE turns (
     width INTEGER NOT NULL, start INTEGER NOT NULL, place INTEGER NOT NULL, is_others INTEGER NOT NULL, sums BLOB NOT NULL,
@@ -196,9 +211,11 @@ ALTER TABLE coverage ADD COLUMN has_all_sums INTEGER NOT NULL DEFAULT 0;
 ALTER TABLE coverage ADD COLUMN bytes INTEGER NOT NULL DEFAULT 0;
 ";
 
-/// By default the write-ahead log grows to 1,000 pages, which is more than the database has in its first days.
+/// By default the write-ahead log grows to 1,000 pages, which is more than the database has in its
+/// first days.
 const MAX_LOG_PAGES: u32 = 48;
-/// The delay before the cluster restarts to reopen a file that has become usable. It is long enough for the recorder to retry, and for the incidents about the disk to be resolved.
+/// The delay before the cluster restarts to reopen a file that has become usable. It is long enough
+/// for the recorder to retry, and for the incidents about the disk to be resolved.
 const REOPEN_DELAY: Duration = Duration::from_secs(20);
 
 #[derive(Debug)]
@@ -217,7 +234,8 @@ pub(crate) struct SummaryDatabase {
 #[derive(Debug)]
 enum Unopened {
     Failing(Verbatim),
-    /// The file has been usable again since this time. The cluster must restart to open it, because the incidents in the file are numbered differently from those in memory.
+    /// The file has been usable again since this time. The cluster must restart to open it, because
+    /// the incidents in the file are numbered differently from those in memory.
     Usable(Instant),
 }
 
@@ -228,7 +246,8 @@ impl Unopened {
 }
 
 impl SummaryDatabase {
-    /// Opens the database. A file that is damaged or too old is renamed and replaced. If the disk cannot be used, the data is kept in memory until the cluster stops.
+    /// Opens the database. A file that is damaged or too old is renamed and replaced. If the disk
+    /// cannot be used, the data is kept in memory until the cluster stops.
     pub(crate) fn open(data_dir: &Path, cluster: &str, clock: &Clock) -> rusqlite::Result<Self> {
         let path = data_dir
             .join("history")
@@ -270,14 +289,16 @@ impl SummaryDatabase {
         &self,
         query: impl Fn(&Connection) -> rusqlite::Result<T>,
     ) -> rusqlite::Result<T> {
-        // The wait for the lock is limited, so that readers do not use up all threads while a write hangs.
+        // The wait for the lock is limited, so that readers do not use up all threads while a write
+        // hangs.
         let connection = self.connection.try_lock_for(MAX_WRITE_TIME);
         let busy = rusqlite::ffi::Error::new(rusqlite::ffi::SQLITE_BUSY);
         let mut connection = connection.ok_or(rusqlite::Error::SqliteFailure(busy, None))?;
         self.run(&mut connection, |connection| query(connection))
     }
 
-    /// Returns the reason why changes are not being saved, or `None` if saving works. This call never waits for the disk.
+    /// Returns the reason why changes are not being saved, or `None` if saving works. This call
+    /// never waits for the disk.
     pub(crate) fn error(&self) -> Option<Verbatim> {
         match &*self.unopened.lock() {
             Some(Unopened::Failing(error)) => Some(error.clone()),
@@ -314,7 +335,8 @@ impl SummaryDatabase {
         self.was_replaced.swap(false, Ordering::Relaxed)
     }
 
-    /// Runs `work` on the connection. If the file turns out to be damaged, it is replaced by a new one, and `work` runs again.
+    /// Runs `work` on the connection. If the file turns out to be damaged, it is replaced by a new
+    /// one, and `work` runs again.
     fn run<T>(
         &self,
         connection: &mut Connection,
@@ -322,7 +344,8 @@ impl SummaryDatabase {
     ) -> rusqlite::Result<T> {
         match work(connection) {
             Err(error) if is_damage(&error) => {
-                // The old file is closed first, because on closing, SQLite deletes the journal, which has the same name for the new file.
+                // The old file is closed first, because on closing, SQLite deletes the journal,
+                // which has the same name for the new file.
                 *connection = open_in_memory()?;
                 self.was_replaced.store(true, Ordering::Relaxed);
                 *connection = replace_file(&self.path, &self.clock)
@@ -366,7 +389,8 @@ impl SummaryDatabase {
 }
 
 fn open_file(path: &Path) -> rusqlite::Result<Connection> {
-    // Errors are ignored here, because SQLite then fails to open the file and reports its own error.
+    // Errors are ignored here, because SQLite then fails to open the file and reports its own
+    // error.
     if let Some(folder) = path.parent() {
         create_private_folder(folder).ok();
     }

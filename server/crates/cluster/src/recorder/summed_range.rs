@@ -1,12 +1,15 @@
-//! Computes the statistics of a lock's timeline from the contention sums, for a range that has too many turns to read them one by one.
+//! Computes the statistics of a lock's timeline from the contention sums, for a range that has too
+//! many turns to read them one by one.
 
 use zooscope_model::contention::{Cell, ClientName, LockSums, Place, SumsRange};
 use zooscope_protocol::history::{LockDurations, LockThroughput, LockTimeline};
 use zooscope_protocol::{Timestamp, ZnodePath};
 
-/// The maximum number of turns that are read individually. Reading this many takes about half a second.
+/// The maximum number of turns that are read individually. Reading this many takes about half a
+/// second.
 const MAX_READ_TURNS: u64 = 20_000;
-/// The maximum length of the final part of a wide range for which individual contenders are still read, so that the current contenders appear in the timeline.
+/// The maximum length of the final part of a wide range for which individual contenders are still
+/// read, so that the current contenders appear in the timeline.
 const MAX_DETAIL_MS: u64 = 60_000;
 const DETAIL_TURNS: u64 = 200;
 
@@ -34,7 +37,8 @@ impl SummedRange {
         self.sums.total.requests() > MAX_READ_TURNS
     }
 
-    /// Returns the time from which individual contenders are read. It is chosen so that only a few hundred turns lie between that time and `to`.
+    /// Returns the time from which individual contenders are read. It is chosen so that only a few
+    /// hundred turns lie between that time and `to`.
     pub fn detail_start(&self, to: Timestamp) -> Timestamp {
         let last = self.cells.iter().rev().take(2);
         let busiest = last.map(|cell| cell.sums.total.requests()).max();
@@ -42,7 +46,8 @@ impl SummedRange {
         Timestamp(to.0.saturating_sub_unsigned(detail_ms.clamp(1, MAX_DETAIL_MS)))
     }
 
-    /// Extends the timeline of the range's final part back to `from`, using the sums for its statistics. The caller must set the gaps.
+    /// Extends the timeline of the range's final part back to `from`, using the sums for its
+    /// statistics. The caller must set the gaps.
     pub fn widen(&self, timeline: LockTimeline, from: Timestamp) -> LockTimeline {
         let range = &self.range;
         let figures = range.figures(&self.sums, range.all_columns(), true);

@@ -1,4 +1,5 @@
-//! Replaces a closed recording file by a smaller copy that has only some of its rows. The copy has the same format, so readers need no special handling.
+//! Replaces a closed recording file by a smaller copy that has only some of its rows. The copy has
+//! the same format, so readers need no special handling.
 
 use std::collections::HashSet;
 use std::fs::File;
@@ -15,7 +16,8 @@ use super::reader::{RecordBuilder, Scope, ZnodeRecord, for_each_row};
 
 /// The extension of a copy that is not complete yet.
 pub(super) const EXTENSION: &str = "thinning";
-/// The SQLite page size of a copy. It is small, because each table takes at least one page, and most copies have few rows.
+/// The SQLite page size of a copy. It is small, because each table takes at least one page, and
+/// most copies have few rows.
 const PAGE_BYTES: u32 = 512;
 
 /// The values and sessions that the kept rows refer to.
@@ -25,9 +27,12 @@ struct References {
     sessions: HashSet<i64>,
 }
 
-/// Replaces a file by a copy that has the znodes that `keep` accepts, their clients, and all queue samples, but no queue items. `thinned` is stored in the table `period`. If it is `None`, the counts of missed contenders are kept too.
+/// Replaces a file by a copy that has the znodes that `keep` accepts, their clients, and all queue
+/// samples, but no queue items. `thinned` is stored in the table `period`. If it is `None`, the
+/// counts of missed contenders are kept too.
 ///
-/// After an error or a crash, the original file is unchanged. The file must not be deleted while this runs.
+/// After an error or a crash, the original file is unchanged. The file must not be deleted while
+/// this runs.
 pub(super) fn replace(
     file: &Path,
     thinned: Option<&str>,
@@ -151,13 +156,15 @@ fn copy_table(
 }
 
 fn install(copy: &Path, file: &Path) -> Result<(), Error> {
-    // The modification time is preserved, because it determines when the files expire if no cluster uses the recording any more.
+    // The modification time is preserved, because it determines when the files expire if no cluster
+    // uses the recording any more.
     let modified = file.metadata().and_then(|file| file.modified());
     modified
         .and_then(|time| File::options().write(true).open(copy)?.set_modified(time))
         .map_err(|source| FileError::new("replace", file, source))?;
 
-    // If a crash has left a write-ahead log, it must be emptied first, or SQLite would apply it to the copy. The checkpoint waits for readers that still use the log.
+    // If a crash has left a write-ahead log, it must be emptied first, or SQLite would apply it to
+    // the copy. The checkpoint waits for readers that still use the log.
     let log = file.with_extension("db-wal");
     if log.metadata().is_ok_and(|log| log.len() > 0) {
         let source = SCHEMA.open(file, "normal")?;

@@ -1,6 +1,9 @@
 //! Chooses the rows that remain when a file is thinned out, and reads moments from such a file.
 //!
-//! If a waiter were kept without its holder, it would look like the holder. So each contender that is worth keeping, called an *anchor*, also keeps all contenders of its lock that overlap it in time. A thinned moment shows a lock only if all its contenders are known to be there, or if it has no waiter.
+//! If a waiter were kept without its holder, it would look like the holder. So each contender that
+//! is worth keeping, called an *anchor*, also keeps all contenders of its lock that overlap it in
+//! time. A thinned moment shows a lock only if all its contenders are known to be there, or if it
+//! has no waiter.
 
 use std::collections::{BTreeSet, HashSet};
 use std::hash::BuildHasher as _;
@@ -17,13 +20,16 @@ use super::file::Error;
 use super::reader::{self, Scope, ZnodeRecord};
 use super::thinned_copy;
 
-/// The anchors of a file. Locks are identified by hashes, because a file can have a million of them. A collision only causes more rows to be kept.
+/// The anchors of a file. Locks are identified by hashes, because a file can have a million of
+/// them. A collision only causes more rows to be kept.
 #[derive(Debug, Default)]
 struct Anchors {
     hasher: RandomState,
-    /// The periods in which each lock has an anchor. They are sorted, and the periods of one lock do not overlap.
+    /// The periods in which each lock has an anchor. They are sorted, and the periods of one lock
+    /// do not overlap.
     windows: Vec<Window>,
-    /// The locks at which a client has waited. At other locks, no holder needs to be kept to explain a waiter.
+    /// The locks at which a client has waited. At other locks, no holder needs to be kept to
+    /// explain a waiter.
     contended: HashSet<u64>,
     /// The anchors that have earlier rows too, because their data has changed.
     rewritten: HashSet<u64>,
@@ -37,7 +43,8 @@ struct Window {
     until: Timestamp,
 }
 
-/// Replaces a closed file by a copy that has only the holds that `kept` selects. The file is read twice.
+/// Replaces a closed file by a copy that has only the holds that `kept` selects. The file is read
+/// twice.
 pub(super) fn thin_out(file: &Path, kept: KeptHolds) -> Result<(), Error> {
     let mut anchors = Anchors::default();
     reader::for_each_znode(file, |row| anchors.add(&row, kept))?;
@@ -122,7 +129,8 @@ impl Anchors {
     }
 }
 
-/// Returns the lock to which a znode that is not a contender may belong: the znode itself if it is a lock, or else its parent.
+/// Returns the lock to which a znode that is not a contender may belong: the znode itself if it is
+/// a lock, or else its parent.
 fn owning_lock(path: &ZnodePath, is_lock: bool) -> Option<ZnodePath> {
     match is_lock {
         true => Some(path.clone()),
@@ -130,12 +138,14 @@ fn owning_lock(path: &ZnodePath, is_lock: bool) -> Option<ZnodePath> {
     }
 }
 
-/// Returns when a contender began. A row that continues an earlier row of the same znode carries over the time of the acquisition, which is then before its own start.
+/// Returns when a contender began. A row that continues an earlier row of the same znode carries
+/// over the time of the acquisition, which is then before its own start.
 fn start(row: &ZnodeRecord) -> Timestamp {
     row.acquired.map_or(row.since, |at| at.min(row.since))
 }
 
-/// Returns when a contender ended. A row that is still open at the end of its file may have lasted indefinitely.
+/// Returns when a contender ended. A row that is still open at the end of its file may have lasted
+/// indefinitely.
 fn end(row: &ZnodeRecord) -> Timestamp {
     row.until.unwrap_or(Timestamp(i64::MAX))
 }
@@ -155,7 +165,9 @@ fn is_anchor(row: &ZnodeRecord, kept: KeptHolds) -> bool {
         || kept == KeptHolds::Contended && has_waited(row)
 }
 
-/// Reads a moment, and also returns which holds were kept if the file was thinned out. `kept` is called after the read, because the file may have been replaced by a thinned copy in the meantime.
+/// Reads a moment, and also returns which holds were kept if the file was thinned out. `kept` is
+/// called after the read, because the file may have been replaced by a thinned copy in the
+/// meantime.
 pub(super) fn read_moment(
     file: &Path,
     at: Timestamp,
@@ -188,7 +200,8 @@ pub(super) fn read_moment(
     Ok((moment, Some(kept)))
 }
 
-/// Returns the locks whose holders can be determined reliably from these contenders. A free lock is never among them.
+/// Returns the locks whose holders can be determined reliably from these contenders. A free lock is
+/// never among them.
 fn known_locks(contenders: &[ZnodeRecord], at: Timestamp, kept: KeptHolds) -> BTreeSet<&ZnodePath> {
     let locks_with = |is_wanted: &dyn Fn(&ZnodeRecord) -> bool| -> BTreeSet<&ZnodePath> {
         let wanted = contenders.iter().filter(|row| is_wanted(row));

@@ -22,18 +22,22 @@ pub struct LockRecords {
     /// The end of the range, or the present if that is earlier.
     pub(super) known_until: Timestamp,
     pub(super) gaps: Vec<RecordingGap>,
-    /// All gaps of the recording, including those outside the range, because contenders can extend beyond the range.
+    /// All gaps of the recording, including those outside the range, because contenders can extend
+    /// beyond the range.
     pub(super) all_gaps: Vec<RecordingGap>,
     pub(super) thinned: Vec<ThinnedPeriod>,
-    /// The periods of the whole recording in which short claims were dropped. They are used instead of `thinned` if the path is a queue.
+    /// The periods of the whole recording in which short claims were dropped. They are used instead
+    /// of `thinned` if the path is a queue.
     pub(super) thinned_claims: Vec<ThinnedPeriod>,
-    /// The claims that exceed the limit of the timeline. They are not shown, but count in the statistics.
+    /// The claims that exceed the limit of the timeline. They are not shown, but count in the
+    /// statistics.
     short_claims: Vec<Tenure>,
     moment: RecordedMoment,
     contenders: BTreeMap<(ZnodePath, (Zxid, Timestamp)), ZnodeRecord>,
     /// The earlier records of znodes that came back, because ZooKeeper was restored from a backup.
     superseded: Vec<ZnodeRecord>,
-    /// The counts of turns that were too short to be recorded, or `None` if the caller may not see them.
+    /// The counts of turns that were too short to be recorded, or `None` if the caller may not see
+    /// them.
     missed: Option<Vec<TurnCount>>,
 }
 
@@ -86,13 +90,15 @@ impl LockRecords {
             missed.extend(file.missed);
         }
 
-        // Each open contender is provisionally ended at the end of the previous file. That is final unless the next file continues it.
+        // Each open contender is provisionally ended at the end of the previous file. That is final
+        // unless the next file continues it.
         for contender in self
             .contenders
             .values_mut()
             .filter(|contender| contender.until.is_none())
         {
-            // If the console was disconnected when a file ended, the file can contain changes from after the end of its period.
+            // If the console was disconnected when a file ended, the file can contain changes from
+            // after the end of its period.
             let last_seen = contender.acquired.unwrap_or(contender.since);
             contender.until = Some(until.max(last_seen));
             contender.is_end_observed = false;
@@ -144,12 +150,14 @@ impl LockRecords {
         }
     }
 
-    /// Removes the counts of contenders that were too short to record. They have no paths, so they may include hidden ones.
+    /// Removes the counts of contenders that were too short to record. They have no paths, so they
+    /// may include hidden ones.
     pub fn redact_missed(&mut self) {
         self.missed = None;
     }
 
-    /// Prepares the timeline of a queue. Naming a consumer is costly, so only the `limit` longest visible claims remain contenders.
+    /// Prepares the timeline of a queue. Naming a consumer is costly, so only the `limit` longest
+    /// visible claims remain contenders.
     pub fn select_claims(&mut self, limit: usize, is_visible: impl Fn(&ZnodePath) -> bool) {
         let (from, to) = (self.from, self.to);
         self.thinned = std::mem::take(&mut self.thinned_claims);
@@ -177,12 +185,14 @@ impl LockRecords {
         }
     }
 
-    /// Returns a revision with the lock and all its contenders, as if they had existed at the same time. It is used to look up their identities.
+    /// Returns a revision with the lock and all its contenders, as if they had existed at the same
+    /// time. It is used to look up their identities.
     pub fn revision(&self) -> Revision {
         Revision::recorded(ClusterInfo::default(), self.to, self.moment.clone())
     }
 
-    /// Builds the timeline with at most `limit` contenders. Given a revision, `members_of` returns a function that looks up the lock members that the caller may see.
+    /// Builds the timeline with at most `limit` contenders. Given a revision, `members_of` returns
+    /// a function that looks up the lock members that the caller may see.
     pub fn timeline<F: Fn(&ZnodePath) -> Option<Member>>(
         self,
         limit: usize,
@@ -208,18 +218,21 @@ impl LockRecords {
             moment,
         } = self;
 
-        // The holds that remain in a thinned period are the longest, and would distort the statistics.
+        // The holds that remain in a thinned period are the longest, and would distort the
+        // statistics.
         let is_full = |at: Timestamp| !thinned.iter().any(|period| period.contains(at));
         let is_counted = |tenure: &Tenure| is_full(tenure.ended.unwrap_or(to).min(known_until));
         if let Some(missed) = &mut missed {
             missed.retain(|missed| is_full(missed.at));
         }
 
-        // The counts of missed turns are unusable in two cases: for a single-znode lock they include its siblings, and for a queue the short claims are not counted.
+        // The counts of missed turns are unusable in two cases: for a single-znode lock they
+        // include its siblings, and for a queue the short claims are not counted.
         let is_single_znode = contenders.keys().any(|(path, _)| *path == lock);
         let missed = missed.as_deref().filter(|_| !is_single_znode && !is_queue);
 
-        // All holders of a single-znode lock have the same path, and so do all claims of one item. Each such client therefore needs its own revision.
+        // All holders of a single-znode lock have the same path, and so do all claims of one item.
+        // Each such client therefore needs its own revision.
         let mut clients = BTreeMap::new();
         let mut single_holder = |record: &ZnodeRecord| {
             let znode = &record.znode.record;
@@ -305,8 +318,8 @@ impl LockRecords {
     }
 }
 
-/// Whether a record describes the same wait or hold as an earlier one of its znode. It does not if the znode was gone in between, or
-/// if a holder waits again.
+/// Whether a record describes the same wait or hold as an earlier one of its znode. It does not if
+/// the znode was gone in between, or if a holder waits again.
 fn continues(earlier: &ZnodeRecord, record: &ZnodeRecord) -> bool {
     let was_gone =
         earlier.is_end_observed && earlier.until.is_some_and(|until| until < record.since);
@@ -317,7 +330,8 @@ fn continues(earlier: &ZnodeRecord, record: &ZnodeRecord) -> bool {
     !was_gone && !waits_again
 }
 
-/// Returns when a contender began to wait. If it was already waiting when the console found it, that is the creation time of its znode.
+/// Returns when a contender began to wait. If it was already waiting when the console found it,
+/// that is the creation time of its znode.
 fn joined(record: &ZnodeRecord, member: &Member) -> Timestamp {
     let was_found_waiting = !record.is_observed && record.acquired != Some(record.since);
     match was_found_waiting && member.has_stat() {
@@ -342,7 +356,8 @@ fn recorded_contender(
     member: Member,
     gaps: &[RecordingGap],
 ) -> RecordedContender {
-    // If a holder's znode is older than the gap, but was first seen after it, the holder may have acquired the lock before the gap.
+    // If a holder's znode is older than the gap, but was first seen after it, the holder may have
+    // acquired the lock before the gap.
     let may_have_held = |bounds: &TimeBounds| {
         record.acquired == Some(record.since)
             && (!member.has_stat() || member.created < bounds.after)
@@ -352,7 +367,8 @@ fn recorded_contender(
         .and_then(|at| TimeBounds::of_change(at, gaps))
         .filter(|bounds| !may_have_held(bounds));
 
-    // If a contender ended between two files, `until` is the last time at which it was still there, so it was gone only after that.
+    // If a contender ended between two files, `until` is the last time at which it was still there,
+    // so it was gone only after that.
     let ended_between = record.until.and_then(|until| {
         let gone = until.0.saturating_add(i64::from(!record.is_end_observed));
         TimeBounds::of_change(Timestamp(gone), gaps)
@@ -382,9 +398,12 @@ fn recorded_contender(
     }
 }
 
-/// Merges the two znodes of each semaphore client into one contender. Such a client queues with a request in one directory before it creates its lease in another.
+/// Merges the two znodes of each semaphore client into one contender. Such a client queues with a
+/// request in one directory before it creates its lease in another.
 ///
-/// The session alone cannot match them, because the threads of a process share it. They are also matched by time: each thread deletes its request at the moment when it gets its lease or gives up.
+/// The session alone cannot match them, because the threads of a process share it. They are also
+/// matched by time: each thread deletes its request at the moment when it gets its lease or gives
+/// up.
 fn merge_semaphore_znodes(
     lock: &ZnodePath,
     contenders: Vec<(ZnodeRecord, Member)>,

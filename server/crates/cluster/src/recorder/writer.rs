@@ -1,4 +1,5 @@
-//! The thread that records one cluster. It compares each revision with the one before it, and writes the differences once a second.
+//! The thread that records one cluster. It compares each revision with the one before it, and
+//! writes the differences once a second.
 //!
 //! After an error it starts a new file with a full snapshot.
 
@@ -33,21 +34,26 @@ use crate::mirror::Mirror;
 use crate::options::Options;
 
 const COMMIT_INTERVAL: Duration = Duration::from_secs(1);
-/// The interval at which the thread polls for revisions. If it woke up for each revision, it would compete for a processor with the stream of live updates.
+/// The interval at which the thread polls for revisions. If it woke up for each revision, it would
+/// compete for a processor with the stream of live updates.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// The pause after an error.
 const RETRY_INTERVAL: Duration = Duration::from_secs(10);
-/// An item is written this long after it has left its queue. By then it is known whether a console action moved it, or whether it came right back.
+/// An item is written this long after it has left its queue. By then it is known whether a console
+/// action moved it, or whether it came right back.
 const ITEM_DELAY_MS: i64 = 1_000;
 const TICKS_PER_MINUTE: u64 = 60;
 const TICKS_PER_QUEUE_SAMPLE: u64 = 10;
-/// For this many ticks after the start, queues are sampled at every tick, because the charts still have narrow columns.
+/// For this many ticks after the start, queues are sampled at every tick, because the charts still
+/// have narrow columns.
 const TICKS_WITH_ALL_SAMPLES: u64 = 5 * TICKS_PER_MINUTE;
 /// How many samples of queues are written in each interval.
 const MAX_SAMPLES: usize = 50;
-/// Each file gets only this fraction of the size limit, because files are thinned out and deleted as a whole.
+/// Each file gets only this fraction of the size limit, because files are thinned out and deleted
+/// as a whole.
 const FILES_PER_RECORDING: i64 = 64;
-/// The lower bound for how much a file may grow beyond its initial snapshot, in bytes. There is also an upper bound, because reading one moment may decode a whole file.
+/// The lower bound for how much a file may grow beyond its initial snapshot, in bytes. There is
+/// also an upper bound, because reading one moment may decode a whole file.
 const MIN_FILE_GROWTH: i64 = 256 * 1024;
 const MAX_FILE_GROWTH: i64 = 16 * 1024 * 1024;
 const MAX_FILE_MS: u64 = 24 * 60 * 60 * 1_000;
@@ -124,7 +130,8 @@ impl RecordingThread {
     }
 
     pub(super) fn run(mut self, revisions: &Receiver<Arc<Revision>>, stop: &CancellationToken) {
-        /// The longest expected delay between the creation of a revision and its arrival in this thread.
+        /// The longest expected delay between the creation of a revision and its arrival in this
+        /// thread.
         const MAX_DELAY_MS: i64 = 100;
 
         let recorder = self.recorder.clone();
@@ -160,7 +167,9 @@ impl RecordingThread {
         }
     }
 
-    /// Returns whether the mirror still claims to be live although ZooKeeper has not answered for a while. After the process was suspended, this thread may wake up before the mirror has marked itself as stale.
+    /// Returns whether the mirror still claims to be live although ZooKeeper has not answered for a
+    /// while. After the process was suspended, this thread may wake up before the mirror has marked
+    /// itself as stale.
     fn is_status_overdue(&self, now: Timestamp) -> bool {
         let is_old = |answer: Timestamp| answer.millis_until(now) >= Mirror::MIN_PAUSE_MS;
         self.newest.info.status == ClusterStatus::Live
@@ -203,7 +212,8 @@ impl RecordingThread {
             self.ends.observe(&self.newest.session_report);
         }
 
-        // The causes of deletions are tracked even while no file is written, because incidents need them.
+        // The causes of deletions are tracked even while no file is written, because incidents need
+        // them.
         if self.recording.is_none() && ends.is_none() && missed == 0 {
             for change in changes.iter().flat_map(|changes| &changes.znodes) {
                 self.ends.add(None, change, Some(&previous), &self.newest);
@@ -213,7 +223,8 @@ impl RecordingThread {
         self.record(missed, changes, ends)
     }
 
-    /// Writes the queues that have changed since their last sample, and the items that have left them.
+    /// Writes the queues that have changed since their last sample, and the items that have left
+    /// them.
     pub(crate) fn sample_all_queues(&mut self) -> Result<(), Error> {
         self.write_due_items();
         match &mut self.recording {
@@ -222,7 +233,8 @@ impl RecordingThread {
         }
     }
 
-    /// Adds the newest revision to the contention sums. Returns the changes since the previous revision, if both are live.
+    /// Adds the newest revision to the contention sums. Returns the changes since the previous
+    /// revision, if both are live.
     fn count_turns(&self, previous: &Revision) -> Option<RecordedChanges> {
         let mut sums = self.recorder.sums.lock();
         if self.paused_since().is_some() {
@@ -236,7 +248,8 @@ impl RecordingThread {
             .then(|| RecordedChanges::between(previous, &self.newest))
     }
 
-    /// Writes the changes since the last recorded revision. The caller passes them in `changes` if it has already computed them from the previous revision.
+    /// Writes the changes since the last recorded revision. The caller passes them in `changes` if
+    /// it has already computed them from the previous revision.
     fn record(
         &mut self,
         missed: u64,
@@ -288,7 +301,8 @@ impl RecordingThread {
             file.gaps.push(gap.clone());
         }
 
-        // The lock is released before writing, because requests need it too, and must not wait for the disk.
+        // The lock is released before writing, because requests need it too, and must not wait for
+        // the disk.
         drop(periods);
         if let Some(gap) = &gap {
             recording.file.add_gap(gap)?;
@@ -359,7 +373,8 @@ impl RecordingThread {
 
         let is_live = self.newest.info.status == ClusterStatus::Live;
         if is_live && self.ticks.is_multiple_of(TICKS_PER_MINUTE) {
-            // Sessions are requested regularly, because the recording stores the addresses of clients, and because the session report reveals holders whose session is gone.
+            // Sessions are requested regularly, because the recording stores the addresses of
+            // clients, and because the session report reveals holders whose session is gone.
             self.demand.request_sessions_briefly(Instant::now());
         }
 
@@ -422,7 +437,8 @@ impl RecordingThread {
     }
 
     fn write_due_items(&mut self) {
-        // Items from a data directory are written without delay. No action can move them, and the last items would otherwise never be written.
+        // Items from a data directory are written without delay. No action can move them, and the
+        // last items would otherwise never be written.
         let delay_ms = match self.recorder.files {
             Some(_) => 0,
             None => ITEM_DELAY_MS,
@@ -615,7 +631,8 @@ impl RecordingThread {
         }
     }
 
-    /// Begins a new file if ZooKeeper was rolled back to an earlier state. A holder may then be a waiter again, which one file cannot represent.
+    /// Begins a new file if ZooKeeper was rolled back to an earlier state. A holder may then be a
+    /// waiter again, which one file cannot represent.
     fn check_rollback(&mut self) {
         let rollback = self.newest.info.rollback;
         let is_new = |recording: &mut Recording| {
@@ -627,7 +644,8 @@ impl RecordingThread {
         }
     }
 
-    /// Ends the file if the mirror has dropped its tree, because the recorded revision would keep it in memory.
+    /// Ends the file if the mirror has dropped its tree, because the recorded revision would keep
+    /// it in memory.
     fn check_dropped_tree(&mut self) {
         let is_dropped = self.newest.info.status.is_without_tree();
         let is_too_large = self.newest.info.status == ClusterStatus::TooLarge;
@@ -636,7 +654,8 @@ impl RecordingThread {
             recording.file.commit(recording.until).ok();
             Some(recording.until)
         } else if is_too_large && self.cause == Some(GapCause::Reconfigured) {
-            // A change of settings only explains a gap as long as one scan. This gap lasts longer, because the tree does not fit into memory.
+            // A change of settings only explains a gap as long as one scan. This gap lasts longer,
+            // because the tree does not fit into memory.
             let periods = self.recorder.periods.lock();
             periods.open_gap.as_ref().map(|gap| gap.since)
         } else {
@@ -651,7 +670,8 @@ impl RecordingThread {
         });
     }
 
-    /// Begins a new file if the system clock was changed, because the times within one file must never decrease. Returns the current time.
+    /// Begins a new file if the system clock was changed, because the times within one file must
+    /// never decrease. Returns the current time.
     fn check_clock(&mut self) -> ClockReading {
         const MAX_DRIFT_MS: i64 = 1_000;
 
@@ -688,7 +708,8 @@ impl RecordingThread {
 impl Recording {
     fn is_full(&self, max_mib: u32, now: Timestamp) -> Result<bool, Error> {
         let share = i64::from(max_mib) * 1024 * 1024 / FILES_PER_RECORDING;
-        // A file may grow by at least the size of its snapshot. Each new file repeats the snapshot, and snapshots must not take up most of the recording.
+        // A file may grow by at least the size of its snapshot. Each new file repeats the snapshot,
+        // and snapshots must not take up most of the recording.
         let max_growth = share
             .clamp(MIN_FILE_GROWTH, MAX_FILE_GROWTH)
             .max(self.first_size);
@@ -697,7 +718,8 @@ impl Recording {
         Ok(growth > max_growth || self.since.millis_until(now) > MAX_FILE_MS)
     }
 
-    /// Writes the client addresses of the sessions that own znodes, unless the same address is already in `known`.
+    /// Writes the client addresses of the sessions that own znodes, unless the same address is
+    /// already in `known`.
     fn add_clients(
         &self,
         newest: &Revision,
@@ -716,7 +738,8 @@ impl Recording {
         Ok(())
     }
 
-    /// Writes samples of at most `limit` queues that have changed since their last sample. Each round starts at a different queue, so that all get their turn.
+    /// Writes samples of at most `limit` queues that have changed since their last sample. Each
+    /// round starts at a different queue, so that all get their turn.
     fn sample_queues(&mut self, at: Timestamp, round: u64, limit: usize) -> Result<(), Error> {
         let paths = views::queue_paths(&self.revision, "", QueueSort::Path);
         for (deleted, _) in self
@@ -747,7 +770,8 @@ impl Recording {
     }
 }
 
-/// Writes the session locations that are new since the revision `earlier`, except those that come from masked znodes.
+/// Writes the session locations that are new since the revision `earlier`, except those that come
+/// from masked znodes.
 fn add_locations(
     file: &RecordingFile,
     revision: &Revision,

@@ -1,5 +1,6 @@
-//! Queries the AdminServer, which answers over HTTP or HTTPS in JSON (<https://zookeeper.apache.org/doc/r3.8.0/zookeeperAdmin.html#sc_adminserver>).
-//! The formats are those of `Commands.java`, 3.5 to 3.9. Session ids are signed 64-bit numbers.
+//! Queries the AdminServer, which answers over HTTP or HTTPS in JSON
+//! (<https://zookeeper.apache.org/doc/r3.8.0/zookeeperAdmin.html#sc_adminserver>). The formats are
+//! those of `Commands.java`, 3.5 to 3.9. Session ids are signed 64-bit numbers.
 
 use std::collections::{BTreeMap, HashMap};
 use std::error::Error;
@@ -28,7 +29,8 @@ use super::responses::{
 use super::statistics::Fields;
 use crate::zookeeper::{DialError, Dialer, Server, Stream, tls_error};
 
-/// How long an idle HTTP connection is kept. This is shorter than the 30 s after which Jetty closes it.
+/// How long an idle HTTP connection is kept. This is shorter than the 30 s after which Jetty closes
+/// it.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The AdminServer of one server.
@@ -83,7 +85,8 @@ impl AdminServer {
         }
     }
 
-    /// The client port of the server that this AdminServer belongs to; `None` if that has only a port for TLS.
+    /// The client port of the server that this AdminServer belongs to; `None` if that has only a
+    /// port for TLS.
     pub(super) async fn client_port(&self) -> Result<Option<u16>, QueryError> {
         let port = |answer: Configuration| {
             u16::try_from(answer.client_port)
@@ -154,7 +157,8 @@ impl AdminServer {
         .await
     }
 
-    /// Returns the number of watches that [`Self::watches`] and [`Self::all_watches`] would make the server list.
+    /// Returns the number of watches that [`Self::watches`] and [`Self::all_watches`] would make
+    /// the server list.
     pub(super) async fn watch_total(&self) -> Result<u64, QueryError> {
         let total = |answer: WatchSummary| answer.num_total_watches;
         self.query("watch_summary", 1, total).await
@@ -243,7 +247,8 @@ fn parse<T: DeserializeOwned>(command: &str, body: &[u8]) -> Result<T, QueryErro
         return Err(QueryError::InvalidAnswer);
     }
     if envelope.error.is_some() {
-        // The known errors are "This ZooKeeper instance is not currently serving requests" and "server is not initialized".
+        // The known errors are "This ZooKeeper instance is not currently serving requests" and
+        // "server is not initialized".
         return Err(QueryError::NotServing);
     }
 
@@ -298,7 +303,8 @@ struct ConnectionInfo {
     packets_received: Option<u64>,
 }
 
-/// The sessions, grouped by their expiry time on the server's monotonic clock. Followers report no sessions.
+/// The sessions, grouped by their expiry time on the server's monotonic clock. Followers report no
+/// sessions.
 #[derive(Debug, Deserialize)]
 struct SessionsByExpiry {
     expiry_time_to_session_ids: BTreeMap<i64, Vec<i64>>,

@@ -1,5 +1,6 @@
-//! Limits the load that status queries put on each server. All pollers of a cluster share one budget, so it does not matter how many
-//! pages are open. `srvr` and `server_stats` are exempt, because they show whether a server is lost.
+//! Limits the load that status queries put on each server. All pollers of a cluster share one
+//! budget, so it does not matter how many pages are open. `srvr` and `server_stats` are exempt,
+//! because they show whether a server is lost.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
@@ -9,51 +10,66 @@ use parking_lot::Mutex;
 use zooscope_protocol::cluster::ensemble::{PauseCause, PausedQuery, StatusQuery};
 use zooscope_protocol::tree::session::QueryError;
 
-/// Each query is charged this multiple of its duration as waiting time, so that it takes at most a tenth of a server's time.
+/// Each query is charged this multiple of its duration as waiting time, so that it takes at most a
+/// tenth of a server's time.
 const WAIT_FACTOR: u32 = 10;
-/// A query is paused only when its accumulated waiting time exceeds this. That way, one slow answer, for example after a garbage collection, does not cause a pause.
+/// A query is paused only when its accumulated waiting time exceeds this. That way, one slow
+/// answer, for example after a garbage collection, does not cause a pause.
 const MAX_DEBT: Duration = Duration::from_secs(20);
 /// The pause after a timeout or an oversized answer. It doubles with each further failure.
 const FIRST_PAUSE: Duration = Duration::from_secs(5);
-/// The pause after a listing of watches has timed out or was too long. It is longer than [`FIRST_PAUSE`], because such a listing blocks the server's writes.
+/// The pause after a listing of watches has timed out or was too long. It is longer than
+/// [`FIRST_PAUSE`], because such a listing blocks the server's writes.
 const FIRST_WATCHES_PAUSE: Duration = Duration::from_secs(30);
 const MAX_PAUSE: Duration = Duration::from_secs(300);
-/// Above this number of watches, `mntr` is sent only in short bursts, with a rest in between. It counts the watches under a lock that writes also need: with 100,000 watches, another client's longest write took 17 to 48 ms instead of 9 (observed with 3.9.6).
+/// Above this number of watches, `mntr` is sent only in short bursts, with a rest in between. It
+/// counts the watches under a lock that writes also need: with 100,000 watches, another client's
+/// longest write took 17 to 48 ms instead of 9 (observed with 3.9.6).
 const MANY_WATCHES: u64 = 50_000;
 const REST_PER_WATCH: Duration = Duration::from_micros(600);
-/// The number of `mntr` answers between two rests. The detectors compare consecutive answers and need the same result twice, which takes three answers.
+/// The number of `mntr` answers between two rests. The detectors compare consecutive answers and
+/// need the same result twice, which takes three answers.
 const ANSWERS_PER_RUN: u32 = 3;
-/// How long a refused four-letter word is not sent again. ZooKeeper logs each refusal, and its whitelist changes only with a restart.
+/// How long a refused four-letter word is not sent again. ZooKeeper logs each refusal, and its
+/// whitelist changes only with a restart.
 const REFUSAL_PAUSE: Duration = Duration::from_secs(600);
-/// The first pause after a refusal by a server that was just interrupted. It doubles with each further refusal. In a rolling restart the server's own restart may come next, and may be too quick to be noticed.
+/// The first pause after a refusal by a server that was just interrupted. It doubles with each
+/// further refusal. In a rolling restart the server's own restart may come next, and may be too
+/// quick to be noticed.
 const FIRST_REFUSAL_PAUSE: Duration = Duration::from_secs(15);
-/// The number of timeouts of `srvr` after which a server counts as lost. One is not enough, because `srvr` may just have waited behind the slow query that is now paused.
+/// The number of timeouts of `srvr` after which a server counts as lost. One is not enough, because
+/// `srvr` may just have waited behind the slow query that is now paused.
 const TIMEOUTS_UNTIL_LOST: u32 = 2;
 
 /// The budgets of a cluster's servers.
 #[derive(Debug, Default)]
 pub(crate) struct QueryBudget {
     servers: Mutex<BTreeMap<String, Weak<Mutex<ServerBudget>>>>,
-    /// The time of the last listing of watches that timed out. The mutex is held while any server lists its watches.
+    /// The time of the last listing of watches that timed out. The mutex is held while any server
+    /// lists its watches.
     pub(super) listing: tokio::sync::Mutex<Option<Instant>>,
 }
 
-/// The query budget of one server address. A four-letter word and the matching AdminServer command count as the same query.
+/// The query budget of one server address. A four-letter word and the matching AdminServer command
+/// count as the same query.
 #[derive(Debug, Default)]
 pub(super) struct ServerBudget {
     accounts: BTreeMap<StatusQuery, Account>,
     refusals: BTreeMap<StatusQuery, RefusalPause>,
     /// Whether the server has ever restarted, changed its role or missed an answer to `srvr`.
     was_interrupted: bool,
-    /// The fastest response time of `srvr`. This much of each query's duration is attributed to the network.
+    /// The fastest response time of `srvr`. This much of each query's duration is attributed to the
+    /// network.
     round_trip: Option<Duration>,
     /// A score that increases with each failure of `srvr`, and is reset by an answer.
     silence: u32,
     /// Whether the server's AdminServer has ever answered.
     pub(super) has_admin: bool,
-    /// How many servers share the address. `None` until the sampler has found out whether it is a load balancer.
+    /// How many servers share the address. `None` until the sampler has found out whether it is a
+    /// load balancer.
     pub(super) servers: Option<u32>,
-    /// Whether every member answers `srvr` at its own address. If not, only the leader's `mntr` can show that a member is lost.
+    /// Whether every member answers `srvr` at its own address. If not, only the leader's `mntr` can
+    /// show that a member is lost.
     pub(super) sees_all_members: bool,
     pub(super) is_leader: bool,
     /// The number of answers to `mntr` since its last rest.
@@ -77,7 +93,8 @@ struct RefusalPause {
 
 #[derive(Debug)]
 struct Account {
-    /// The time at which the waiting time that was charged for all earlier queries will have passed.
+    /// The time at which the waiting time that was charged for all earlier queries will have
+    /// passed.
     paid_at: Instant,
     /// The pause that the last timeout or oversized answer caused. Each good answer halves it.
     penalty: Duration,
@@ -86,7 +103,8 @@ struct Account {
 }
 
 impl QueryBudget {
-    /// Returns the budget for an address. A budget exists for as long as some poller uses that address.
+    /// Returns the budget for an address. A budget exists for as long as some poller uses that
+    /// address.
     pub(super) fn of(&self, address: String) -> Arc<Mutex<ServerBudget>> {
         let mut servers = self.servers.lock();
         servers.retain(|_, budget| budget.strong_count() > 0);
@@ -99,7 +117,8 @@ impl QueryBudget {
 }
 
 impl ServerBudget {
-    /// Fails with `Paused` while the query is paused, or with `Unreachable` if the whole server has stopped answering in that time.
+    /// Fails with `Paused` while the query is paused, or with `Unreachable` if the whole server has
+    /// stopped answering in that time.
     pub(super) fn check(&self, query: StatusQuery, now: Instant) -> Result<(), QueryError> {
         match self.accounts.get(&query) {
             Some(account) if now < account.paused_until && self.is_lost() => {
@@ -124,7 +143,8 @@ impl ServerBudget {
         });
     }
 
-    /// Returns the last reported number of watches, if `mntr` is currently suspended because of them.
+    /// Returns the last reported number of watches, if `mntr` is currently suspended because of
+    /// them.
     pub(super) fn resting_watches(&self, now: Instant) -> Option<u64> {
         let rest = self.rest?;
         let is_needed = self.is_leader && !self.sees_all_members;
@@ -176,7 +196,8 @@ impl ServerBudget {
         }
     }
 
-    /// How long an optional query should wait, so that it does not use up the budget of the regular ones.
+    /// How long an optional query should wait, so that it does not use up the budget of the regular
+    /// ones.
     pub(super) fn debt(&self, query: StatusQuery, now: Instant) -> Duration {
         let account = self.accounts.get(&query);
         account.map_or(Duration::ZERO, |account| {
@@ -184,7 +205,8 @@ impl ServerBudget {
         })
     }
 
-    /// Records the outcome of `srvr` or `server_stats`. When a lost server returns, all its pauses end.
+    /// Records the outcome of `srvr` or `server_stats`. When a lost server returns, all its pauses
+    /// end.
     pub(super) fn record_probe(&mut self, took: Duration, error: Option<QueryError>) {
         match error {
             Some(QueryError::Unreachable | QueryError::NotServing) => {
@@ -203,7 +225,8 @@ impl ServerBudget {
         }
     }
 
-    /// Clears all pauses and refusals, because the server may have restarted with less load or a different whitelist.
+    /// Clears all pauses and refusals, because the server may have restarted with less load or a
+    /// different whitelist.
     pub(super) fn restart(&mut self) {
         self.accounts.clear();
         self.rest = None;
@@ -260,7 +283,8 @@ mod tests {
     const SECOND: Duration = Duration::from_secs(1);
     const TIMEOUT: Option<QueryError> = Some(QueryError::Timeout);
 
-    /// Simulates a query that is due every two seconds for an hour, and returns the seconds at which it is actually sent.
+    /// Simulates a query that is due every two seconds for an hour, and returns the seconds at
+    /// which it is actually sent.
     fn sent_at(mut budget: ServerBudget, took_ms: u64, error: Option<QueryError>) -> Vec<u32> {
         let start = Instant::now();
         let took = Duration::from_millis(took_ms);

@@ -1,4 +1,5 @@
-//! The less frequent queries of the sampler: a server's settings, the sizes of its files, and its clients by host. Each query runs only when it is due.
+//! The less frequent queries of the sampler: a server's settings, the sizes of its files, and its
+//! clients by host. Each query runs only when it is due.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,12 +13,15 @@ use super::responses::{ServerSettings, Socket};
 use super::server::PolledServer;
 use super::statistics::Statistics;
 
-/// Settings are rarely queried, because they only change through JMX, or with a restart, which resets all details anyway.
+/// Settings are rarely queried, because they only change through JMX, or with a restart, which
+/// resets all details anyway.
 const SETTINGS_INTERVAL: Duration = Duration::from_secs(600);
 const RETRY_INTERVAL: Duration = Duration::from_secs(9);
-/// The interval for listing connections while a page shows the client hosts, or while the server refuses connections.
+/// The interval for listing connections while a page shows the client hosts, or while the server
+/// refuses connections.
 const HOSTS_INTERVAL: Duration = Duration::from_secs(5);
-/// The interval for listing connections while the server has so many that one host could be at its connection limit.
+/// The interval for listing connections while the server has so many that one host could be at its
+/// connection limit.
 const LIMIT_INTERVAL: Duration = Duration::from_secs(19);
 /// Above this number of connections, [`HOSTS_INTERVAL`] and [`LIMIT_INTERVAL`] grow in proportion.
 const CHEAP_CONNECTIONS: u64 = 2_000;
@@ -57,7 +61,8 @@ pub(super) struct DetailsPoller {
     /// The connections from which `details.hosts` was computed, keyed by client address.
     sockets: BTreeMap<String, Socket>,
     refused_connections: Option<u64>,
-    /// Whether snapshots and logs share one folder. This is remembered once seen, because the server measures that folder twice, and the two sizes can differ if it grows in between.
+    /// Whether snapshots and logs share one folder. This is remembered once seen, because the
+    /// server measures that folder twice, and the two sizes can differ if it grows in between.
     has_one_folder: bool,
 }
 
@@ -86,7 +91,9 @@ impl<T> Polled<T> {
         answer.is_ok().then_some(*at)
     }
 
-    /// Returns whether the query is due, or should be retried after a temporary failure. A refusal is retried too: the four-letter word is not sent again so soon, but the AdminServer may have become available.
+    /// Returns whether the query is due, or should be retried after a temporary failure. A refusal
+    /// is retried too: the four-letter word is not sent again so soon, but the AdminServer may have
+    /// become available.
     fn is_due_or_failed(&self, interval: Duration, now: ClockReading) -> bool {
         let may_pass = matches!(
             self.error(),
@@ -119,7 +126,8 @@ impl Details {
         counts.max_by_key(|(_, connections)| *connections)
     }
 
-    /// Returns the host that has reached the server's limit of connections per host, together with that limit.
+    /// Returns the host that has reached the server's limit of connections per host, together with
+    /// that limit.
     pub(crate) fn host_at_limit(&self) -> Option<(&str, u64)> {
         let limit = self.host_limit()?;
         let (host, connections) = self.busiest_host()?;

@@ -1,5 +1,5 @@
-//! Queries all servers of an ensemble, and counts each of them once. Connections and watches exist only on the client's own server, so
-//! the result also says which sessions it covers.
+//! Queries all servers of an ensemble, and counts each of them once. Connections and watches exist
+//! only on the client's own server, so the result also says which sessions it covers.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -20,7 +20,8 @@ use super::server::{OwnSession, PolledServer, ServerAnswer, ServerWatches};
 use crate::options::Options;
 use crate::zookeeper::Server;
 
-/// The pause before a server is asked again whether it is standalone. If a firewall drops that query, it delays all other queries.
+/// The pause before a server is asked again whether it is standalone. If a firewall drops that
+/// query, it delays all other queries.
 const MODE_RETRY_PAUSE: Duration = Duration::from_secs(20);
 
 #[derive(Debug)]
@@ -86,7 +87,8 @@ impl PolledEnsemble {
         &self.membership
     }
 
-    /// Updates the members, and the servers to query. `config` is the data of `/zookeeper/config`, or `None` if the console cannot read it.
+    /// Updates the members, and the servers to query. `config` is the data of `/zookeeper/config`,
+    /// or `None` if the console cannot read it.
     pub(super) async fn update_members(&mut self, config: Option<&[u8]>, own: &OwnSession) {
         let membership = match config.and_then(parse_members) {
             Some(mut members) if !members.is_empty() => {
@@ -95,7 +97,8 @@ impl PolledEnsemble {
             }
             listed => match (self.is_standalone(own).await, listed) {
                 (Some(true), _) | (None, Some(_)) => Membership::Known(Vec::new()),
-                // The known members are kept, because a leader that once ran standalone serves an empty list (observed with 3.8.6 and 3.9.6).
+                // The known members are kept, because a leader that once ran standalone serves an
+                // empty list (observed with 3.8.6 and 3.9.6).
                 (Some(false), Some(_)) if self.membership.has_members() => return,
                 _ => Membership::Unknown,
             },
@@ -122,7 +125,8 @@ impl PolledEnsemble {
         self.membership = membership;
     }
 
-    /// Asks the server of the console's session whether it is standalone. Returns `None` if it does not answer.
+    /// Asks the server of the console's session whether it is standalone. Returns `None` if it does
+    /// not answer.
     async fn is_standalone(&mut self, own: &OwnSession) -> Option<bool> {
         if let Some(mode) = self.mode.filter(|mode| mode.session == own.id)
             && (mode.is_standalone.is_some() || mode.asked_at.elapsed() < MODE_RETRY_PAUSE)
@@ -133,7 +137,8 @@ impl PolledEnsemble {
         let status = self.server(own.server.as_ref())?.status().await;
         let is_standalone = status.as_ref().ok().map(|status| status.is_standalone);
 
-        // If no kind of query is available, nothing was sent, so the result is not cached. The AdminServer may be available in the next round.
+        // If no kind of query is available, nothing was sent, so the result is not cached. The
+        // AdminServer may be available in the next round.
         self.mode = (status != Err(QueryError::TurnedOff)).then(|| Mode {
             session: own.id,
             asked_at: Instant::now(),
@@ -159,7 +164,8 @@ impl PolledEnsemble {
             .find(|server| Some(&server.target.server) == address)
     }
 
-    /// Returns placeholder answers for the time before any server has answered: one for each address, and one for each member without an address.
+    /// Returns placeholder answers for the time before any server has answered: one for each
+    /// address, and one for each member without an address.
     pub(super) fn pending_answers(&self) -> Vec<ServerAnswer> {
         let addressed = self
             .servers
@@ -195,7 +201,8 @@ impl PolledEnsemble {
             .unwrap_or_default()
     }
 
-    /// Queries the watches of the servers that listed their connections in these answers. Asking the other servers would only delay the result.
+    /// Queries the watches of the servers that listed their connections in these answers. Asking
+    /// the other servers would only delay the result.
     pub(super) async fn watches(
         &self,
         answers: &[ServerAnswer],
@@ -217,7 +224,8 @@ impl PolledEnsemble {
     }
 }
 
-/// Queries all servers for their sessions concurrently, and yields each answer with the index of its server.
+/// Queries all servers for their sessions concurrently, and yields each answer with the index of
+/// its server.
 pub(super) fn sessions<'a>(
     servers: &'a mut [PolledServer],
     has_members: bool,
@@ -240,7 +248,8 @@ pub(super) fn sessions<'a>(
 impl EnsembleWatches {
     fn merge(results: Vec<(&ServerAnswer, Result<ServerWatches, QueryError>)>) -> Self {
         let mut merged = Self::default();
-        // When a client moves to another server, the old server keeps listing its connection for a while, but the client's watches are on the new server.
+        // When a client moves to another server, the old server keeps listing its connection for a
+        // while, but the client's watches are on the new server.
         let mut moved = BTreeSet::new();
 
         for (answer, result) in results {
@@ -256,7 +265,8 @@ impl EnsembleWatches {
                     moved.extend(watches.arrived);
                 }
                 Err(error) => {
-                    // A load balancer shows the connections of a server that may also have answered at its own address.
+                    // A load balancer shows the connections of a server that may also have answered
+                    // at its own address.
                     if error != QueryError::LoadBalanced {
                         let connections = answer.connections.iter().flatten();
                         moved.extend(connections.map(|connection| connection.session));
@@ -285,7 +295,8 @@ impl Membership {
         !self.members().is_empty()
     }
 
-    /// Returns whether these answers, which must be from distinct servers, list the connections of every server.
+    /// Returns whether these answers, which must be from distinct servers, list the connections of
+    /// every server.
     pub(super) fn is_covered_by(&self, answers: &[ServerAnswer]) -> bool {
         let Self::Known(members) = self else {
             return false;
@@ -297,7 +308,8 @@ impl Membership {
     }
 }
 
-/// Keeps one answer for each server. An answer that lists connections is preferred, and among those, the one from the member's own address.
+/// Keeps one answer for each server. An answer that lists connections is preferred, and among
+/// those, the one from the member's own address.
 pub(super) fn distinct(answers: &[ServerAnswer]) -> Vec<ServerAnswer> {
     let mut by_preference: Vec<(usize, &ServerAnswer)> = answers.iter().enumerate().collect();
     by_preference.sort_by_key(|(_, answer)| {
@@ -452,7 +464,8 @@ mod tests {
             ))
         };
 
-        // Session 2 leaves, 3 reconnects, 4 arrives. The first server has not noticed that 5 and 6 have left.
+        // Session 2 leaves, 3 reconnects, 4 arrives. The first server has not noticed that 5 and 6
+        // have left.
         let first = watches(
             &[(1, "c:1"), (2, "c:2"), (3, "c:3"), (5, "c:5"), (6, "c:6")],
             &[(1, "c:1"), (3, "c:33"), (4, "c:4"), (5, "c:5"), (6, "c:6")],

@@ -75,7 +75,8 @@ pub(super) const WATCHES: [(&str, &[&str]); 5] = [
     ),
 ];
 
-/// The filter of a console with the chroot `/locks` that may not read one contender of `/locks/orders`, and that contender's path.
+/// The filter of a console with the chroot `/locks` that may not read one contender of
+/// `/locks/orders`, and that contender's path.
 pub(super) fn unreadable_order(name: &str) -> (OwnerFilter, ZnodePath) {
     let lock = ZnodePath::parse("/orders").unwrap();
     let path = lock.child(name).unwrap();
@@ -98,7 +99,8 @@ pub(super) fn unreadable_order(name: &str) -> (OwnerFilter, ZnodePath) {
     )
 }
 
-/// Builds a server's answer from pairs of session id and client address, and pairs of session id and expiry time.
+/// Builds a server's answer from pairs of session id and client address, and pairs of session id
+/// and expiry time.
 pub(super) fn answer(
     server: &str,
     connections: &[(i64, &str)],

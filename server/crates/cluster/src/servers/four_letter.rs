@@ -1,5 +1,7 @@
-//! Sends four-letter words to the client port (<https://zookeeper.apache.org/doc/r3.8.0/zookeeperAdmin.html#sc_4lw>). The server
-//! answers in lines and closes the connection. It answers only the words of `4lw.commands.whitelist`, by default `srvr` alone.
+//! Sends four-letter words to the client port
+//! (<https://zookeeper.apache.org/doc/r3.8.0/zookeeperAdmin.html#sc_4lw>). The server answers in
+//! lines and closes the connection. It answers only the words of `4lw.commands.whitelist`, by
+//! default `srvr` alone.
 //!
 //! The formats are those of ZooKeeper 3.4 to 3.9.
 
@@ -77,7 +79,8 @@ pub(super) async fn settings(server: &Endpoint) -> Result<ServerSettings, QueryE
     })
 }
 
-/// Queries the sizes of the snapshot and log folders. ZooKeeper 3.4 does not know the word `dirs`, and closes the connection.
+/// Queries the sizes of the snapshot and log folders. ZooKeeper 3.4 does not know the word `dirs`,
+/// and closes the connection.
 pub(super) async fn folder_sizes(server: &Endpoint) -> Result<FolderSizes, QueryError> {
     let [data, logs] = numbers(server, "dirs", ["datadir_size: ", "logdir_size: "]).await?;
     let (datadir_size, logdir_size) = data.zip(logs).ok_or(QueryError::InvalidAnswer)?;
@@ -87,7 +90,8 @@ pub(super) async fn folder_sizes(server: &Endpoint) -> Result<FolderSizes, Query
     })
 }
 
-/// Sends a word, and returns the number from each line of the answer that starts with one of the labels.
+/// Sends a word, and returns the number from each line of the answer that starts with one of the
+/// labels.
 async fn numbers<const N: usize>(
     server: &Endpoint,
     word: &str,
@@ -130,7 +134,8 @@ pub(super) async fn watches(
     parser.finish().ok_or(QueryError::InvalidAnswer)
 }
 
-/// Lists all watches with `wchp`. `wchc` has the same pairs of path and session, so the whitelist only needs `wchp`.
+/// Lists all watches with `wchp`. `wchc` has the same pairs of path and session, so the whitelist
+/// only needs `wchp`.
 pub(super) async fn all_watches(server: &Endpoint) -> Result<WatchedPaths, QueryError> {
     /// Bounds the memory if a server lists more than it has announced.
     const MAX_WATCHES: u64 = WatchLimit::Forced.watches();
@@ -146,7 +151,8 @@ pub(super) async fn all_watches(server: &Endpoint) -> Result<WatchedPaths, Query
                 sessions.push(session);
             }
         } else if !line.starts_with('/') {
-            // An unexpected line only invalidates the answer at its start, so that one odd path cannot spoil the whole count.
+            // An unexpected line only invalidates the answer at its start, so that one odd path
+            // cannot spoil the whole count.
             is_valid &= line.is_empty() || !paths.is_empty();
         } else if count < MAX_WATCHES {
             paths.pop_if(|(_, sessions)| sessions.is_empty());
@@ -174,7 +180,8 @@ pub(super) async fn watch_total(server: &Endpoint) -> Result<u64, QueryError> {
     total.ok_or(QueryError::InvalidAnswer)
 }
 
-/// Sends a four-letter word, and passes each line of the answer to `on_line` as it arrives, so that a long answer takes little memory.
+/// Sends a four-letter word, and passes each line of the answer to `on_line` as it arrives, so that
+/// a long answer takes little memory.
 async fn query(
     server: &Endpoint,
     word: &str,
@@ -222,15 +229,16 @@ fn check_first_line(line: &str) -> Result<(), QueryError> {
     }
 }
 
-/// Parses a line of `cons` (`ServerCnxn.dumpConnectionInfo`). `connections` stays `None` until a line is valid. ZooKeeper lists at least
-/// the connection of this query, which has no session.
+/// Parses a line of `cons` (`ServerCnxn.dumpConnectionInfo`). `connections` stays `None` until a
+/// line is valid. ZooKeeper lists at least the connection of this query, which has no session.
 fn push_connection(connections: &mut Option<Vec<ClientConnection>>, line: &str) {
     if let Some(connection) = parse_connection(line) {
         connections.get_or_insert_default().extend(connection);
     }
 }
 
-/// Splits ` /ADDRESS[OPS](queued=…,sid=0x…,lop=…,to=…,…)` into the address and a lookup of the fields.
+/// Splits ` /ADDRESS[OPS](queued=…,sid=0x…,lop=…,to=…,…)` into the address and a lookup of the
+/// fields.
 fn split_connection<'a>(line: &'a str) -> Option<(String, impl Fn(&str) -> Option<&'a str>)> {
     let (head, fields) = line.trim().strip_suffix(')')?.rsplit_once("](")?;
     // The split is at the last bracket, because an IPv6 address has brackets too.
@@ -271,8 +279,9 @@ fn parse_connection(line: &str) -> Option<Option<ClientConnection>> {
     }))
 }
 
-/// Parses `dump`: the sessions, with expiries on the leader and timeouts on a follower (`SessionTrackerImpl.dumpSessions`,
-/// `LearnerSessionTracker.dumpSessions`), then the ephemeral znodes, then since 3.5 the connections of this server.
+/// Parses `dump`: the sessions, with expiries on the leader and timeouts on a follower
+/// (`SessionTrackerImpl.dumpSessions`, `LearnerSessionTracker.dumpSessions`), then the ephemeral
+/// znodes, then since 3.5 the connections of this server.
 #[derive(Debug, Default)]
 struct DumpParser {
     filter: OwnerFilter,
@@ -321,7 +330,8 @@ impl DumpParser {
         self.is_valid.then_some(self.dump)
     }
 
-    /// Parses `0x…:`, which is followed by `\tPATH` for each znode of the session (`DataTree.dumpEphemerals`).
+    /// Parses `0x…:`, which is followed by `\tPATH` for each znode of the session
+    /// (`DataTree.dumpEphemerals`).
     fn push_ephemeral(&mut self, line: &str) {
         match line.strip_prefix('\t').zip(self.owner) {
             Some((path, owner)) => self.dump.add_ephemeral(&self.filter, path, owner),
@@ -368,8 +378,9 @@ fn parse_dump_connection(line: &str) -> Option<ClientConnection> {
     })
 }
 
-/// Parses a date as `java.util.Date.toString` writes it, `Mon Nov 23 22:19:59 UTC 2026`, and ignores the time zone, whose name is
-/// ambiguous. So only the difference between two dates has a meaning. ZooKeeper 3.4 counts from the start of the machine.
+/// Parses a date as `java.util.Date.toString` writes it, `Mon Nov 23 22:19:59 UTC 2026`, and
+/// ignores the time zone, whose name is ambiguous. So only the difference between two dates has a
+/// meaning. ZooKeeper 3.4 counts from the start of the machine.
 fn parse_java_date(date: &str) -> Option<i64> {
     let mut words = date.split_ascii_whitespace().skip(1);
     let month = words.next()?;
@@ -381,7 +392,8 @@ fn parse_java_date(date: &str) -> Option<i64> {
     Some(date.ok()?.and_utc().timestamp_millis())
 }
 
-/// Parses `wchp`: a line for each watched path, followed by a line for each of its sessions (`WatchManager.dumpWatches`).
+/// Parses `wchp`: a line for each watched path, followed by a line for each of its sessions
+/// (`WatchManager.dumpWatches`).
 #[derive(Debug)]
 struct WatchesParser<'a> {
     filter: &'a WatchFilter,

@@ -1,6 +1,8 @@
 //! Determines which addresses lead to the same server, using only `srvr`.
 //!
-//! A server counts each four-letter word in its `Received` counter. If two addresses of one server are queried alternately, the counter therefore rises steadily across both. If the counter at one address falls, that address leads to several servers.
+//! A server counts each four-letter word in its `Received` counter. If two addresses of one server
+//! are queried alternately, the counter therefore rises steadily across both. If the counter at one
+//! address falls, that address leads to several servers.
 
 use std::sync::Arc;
 
@@ -28,14 +30,18 @@ pub(super) enum Destination {
 struct Trace {
     name: String,
     id: Option<u64>,
-    /// Whether the address is queried with four-letter words. AdminServer commands do not increase the `Received` counter.
+    /// Whether the address is queried with four-letter words. AdminServer commands do not increase
+    /// the `Received` counter.
     uses_words: bool,
     answers: Vec<Statistics>,
-    /// Whether the address also answered "not serving" between its other answers. A single server does not change its state that quickly.
+    /// Whether the address also answered "not serving" between its other answers. A single server
+    /// does not change its state that quickly.
     has_refused: bool,
 }
 
-/// Determines where each address leads. Each address comes with its `myid`, if that is known. If several addresses lead to one server, the first represents it. Returns `None` if an answer is missing.
+/// Determines where each address leads. Each address comes with its `myid`, if that is known. If
+/// several addresses lead to one server, the first represents it. Returns `None` if an answer is
+/// missing.
 pub(super) async fn compare(
     mut addresses: Vec<(&mut PolledServer, Option<u64>)>,
 ) -> Option<Vec<(String, Destination)>> {
@@ -67,7 +73,9 @@ pub(super) async fn compare(
     )
 }
 
-/// Fails unless consecutive queries to an address reach the same server. The sampler's earlier result is only trusted for a member's own address, because a load balancer can pass one comparison by chance, and can route the AdminServer's port differently.
+/// Fails unless consecutive queries to an address reach the same server. The sampler's earlier
+/// result is only trusted for a member's own address, because a load balancer can pass one
+/// comparison by chance, and can route the AdminServer's port differently.
 pub(super) async fn check_single_server(server: &PolledServer) -> Result<(), QueryError> {
     match server.budget.lock().servers {
         Some(2..) => return Err(QueryError::LoadBalanced),
@@ -75,7 +83,8 @@ pub(super) async fn check_single_server(server: &PolledServer) -> Result<(), Que
         _ => {}
     }
 
-    // The comparison uses a separate budget. Otherwise, if a server's four-letter words are blocked, these answers would look as if a lost server had returned.
+    // The comparison uses a separate budget. Otherwise, if a server's four-letter words are
+    // blocked, these answers would look as if a lost server had returned.
     let mut copy = server.clone();
     copy.uses_four_letter_words &= server.available_admin().is_none();
     copy.budget = Arc::default();
@@ -93,7 +102,8 @@ pub(super) fn is_continuous(earlier: &Statistics, later: &Statistics) -> bool {
 }
 
 impl Trace {
-    /// Queries an address, and retries after a refusal, because behind a load balancer the next server may answer.
+    /// Queries an address, and retries after a refusal, because behind a load balancer the next
+    /// server may answer.
     async fn ask(&mut self, server: &mut PolledServer, pass: usize) -> Option<Statistics> {
         for _ in 0..=MAX_RETRIES {
             match server.basic_statistics(pass).await {
@@ -123,7 +133,8 @@ impl Trace {
             return false;
         }
 
-        // The counters of two idle servers can rise in step, but then both report the same number, which one server never does.
+        // The counters of two idle servers can rise in step, but then both report the same number,
+        // which one server never does.
         let rises = |first: &Statistics, second: &Statistics| first.received < second.received;
         if self.uses_words && self.answers.is_sorted_by(rises) {
             return answers.is_sorted_by(|first, second| rises(first, second));

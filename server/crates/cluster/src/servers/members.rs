@@ -1,4 +1,5 @@
-//! Finds the servers to query: those of the connect string, and the other members that `/zookeeper/config` lists.
+//! Finds the servers to query: those of the connect string, and the other members that
+//! `/zookeeper/config` lists.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -8,7 +9,8 @@ use zooscope_protocol::zookeeper::address::split_port;
 
 use crate::zookeeper::{ConnectString, Server};
 
-/// A longer list of members is ignored, so that an ensemble cannot make the console open an unlimited number of connections.
+/// A longer list of members is ignored, so that an ensemble cannot make the console open an
+/// unlimited number of connections.
 const MAX_MEMBERS: usize = 64;
 
 /// A participant or an observer.
@@ -17,7 +19,8 @@ pub(super) struct Member {
     pub(super) id: u64,
     /// The member's host, or `None` if its line in the configuration has only wildcard addresses.
     pub(super) host: Option<String>,
-    /// The member's client port, or `None` if the port is set by `clientPort` instead of in the member's line.
+    /// The member's client port, or `None` if the port is set by `clientPort` instead of in the
+    /// member's line.
     client_port: Option<u16>,
 }
 
@@ -33,7 +36,8 @@ pub(super) struct Target {
 pub(super) enum Origin {
     /// The address is in the connect string, and belongs to this member.
     Configured(u64),
-    /// The address is in the connect string, but matches no member. It may be a tunnel, a load balancer, or a server that is not a member.
+    /// The address is in the connect string, but matches no member. It may be a tunnel, a load
+    /// balancer, or a server that is not a member.
     Unmatched,
     /// The address comes from `/zookeeper/config`.
     Learned(u64),
@@ -43,7 +47,8 @@ pub(super) enum Origin {
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Targets {
-    /// The addresses to query. The addresses from the connect string come first, in their original order.
+    /// The addresses to query. The addresses from the connect string come first, in their original
+    /// order.
     pub(super) addressed: Vec<Target>,
     /// The members without a usable client address.
     pub(super) unaddressed: Vec<Member>,
@@ -65,7 +70,8 @@ impl Origin {
     }
 }
 
-/// Parses `/zookeeper/config`, which is empty on a standalone server. `None` if a member cannot be parsed.
+/// Parses `/zookeeper/config`, which is empty on a standalone server. `None` if a member cannot be
+/// parsed.
 pub(super) fn parse_members(config: &[u8]) -> Option<Vec<Member>> {
     let lines = str::from_utf8(config)
         .ok()?
@@ -75,7 +81,8 @@ pub(super) fn parse_members(config: &[u8]) -> Option<Vec<Member>> {
     (members.len() <= MAX_MEMBERS).then_some(members)
 }
 
-/// Fills in missing hosts from an earlier list of members. A server often lists itself only as `0.0.0.0`, while the other servers list its real host.
+/// Fills in missing hosts from an earlier list of members. A server often lists itself only as
+/// `0.0.0.0`, while the other servers list its real host.
 pub(super) fn keep_hosts(members: &mut [Member], earlier: &[Member]) {
     for member in members.iter_mut().filter(|member| member.host.is_none()) {
         let known = earlier.iter().find(|known| known.id == member.id);
@@ -83,7 +90,8 @@ pub(super) fn keep_hosts(members: &mut [Member], earlier: &[Member]) {
     }
 }
 
-/// Parses `ID=HOST:PORT:PORT[|HOST:PORT:PORT…]:ROLE[;HOST:PORT]` (`QuorumPeer.QuorumServer.toString`).
+/// Parses `ID=HOST:PORT:PORT[|HOST:PORT:PORT…]:ROLE[;HOST:PORT]`
+/// (`QuorumPeer.QuorumServer.toString`).
 fn parse_member(line: &str) -> Option<Member> {
     let (id, addresses) = line.split_once('=')?;
     let mut addresses = addresses.split(';');
@@ -110,7 +118,8 @@ fn parse_member(line: &str) -> Option<Member> {
     })
 }
 
-/// The host at the start of an address. IP addresses get their short form, because Java writes `[0:0:0:0:0:0:0:1]`.
+/// The host at the start of an address. IP addresses get their short form, because Java writes
+/// `[0:0:0:0:0:0:0:1]`.
 fn leading_host(address: &str) -> Option<String> {
     let host = match address.strip_prefix('[') {
         Some(rest) => rest.split_once(']')?.0,
@@ -136,7 +145,8 @@ impl Targets {
         }
     }
 
-    /// Finds the addresses to query. All host names are resolved, because the connect string may use a different name for a member.
+    /// Finds the addresses to query. All host names are resolved, because the connect string may
+    /// use a different name for a member.
     pub(super) async fn find(connect: &ConnectString, members: &[Member]) -> Self {
         if members.is_empty() {
             return Self::configured(connect);
@@ -155,7 +165,8 @@ impl Targets {
         Self::combine(connect, members, &addresses)
     }
 
-    /// Drops the addresses that are not in the connect string, which leaves their members without an address.
+    /// Drops the addresses that are not in the connect string, which leaves their members without
+    /// an address.
     pub(super) fn drop_learned(&mut self, members: &[Member]) {
         self.addressed.retain(|target| {
             let (Origin::Learned(id) | Origin::GuessedPort(id)) = target.origin else {
@@ -179,7 +190,8 @@ impl Targets {
             .map(|server| member_host(server, members, addresses))
             .collect();
 
-        // The ports in the configuration accept TLS only with `client.portUnification`. That setting is assumed if the connect string uses one of those ports.
+        // The ports in the configuration accept TLS only with `client.portUnification`. That
+        // setting is assumed if the connect string uses one of those ports.
         let is_configured = |port| connect.servers().any(|server| server.port == port);
         let mut listed_ports = members.iter().filter_map(|member| member.client_port);
         let are_ports_usable = !first.tls || listed_ports.any(is_configured);
@@ -250,7 +262,8 @@ impl Targets {
     }
 }
 
-/// Finds a configured server's host in the member list, by name or else by IP address. `None` unless exactly one host matches.
+/// Finds a configured server's host in the member list, by name or else by IP address. `None`
+/// unless exactly one host matches.
 fn member_host<'a>(
     server: &Server,
     members: &'a [Member],

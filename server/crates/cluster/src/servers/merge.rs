@@ -10,23 +10,29 @@ use super::responses::SessionDump;
 use super::server::{OwnSession, ServerAnswer};
 use super::server_clock::ServerClock;
 
-/// The maximum error in the expiry that a server reports. The expiry is rounded to a tick, 3 s by default (`ZooKeeperServer.DEFAULT_TICK_TIME`), and a follower takes up to half a tick more to report a request to the leader.
+/// The maximum error in the expiry that a server reports. The expiry is rounded to a tick, 3 s by
+/// default (`ZooKeeperServer.DEFAULT_TICK_TIME`), and a follower takes up to half a tick more to
+/// report a request to the leader.
 pub(crate) const MAX_TICK_MS: i64 = 4_500;
 /// How long a follower takes to report a ping to the leader, with the usual tick of 2 s.
 const PING_DELAY: Duration = Duration::from_secs(1);
 
-/// Remembers the servers' clocks, and the timeouts of sessions, because the leader reports only expiries.
+/// Remembers the servers' clocks, and the timeouts of sessions, because the leader reports only
+/// expiries.
 #[derive(Debug, Default)]
 pub(super) struct SessionMerger {
     clocks: BTreeMap<String, ServerClock>,
     timeouts: BTreeMap<SessionId, u32>,
-    /// For each server, the expiry of each session by that server's clock, and the time at which that expiry was first reported.
+    /// For each server, the expiry of each session by that server's clock, and the time at which
+    /// that expiry was first reported.
     expiries: BTreeMap<String, BTreeMap<SessionId, (i64, Instant)>>,
     silent: BTreeSet<SessionId>,
 }
 
 impl SessionMerger {
-    /// Merges the answers into one entry for each session. `is_complete` says whether the answers list the connections of every server. The console's own session is used to calibrate the servers' clocks.
+    /// Merges the answers into one entry for each session. `is_complete` says whether the answers
+    /// list the connections of every server. The console's own session is used to calibrate the
+    /// servers' clocks.
     pub(super) fn merge(
         &mut self,
         answers: &[ServerAnswer],
@@ -110,8 +116,8 @@ impl SessionMerger {
         &self.silent
     }
 
-    /// The sessions whose expiry has not moved since an earlier answer, although a ping was due. This needs no clock, so it also works
-    /// for timeouts that are too short for [`is_silent`].
+    /// The sessions whose expiry has not moved since an earlier answer, although a ping was due.
+    /// This needs no clock, so it also works for timeouts that are too short for [`is_silent`].
     fn stalled_sessions(&mut self, answers: &[ServerAnswer]) -> BTreeSet<SessionId> {
         let mut stalled = BTreeSet::new();
 
@@ -139,8 +145,9 @@ impl SessionMerger {
         stalled
     }
 
-    /// Whether a server's expiries are useless, because it does not track the console's session. With `localSessionsEnabled`, a session
-    /// without ephemeral znodes is known only to its own server.
+    /// Whether a server's expiries are useless, because it does not track the console's session.
+    /// With `localSessionsEnabled`, a session without ephemeral znodes is known only to its own
+    /// server.
     pub(super) fn lacks_clock(
         &self,
         answer: &ServerAnswer,
@@ -157,8 +164,8 @@ impl SessionMerger {
     }
 }
 
-/// Whether the client has missed its ping, which is due after a third of the timeout. Without this check, a client that moves to another
-/// server between two answers would count as disconnected.
+/// Whether the client has missed its ping, which is due after a third of the timeout. Without this
+/// check, a client that moves to another server between two answers would count as disconnected.
 fn is_silent(remaining_ms: i64, timeout_ms: i64) -> bool {
     timeout_ms.saturating_sub(remaining_ms) > timeout_ms / 3 + MAX_TICK_MS
 }
@@ -193,7 +200,8 @@ mod tests {
     #[test]
     fn session_is_merged_from_all_servers() {
         let now = after_seconds(0);
-        // The leader's clock shows about 500,000: the console's session has just sent a request, and expires in 10 s.
+        // The leader's clock shows about 500,000: the console's session has just sent a request,
+        // and expires in 10 s.
         let leader = answer(
             "a:1",
             &[(1, "c:1")],
@@ -224,7 +232,8 @@ mod tests {
         assert!(gone.expires.unwrap().0 < expires);
     }
 
-    /// Returns whether session 3 counts as connected. That session has a timeout of 30 s, expires in `left_ms`, and is not connected to the leader.
+    /// Returns whether session 3 counts as connected. That session has a timeout of 30 s, expires
+    /// in `left_ms`, and is not connected to the leader.
     fn is_connected(is_complete: bool, left_ms: i64) -> Option<bool> {
         let mut merger = SessionMerger::default();
         let now = after_seconds(0);
@@ -244,7 +253,8 @@ mod tests {
 
     #[test]
     fn silent_session_counts_as_disconnected() {
-        // The client may have moved to another server between the answers. In that case, it still pings every ten seconds.
+        // The client may have moved to another server between the answers. In that case, it still
+        // pings every ten seconds.
         assert_eq!(
             [30_000, 20_000, 15_600].map(|left| is_connected(true, left)),
             [None; 3]

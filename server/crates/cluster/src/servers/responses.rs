@@ -8,7 +8,8 @@ use zooscope_protocol::zookeeper::address::{host_of, split_port};
 use zooscope_protocol::{SessionId, ZnodePath, Zxid};
 
 pub(super) const MAX_ANSWER_MIB: usize = 16;
-/// The size limit for a listing of watches. It is larger than for other answers, because most watches are discarded while the answer is read.
+/// The size limit for a listing of watches. It is larger than for other answers, because most
+/// watches are discarded while the answer is read.
 pub(super) const MAX_WATCHES_ANSWER_MIB: usize = 64;
 const MAX_UNMIRRORED: usize = 1_000;
 const MAX_TEXT_BYTES: usize = 300;
@@ -24,7 +25,8 @@ pub(super) struct ClientConnection {
 }
 
 impl ClientConnection {
-    /// Returns a key that identifies this connection. It includes the address, because a client that reconnects keeps its session but gets another port.
+    /// Returns a key that identifies this connection. It includes the address, because a client
+    /// that reconnects keeps its session but gets another port.
     pub(super) fn key(&self) -> (SessionId, &str) {
         (self.session, &self.client)
     }
@@ -52,7 +54,8 @@ impl Socket {
         host_of(&self.client).trim_matches(['[', ']'])
     }
 
-    /// Returns whether this connection carries a four-letter word, such as the very query that listed it.
+    /// Returns whether this connection carries a four-letter word, such as the very query that
+    /// listed it.
     pub(super) fn is_query(&self) -> bool {
         self.session.is_none() && self.received > 0
     }
@@ -66,20 +69,23 @@ pub(crate) struct ServerSettings {
     pub(crate) host_limit: Option<u64>,
 }
 
-/// The sizes of a server's snapshot and log folders, in bytes. If `dataLogDir` is not set, both values describe the same folder.
+/// The sizes of a server's snapshot and log folders, in bytes. If `dataLogDir` is not set, both
+/// values describe the same folder.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Deserialize)]
 pub(super) struct FolderSizes {
     pub(super) datadir_size: u64,
     pub(super) logdir_size: u64,
 }
 
-/// Each watched path, with the sessions that have a data, exists or persistent watch on it. The paths include the chroot.
+/// Each watched path, with the sessions that have a data, exists or persistent watch on it. The
+/// paths include the chroot.
 pub(super) type WatchedPaths = Vec<(String, Vec<SessionId>)>;
 
 /// The sessions of the whole ensemble.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct SessionDump {
-    /// When each session expires, in milliseconds by a clock with an unknown zero. Followers don't report it.
+    /// When each session expires, in milliseconds by a clock with an unknown zero. Followers don't
+    /// report it.
     pub(super) expiries: BTreeMap<SessionId, i64>,
     /// The timeout of each session in milliseconds. Only followers report timeouts.
     pub(super) timeouts: BTreeMap<SessionId, u32>,
@@ -87,7 +93,8 @@ pub(super) struct SessionDump {
     pub(super) connections: Option<Vec<ClientConnection>>,
     /// The owners of the ephemeral znodes that match the [`OwnerFilter`].
     pub(super) owners: BTreeMap<ZnodePath, SessionId>,
-    /// The owners of a limited number of ephemeral znodes that are missing from the filter's tree. Most of these znodes are just newer than that tree.
+    /// The owners of a limited number of ephemeral znodes that are missing from the filter's tree.
+    /// Most of these znodes are just newer than that tree.
     pub(super) unmirrored: BTreeMap<ZnodePath, SessionId>,
 }
 
@@ -104,7 +111,8 @@ pub(super) type Watchers = BTreeMap<ZnodePath, BTreeSet<SessionId>>;
 /// Selects the watches at and below these locks, and on these single znodes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct WatchFilter {
-    /// The console's chroot. Servers report full paths, while the console uses paths relative to this chroot.
+    /// The console's chroot. Servers report full paths, while the console uses paths relative to
+    /// this chroot.
     pub(super) chroot: ZnodePath,
     pub(super) locks: Vec<ZnodePath>,
     pub(super) znodes: Vec<ZnodePath>,
@@ -148,7 +156,8 @@ impl SessionDump {
     }
 }
 
-/// Converts a path on the server to a path relative to the chroot. Returns `None` if the path is outside the chroot.
+/// Converts a path on the server to a path relative to the chroot. Returns `None` if the path is
+/// outside the chroot.
 pub(crate) fn below_chroot<'a>(chroot: &ZnodePath, server_path: &'a str) -> Option<&'a str> {
     if chroot.is_root() {
         return Some(server_path);
@@ -159,7 +168,8 @@ pub(crate) fn below_chroot<'a>(chroot: &ZnodePath, server_path: &'a str) -> Opti
     }
 }
 
-/// Returns whether a path is the lock itself, is below it, or is in the sibling directory in which the waiters of a kazoo semaphore queue up (kazoo 2.11, `Semaphore.__init__`).
+/// Returns whether a path is the lock itself, is below it, or is in the sibling directory in which
+/// the waiters of a kazoo semaphore queue up (kazoo 2.11, `Semaphore.__init__`).
 pub(super) fn belongs_to_lock(lock: &ZnodePath, path: &str) -> bool {
     let below = |rest: &str| rest.is_empty() || rest.starts_with('/');
     let rest = if lock.is_root() {
@@ -170,8 +180,8 @@ pub(super) fn belongs_to_lock(lock: &ZnodePath, path: &str) -> bool {
     rest.is_some_and(|rest| below(rest) || rest.strip_prefix("-__lock__").is_some_and(below))
 }
 
-/// Normalizes an address as Java writes it: `/127.0.0.1:1`, `localhost/127.0.0.1:1`, `/[0:0:0:0:0:0:0:1]:1`, and without brackets
-/// before JDK 14.
+/// Normalizes an address as Java writes it: `/127.0.0.1:1`, `localhost/127.0.0.1:1`,
+/// `/[0:0:0:0:0:0:0:1]:1`, and without brackets before JDK 14.
 pub(super) fn normalize_address(text: &str) -> Option<String> {
     let text = text.rsplit('/').next()?.trim();
     if let Ok(address) = text.parse::<SocketAddr>() {

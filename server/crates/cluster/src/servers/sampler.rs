@@ -1,4 +1,5 @@
-//! Polls the statistics of all servers. Without a ZooKeeper session, it uses the last known list of members.
+//! Polls the statistics of all servers. Without a ZooKeeper session, it uses the last known list of
+//! members.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -24,13 +25,15 @@ use crate::options::Options;
 use crate::zookeeper::SessionHandle;
 
 const COMPARISON_RETRY_PAUSE: Duration = Duration::from_secs(3);
-/// After this many consecutive answers that could all come from one server, an address that was taken for a load balancer is examined again.
+/// After this many consecutive answers that could all come from one server, an address that was
+/// taken for a load balancer is examined again.
 const STEADY_ROUNDS: u32 = 10;
 
 #[derive(Debug)]
 pub(crate) struct Sampler {
     ensemble: PolledEnsemble,
-    /// The sampler's own query counters. They are separate from the exported metrics, which count the queries that users cause.
+    /// The sampler's own query counters. They are separate from the exported metrics, which count
+    /// the queries that users cause.
     counts: Arc<QueryCounts>,
     /// The state of each address, in the same order as `ensemble.servers`.
     addresses: Vec<Address>,
@@ -47,13 +50,15 @@ struct Address {
     name: String,
     origin: Origin,
     contact: Contact,
-    /// The server id, as learned from `conf` or from the console's session. It is kept while the server is down.
+    /// The server id, as learned from `conf` or from the console's session. It is kept while the
+    /// server is down.
     reported_id: Option<u64>,
     /// The id of the member that `/zookeeper/config` formerly listed at this address.
     former_id: Option<u64>,
     identity: Identity,
     poller: DetailsPoller,
-    /// The survey of the servers behind this address. It exists while the address is a load balancer, and is the only way to reach some members.
+    /// The survey of the servers behind this address. It exists while the address is a load
+    /// balancer, and is the only way to reach some members.
     survey: Option<Survey>,
 }
 
@@ -62,7 +67,8 @@ struct Address {
 enum Contact {
     NeverReached(Failure),
     Answering(Box<Statistics>),
-    /// The last query failed, but a member has answered at this address before, even if only to say that it is not serving.
+    /// The last query failed, but a member has answered at this address before, even if only to say
+    /// that it is not serving.
     Lost(Failure),
 }
 
@@ -79,7 +85,8 @@ enum Identity {
     Balancer {
         steady_rounds: u32,
     },
-    /// The address was taken for a load balancer, but its answers have looked like those of one server for so long that it is compared again.
+    /// The address was taken for a load balancer, but its answers have looked like those of one
+    /// server for so long that it is compared again.
     SteadyBalancer,
 }
 
@@ -94,7 +101,9 @@ pub(crate) struct Sample {
     pub(crate) is_configured: bool,
     /// Whether the server has answered at this address, in this round or an earlier one.
     pub(crate) has_answered: bool,
-    /// Whether the server is expected to answer here, so that silence counts as evidence against it. That is the case if it was seen at another address, and the console can reach the addresses of other members.
+    /// Whether the server is expected to answer here, so that silence counts as evidence against
+    /// it. That is the case if it was seen at another address, and the console can reach the
+    /// addresses of other members.
     pub(crate) is_expected: bool,
     /// Whether the address leads to several servers. The answer then has no counters.
     pub(crate) is_balanced: bool,
@@ -106,7 +115,8 @@ pub(crate) struct Sample {
 pub(crate) enum Failure {
     NotServing,
     Silent,
-    /// The connection was closed without an answer. A server does that at its connection limit, and so does a proxy whose server is down.
+    /// The connection was closed without an answer. A server does that at its connection limit, and
+    /// so does a proxy whose server is down.
     Closed,
     Blind(BlindSpot),
 }
@@ -130,7 +140,8 @@ impl Sample {
         matches!(&self.answer, Ok(statistics) if statistics.role.is_serving())
     }
 
-    /// Returns the statistics of this one server, or the reason why further queries cannot reach it.
+    /// Returns the statistics of this one server, or the reason why further queries cannot reach
+    /// it.
     pub(crate) fn own_statistics(&self) -> Result<&Statistics, QueryError> {
         if self.is_balanced {
             return Err(QueryError::LoadBalanced);
@@ -184,7 +195,8 @@ impl Sampler {
         }
     }
 
-    /// Updates the list of members. `config` is the data of `/zookeeper/config`, or `None` if `session` cannot read it.
+    /// Updates the list of members. `config` is the data of `/zookeeper/config`, or `None` if
+    /// `session` cannot read it.
     pub(crate) async fn update_members(&mut self, config: Option<&[u8]>, session: &SessionHandle) {
         let own = OwnSession::of(session);
         self.ensemble.update_members(config, &own).await;
@@ -205,7 +217,8 @@ impl Sampler {
         addresses.any(|address| address.identity.is_balancer())
     }
 
-    /// Returns what is known about the servers behind a load balancer. If there are several load balancers, the one that shows the most servers is used.
+    /// Returns what is known about the servers behind a load balancer. If there are several load
+    /// balancers, the one that shows the most servers is used.
     pub(crate) fn sightings(&self) -> Sightings {
         let surveys = self.addresses.iter().flat_map(|address| &address.survey);
         let sightings = surveys.map(Survey::sightings);
@@ -225,13 +238,15 @@ impl Sampler {
                 .filter(|address| address.contact.is_answering())
         };
 
-        // Addresses that match members count as distinct if more than one answers. A load balancer can share a member's host, but then it is the only address that answers.
+        // Addresses that match members count as distinct if more than one answers. A load balancer
+        // can share a member's host, but then it is the only address that answers.
         answering().all(|address| address.identity.is_compared())
             || answering().count() > 1
                 && answering().all(|address| matches!(address.origin, Origin::Configured(_)))
     }
 
-    /// Queries all servers, and returns one sample for each. `session` is the mirror's session, if that is working.
+    /// Queries all servers, and returns one sample for each. `session` is the mirror's session, if
+    /// that is working.
     pub(crate) async fn sample(
         &mut self,
         request: DetailsRequest,
@@ -279,7 +294,8 @@ impl Sampler {
         all.filter(|(_, paused)| !paused.is_empty()).collect()
     }
 
-    /// Records in the budgets which addresses are load balancers, so that the other pollers know it too.
+    /// Records in the budgets which addresses are load balancers, so that the other pollers know it
+    /// too.
     fn share_identities(&self) {
         let members = u32::try_from(self.members().len()).unwrap_or_default();
         let are_distinct = self.are_servers_distinct();
@@ -354,7 +370,8 @@ impl Sampler {
         join_all(others).await;
     }
 
-    /// Forgets where unmatched addresses lead whenever a server comes or goes. A DNS name or a proxy may then switch to another server, whose counters can look continuous by chance.
+    /// Forgets where unmatched addresses lead whenever a server comes or goes. A DNS name or a
+    /// proxy may then switch to another server, whose counters can look continuous by chance.
     fn notice_changes(&mut self, session: Option<SessionId>) {
         let answering = self
             .addresses
@@ -431,7 +448,8 @@ impl Sampler {
         self.addresses.iter().find(|address| address.name == name)
     }
 
-    /// Returns one sample for each server. The sample is named after an address that answers or has answered, preferably the member's own address.
+    /// Returns one sample for each server. The sample is named after an address that answers or has
+    /// answered, preferably the member's own address.
     fn distinct_samples(&self) -> Vec<Sample> {
         let mut groups: Vec<Vec<&Address>> = Vec::new();
         for address in &self.addresses {
@@ -497,14 +515,16 @@ impl Sampler {
         }
     }
 
-    /// Ensures that each member has a sample. An address without a server id is assumed to lead to one of the members that the console has never reached, although it is unknown which one.
+    /// Ensures that each member has a sample. An address without a server id is assumed to lead to
+    /// one of the members that the console has never reached, although it is unknown which one.
     fn fit_to_members(&self, samples: &mut Vec<Sample>, session: Option<SessionId>) {
         let members = self.members();
         if members.is_empty() {
             return;
         }
 
-        // A load balancer is not a server. It is listed only if no server is serving, because its answer is then the only evidence left.
+        // A load balancer is not a server. It is listed only if no server is serving, because its
+        // answer is then the only evidence left.
         let is_surveyed = self
             .addresses
             .iter()
@@ -546,7 +566,8 @@ impl Sampler {
             sample.answer = Err(Failure::Blind(BlindSpot::LoadBalanced));
         }
 
-        // Samples are sorted by id, so that a server keeps its position and colour in the UI, whichever address leads to it.
+        // Samples are sorted by id, so that a server keeps its position and colour in the UI,
+        // whichever address leads to it.
         samples.sort_by_key(|sample| (sample.id.is_none(), sample.id));
     }
 }
@@ -556,7 +577,9 @@ impl Contact {
         match (self, answer) {
             (_, Ok(statistics)) => Self::Answering(Box::new(statistics)),
             (_, Err(Failure::NotServing)) => Self::Lost(Failure::NotServing),
-            // A server that turns out not to be a member counts as never reached. An unrelated standalone server says "not serving" while it starts, and is only recognized afterwards.
+            // A server that turns out not to be a member counts as never reached. An unrelated
+            // standalone server says "not serving" while it starts, and is only recognized
+            // afterwards.
             (_, Err(failure @ Failure::Blind(BlindSpot::NoAddress)))
             | (Self::NeverReached(_), Err(failure)) => Self::NeverReached(failure),
             (Self::Answering(_) | Self::Lost(_), Err(failure)) => Self::Lost(failure),
@@ -582,7 +605,8 @@ impl Contact {
 impl Identity {
     fn record_comparison(&mut self, found: &Destination) {
         *self = match (&*self, found) {
-            // One comparison cannot rule out a load balancer, because a few answers in a row may come from one server by chance.
+            // One comparison cannot rule out a load balancer, because a few answers in a row may
+            // come from one server by chance.
             (Self::Balancer { .. }, _) => return,
             (_, Destination::SeveralServers) => Self::Balancer { steady_rounds: 0 },
             (_, Destination::SameAs(name)) => Self::Compared {
@@ -662,12 +686,14 @@ impl Address {
         self.identity.same_as().unwrap_or(&self.name)
     }
 
-    /// Returns whether two addresses lead to the same server. If both answer and have been compared, the same id is not enough, because they may belong to different ensembles.
+    /// Returns whether two addresses lead to the same server. If both answer and have been
+    /// compared, the same id is not enough, because they may belong to different ensembles.
     fn is_same_server(&self, other: &Self) -> bool {
         let is_distinct =
             |address: &Self| address.contact.is_answering() && address.identity.is_compared();
 
-        // A name with several IP addresses may give the console's session to one server, and its queries to another.
+        // A name with several IP addresses may give the console's session to one server, and its
+        // queries to another.
         let own_id = |address: &Self| {
             address
                 .id()
@@ -684,7 +710,8 @@ impl Address {
         members: usize,
         session: Option<SessionId>,
     ) {
-        // A guessed port, or a loopback address seen from another machine, may be that of an unrelated server.
+        // A guessed port, or a loopback address seen from another machine, may be that of an
+        // unrelated server.
         let host = &server.target.server.host;
         let is_loopback =
             host == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback());
@@ -718,7 +745,8 @@ impl Address {
 
         self.identity.record_break();
         if !self.identity.is_balancer() {
-            // The server may have restarted with other settings, or the address may lead to another one.
+            // The server may have restarted with other settings, or the address may lead to another
+            // one.
             self.poller = DetailsPoller::default();
             self.reported_id.take_if(|_| self.contact.is_answering());
             if has_restarted {

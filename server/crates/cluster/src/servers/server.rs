@@ -30,9 +30,11 @@ use crate::options::Options;
 use crate::zookeeper::{Dialer, Endpoint, Server, SessionHandle};
 
 const QUERY_TIMEOUT: Duration = Duration::from_secs(2);
-/// The timeout for `srvr` and `server_stats`. It is short enough that even a silent server is queried every two seconds.
+/// The timeout for `srvr` and `server_stats`. It is short enough that even a silent server is
+/// queried every two seconds.
 const STATISTICS_TIMEOUT: Duration = Duration::from_millis(1_500);
-/// The pause before an unavailable AdminServer is tried again, if four-letter words can be used in the meantime.
+/// The pause before an unavailable AdminServer is tried again, if four-letter words can be used in
+/// the meantime.
 const ADMIN_RETRY_PAUSE: Duration = Duration::from_secs(60);
 
 #[derive(Debug, Clone)]
@@ -43,8 +45,9 @@ pub(super) struct PolledServer {
     pub(super) uses_four_letter_words: bool,
     pub(super) budget: Arc<Mutex<ServerBudget>>,
     cluster_budget: Arc<QueryBudget>,
-    /// The console's session, if it is connected to this address and was missing from an answer. The address is then that of a load
-    /// balancer, and two answers may come from different servers.
+    /// The console's session, if it is connected to this address and was missing from an answer.
+    /// The address is then that of a load balancer, and two answers may come from different
+    /// servers.
     missed_session: Arc<Mutex<Option<SessionId>>>,
     /// The timeout for each query.
     pub(super) timeout: Duration,
@@ -54,7 +57,8 @@ pub(super) struct PolledServer {
 #[derive(Debug, Clone)]
 struct Admin {
     server: AdminServer,
-    /// Whether the URL certainly belongs to this server. Several servers on one host cannot share the default port.
+    /// Whether the URL certainly belongs to this server. Several servers on one host cannot share
+    /// the default port.
     is_verified: bool,
     status: AdminStatus,
 }
@@ -154,7 +158,8 @@ impl ServerAnswer {
         )
     }
 
-    /// Returns the placeholder for an answer that turned out to come from the member `other` instead of this one.
+    /// Returns the placeholder for an answer that turned out to come from the member `other`
+    /// instead of this one.
     pub(super) fn misdirected(&self, other: &str) -> Self {
         let problem = SourceProblem::DuplicateServer {
             other: Verbatim::new(other),
@@ -179,7 +184,8 @@ impl ServerAnswer {
         }
     }
 
-    /// Fails unless the server's connections are known, because its watches cannot be interpreted without them.
+    /// Fails unless the server's connections are known, because its watches cannot be interpreted
+    /// without them.
     pub(super) fn check_can_list_watches(&self) -> Result<(), QueryError> {
         let problem = self.source.problems.first().and_then(Statement::fact);
 
@@ -228,7 +234,8 @@ impl ServerWatches {
 }
 
 impl PolledServer {
-    /// Creates the client for one server. It uses no password from `options`, because the address may have been supplied by ZooKeeper itself.
+    /// Creates the client for one server. It uses no password from `options`, because the address
+    /// may have been supplied by ZooKeeper itself.
     pub(super) fn new(
         target: &Target,
         options: &Options,
@@ -337,7 +344,8 @@ impl PolledServer {
         }
     }
 
-    /// Returns whether the address leads to several servers. That is proven if the console's session uses this address, but is missing from this list of connections or an earlier one.
+    /// Returns whether the address leads to several servers. That is proven if the console's
+    /// session uses this address, but is missing from this list of connections or an earlier one.
     fn is_balanced(&self, connections: &[ClientConnection], own: Option<&OwnSession>) -> bool {
         let is_candidate = |own: &&OwnSession| {
             self.target.origin == Origin::Unmatched
@@ -418,7 +426,8 @@ impl PolledServer {
         }
     }
 
-    /// Sends a query through the AdminServer or as a four-letter word, whichever answered the last query for sessions.
+    /// Sends a query through the AdminServer or as a four-letter word, whichever answered the last
+    /// query for sessions.
     async fn query_either<'a, T, A, W>(
         &'a self,
         query: StatusQuery,
@@ -445,7 +454,9 @@ impl PolledServer {
             .map(|admin| &admin.server)
     }
 
-    /// Queries the AdminServer for connections and sessions, and marks it as unavailable if that fails. An AdminServer that is merely slow stays available, because the four-letter words would cost the server just as much.
+    /// Queries the AdminServer for connections and sessions, and marks it as unavailable if that
+    /// fails. An AdminServer that is merely slow stays available, because the four-letter words
+    /// would cost the server just as much.
     async fn query_admin(
         &mut self,
         filter: &OwnerFilter,
@@ -474,7 +485,9 @@ impl PolledServer {
         (connections, dump)
     }
 
-    /// Returns the AdminServer, or fails if it is turned off, is unavailable, or belongs to another server. An AdminServer that has never answered may simply be disabled, so its silence says nothing about the server, and is not charged to the budget.
+    /// Returns the AdminServer, or fails if it is turned off, is unavailable, or belongs to another
+    /// server. An AdminServer that has never answered may simply be disabled, so its silence says
+    /// nothing about the server, and is not charged to the budget.
     pub(super) async fn find_admin(&mut self) -> Result<AdminServer, QueryError> {
         let is_due = |admin: &&Admin| !(self.uses_four_letter_words && admin.is_paused());
         let admin = self
@@ -566,7 +579,8 @@ impl PolledServer {
         })
     }
 
-    /// Returns the statistics that a single query provides. This is for an address at which a second query may reach a different server.
+    /// Returns the statistics that a single query provides. This is for an address at which a
+    /// second query may reach a different server.
     pub(super) async fn single_answer(&mut self) -> Result<Statistics, QueryError> {
         if self.allows(StatusQuery::Metrics) {
             match self.metrics().await {
@@ -583,7 +597,8 @@ impl PolledServer {
         })
     }
 
-    /// Returns whether a query can currently be sent, as a four-letter word or an AdminServer command. This does not probe the AdminServer.
+    /// Returns whether a query can currently be sent, as a four-letter word or an AdminServer
+    /// command. This does not probe the AdminServer.
     pub(super) fn allows(&self, query: StatusQuery) -> bool {
         self.has_interface(query) && self.check_budget(query).is_ok()
     }
@@ -600,12 +615,13 @@ impl PolledServer {
         self.budget.lock().check(query, Instant::now())
     }
 
-    /// Like [`Self::statistics`], without `mntr`. If the name of a standalone server has several IP addresses, `turn` selects one,
-    /// because clients use them all.
+    /// Like [`Self::statistics`], without `mntr`. If the name of a standalone server has several IP
+    /// addresses, `turn` selects one, because clients use them all.
     pub(super) async fn basic_statistics(&mut self, turn: usize) -> Result<Statistics, QueryError> {
         let by_name = self.probe().await?.parse(Instant::now())?;
         let server = &self.target.server;
-        // With TLS, only the name is queried, because a certificate is rarely valid for the name's IP addresses.
+        // With TLS, only the name is queried, because a certificate is rarely valid for the name's
+        // IP addresses.
         if by_name.role != ServerRole::Standalone || server.tls || !self.uses_four_letter_words {
             return Ok(by_name);
         }
@@ -626,7 +642,8 @@ impl PolledServer {
         Ok(by_ip.unwrap_or(by_name))
     }
 
-    /// Queries the basic statistics to see whether the server is up. `srvr` is preferred, because it tests the port that clients use.
+    /// Queries the basic statistics to see whether the server is up. `srvr` is preferred, because
+    /// it tests the port that clients use.
     async fn probe(&mut self) -> Result<Fields, QueryError> {
         let start = Instant::now();
         let answer = if self.uses_four_letter_words {
@@ -744,7 +761,8 @@ impl PolledServer {
         answer
     }
 
-    /// Sends a query with a timeout, without checking the budget. Only `srvr` and `server_stats` may call this directly.
+    /// Sends a query with a timeout, without checking the budget. Only `srvr` and `server_stats`
+    /// may call this directly.
     async fn send<T>(
         &self,
         limit: Duration,
@@ -763,7 +781,8 @@ impl PolledServer {
         answer
     }
 
-    /// Explains why neither the AdminServer nor the four-letter words gave an answer. `failures` are from whichever was tried last.
+    /// Explains why neither the AdminServer nor the four-letter words gave an answer. `failures`
+    /// are from whichever was tried last.
     fn describe_problem(&self, failures: Vec<FailedQuery>) -> SourceProblem {
         let is_too_costly = failures.iter().any(|failure| failure.error.is_too_costly());
         if is_too_costly && !self.budget.lock().is_lost() {

@@ -1,8 +1,10 @@
 //! Converts the expiries that a server reports to the console's clock.
 //!
-//! The zero of the server's clock is unknown, and a server rounds each expiry up to its next tick (`ExpiryQueue.roundToNextInterval`,
-//! 3.4 to 3.9). So the console's own session calibrates the clock: right after a request its expiry is now, plus its timeout, plus at
-//! most one tick. The smallest offset of several samples is the best one, because it contains the smallest part of a tick.
+//! The zero of the server's clock is unknown, and a server rounds each expiry up to its next tick
+//! (`ExpiryQueue.roundToNextInterval`, 3.4 to 3.9). So the console's own session calibrates the
+//! clock: right after a request its expiry is now, plus its timeout, plus at most one tick. The
+//! smallest offset of several samples is the best one, because it contains the smallest part of a
+//! tick.
 
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
@@ -89,7 +91,8 @@ mod tests {
     fn expiry_error_shrinks_with_each_sample() {
         const TICK: i64 = 2_000;
 
-        // `zero` is what the server's clock shows at the start. The other session sends nothing after the start.
+        // `zero` is what the server's clock shows at the start. The other session sends nothing
+        // after the start.
         for zero in [0, 987_654_321, -1_700, i64::from(u32::MAX) * 1_000] {
             let mut clock = ServerClock::new();
             let silent = bucket(zero, 30_000, TICK);

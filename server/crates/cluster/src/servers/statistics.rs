@@ -1,4 +1,5 @@
-//! A server's statistics, in one form for `srvr`, `mntr` and the AdminServer's `monitor`. The formats are those of 3.4 to 3.9.
+//! A server's statistics, in one form for `srvr`, `mntr` and the AdminServer's `monitor`. The
+//! formats are those of 3.4 to 3.9.
 
 use std::collections::BTreeMap;
 use std::time::Instant;
@@ -21,7 +22,8 @@ const SRVR_LABELS: [(&str, &str); 7] = [
     ("Node count", "znode_count"),
 ];
 
-/// A server's raw statistics, stored under the keys of `monitor`. Those keys are the same as in `mntr`, without the prefix `zk_`.
+/// A server's raw statistics, stored under the keys of `monitor`. Those keys are the same as in
+/// `mntr`, without the prefix `zk_`.
 #[derive(Debug, Default)]
 pub(super) struct Fields {
     pub(super) values: BTreeMap<String, String>,
@@ -41,10 +43,12 @@ pub(crate) struct Statistics {
     pub(crate) write_latencies: Option<LatencyTotals>,
     pub(crate) fsyncs: Option<LatencyTotals>,
     pub(crate) max_latency_ms: Option<u64>,
-    /// The number of refused connections. Like `throttled_requests` and `expired_sessions`, it counts from the start of the process, and is not reset by elections.
+    /// The number of refused connections. Like `throttled_requests` and `expired_sessions`, it
+    /// counts from the start of the process, and is not reset by elections.
     pub(crate) refused_connections: Option<u64>,
     pub(crate) throttled_requests: Option<u64>,
-    /// The number of sessions that this server has expired. The leader expires all sessions except local ones. Closed sessions are not counted (`SessionTrackerImpl.run`).
+    /// The number of sessions that this server has expired. The leader expires all sessions except
+    /// local ones. Closed sessions are not counted (`SessionTrackerImpl.run`).
     pub(crate) expired_sessions: Option<u64>,
     /// The number of global sessions in the whole ensemble.
     pub(crate) global_sessions: Option<u64>,
@@ -56,7 +60,8 @@ pub(crate) struct Statistics {
     pub(crate) connections: Option<u64>,
     pub(crate) watches: Option<u64>,
     pub(crate) znodes: Option<u64>,
-    /// The number of digest mismatches. Each write to a tree that differs from the leader's adds one, including the writes that are replayed at startup (observed with 3.9.6).
+    /// The number of digest mismatches. Each write to a tree that differs from the leader's adds
+    /// one, including the writes that are replayed at startup (observed with 3.9.6).
     pub(crate) digest_mismatches: Option<u64>,
     pub(crate) open_files: Option<u64>,
     pub(crate) max_files: Option<u64>,
@@ -64,7 +69,8 @@ pub(crate) struct Statistics {
     pub(crate) uptime_ms: Option<u64>,
     /// The number of elections since the process started, including the initial one.
     pub(crate) elections: Option<u64>,
-    /// The number of voters that are in sync, including the leader, which alone reports it. A follower that hangs or is cut off is still counted for `syncLimit` ticks.
+    /// The number of voters that are in sync, including the leader, which alone reports it. A
+    /// follower that hangs or is cut off is still counted for `syncLimit` ticks.
     pub(crate) synced_voters: Option<usize>,
     /// Whether values are missing because `mntr` is not in the whitelist.
     pub(crate) needs_whitelist: bool,
@@ -80,7 +86,8 @@ pub(crate) struct LatencyTotals {
 }
 
 impl LatencyTotals {
-    /// Returns the mean duration between two readings, in microseconds. Returns `None` if nothing has finished in between, or if the counters were reset, for example by a restart.
+    /// Returns the mean duration between two readings, in microseconds. Returns `None` if nothing
+    /// has finished in between, or if the counters were reset, for example by a restart.
     pub(crate) fn mean_us(earlier: Option<Self>, later: Option<Self>) -> Option<u64> {
         let sum_ms = later?.sum_ms.checked_sub(earlier?.sum_ms)?;
         let count = later?.count.checked_sub(earlier?.count)?;
@@ -89,7 +96,8 @@ impl LatencyTotals {
 }
 
 impl Statistics {
-    /// Keeps only the role and the version. The counters are dropped, because it is unknown which server they belong to.
+    /// Keeps only the role and the version. The counters are dropped, because it is unknown which
+    /// server they belong to.
     pub(super) fn without_counters(self) -> Self {
         Self {
             version: self.version,
@@ -131,7 +139,9 @@ impl Fields {
     fn insert(&mut self, key: &str, value: &str) {
         self.values.insert(key.to_owned(), value.trim().to_owned());
 
-        // ZooKeeper includes the connection of the four-letter word in its count, so one is subtracted. The count of ClickHouse Keeper, whose version begins with `v`, is left as it is.
+        // ZooKeeper includes the connection of the four-letter word in its count, so one is
+        // subtracted. The count of ClickHouse Keeper, whose version begins with `v`, is left as it
+        // is.
         let is_keeper =
             (self.values.get("version")).is_some_and(|version| version.starts_with('v'));
         if key == "num_alive_connections"
@@ -143,7 +153,8 @@ impl Fields {
         }
     }
 
-    /// Parses a value as a float, because with the Prometheus metrics provider, even counters are floats.
+    /// Parses a value as a float, because with the Prometheus metrics provider, even counters are
+    /// floats.
     fn number(&self, key: &str) -> Option<f64> {
         let number: f64 = self.values.get(key)?.parse().ok()?;
         (number.is_finite() && number >= 0.0).then_some(number)
@@ -153,13 +164,16 @@ impl Fields {
         self.number(key).map(|number| number as u64)
     }
 
-    /// Returns the number of outstanding requests, clamped to 0, because a busy ZooKeeper 3.8.0 occasionally reports -1.
+    /// Returns the number of outstanding requests, clamped to 0, because a busy ZooKeeper 3.8.0
+    /// occasionally reports -1.
     fn outstanding(&self) -> Option<u64> {
         let number: f64 = self.values.get("outstanding_requests")?.parse().ok()?;
         number.is_finite().then_some(number.max(0.0) as u64)
     }
 
-    /// Returns the number of synced voters, including the leader. Non-voting followers are subtracted, because `synced_followers` includes removed servers that still run (`Leader.getNonVotingFollowers`).
+    /// Returns the number of synced voters, including the leader. Non-voting followers are
+    /// subtracted, because `synced_followers` includes removed servers that still run
+    /// (`Leader.getNonVotingFollowers`).
     fn synced_voters(&self) -> Option<usize> {
         let removed = self
             .count("synced_non_voting_followers")
@@ -168,7 +182,8 @@ impl Fields {
         usize::try_from(followers).ok()?.checked_add(1)
     }
 
-    /// Whether this answer to `mntr` can be from the server that has just answered `srvr`. Behind a load balancer it may not be.
+    /// Whether this answer to `mntr` can be from the server that has just answered `srvr`. Behind a
+    /// load balancer it may not be.
     pub(super) fn can_follow(&self, srvr: &Self) -> bool {
         let received = self
             .count("packets_received")
@@ -182,7 +197,9 @@ impl Fields {
             && roles.is_none_or(|(later, earlier)| later == earlier)
     }
 
-    /// Adds up the sums and counts of the given summary metrics. The default metrics provider names them `sum_NAME` and `cnt_NAME`, and the Prometheus provider `NAME_sum` and `NAME_count`. All other keys that the console reads are the same in both (observed with 3.9.5).
+    /// Adds up the sums and counts of the given summary metrics. The default metrics provider names
+    /// them `sum_NAME` and `cnt_NAME`, and the Prometheus provider `NAME_sum` and `NAME_count`. All
+    /// other keys that the console reads are the same in both (observed with 3.9.5).
     fn totals(&self, summaries: &[&str]) -> Option<LatencyTotals> {
         let total = |prefix: &str, suffix: &str| {
             let mut counts = summaries.iter().map(|name| {
@@ -307,7 +324,8 @@ mod tests {
         );
     }
 
-    /// The text has the keys of a leader that uses `PrometheusMetricsProvider`. Java writes a large double with an exponent.
+    /// The text has the keys of a leader that uses `PrometheusMetricsProvider`. Java writes a large
+    /// double with an exponent.
     #[test]
     fn prometheus_provider_gives_every_value() {
         let text = "\

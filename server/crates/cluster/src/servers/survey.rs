@@ -1,4 +1,5 @@
-//! Counts the servers behind a load balancer, where each answer may come from a different server. Answers are never combined, and each is only valid for a few seconds.
+//! Counts the servers behind a load balancer, where each answer may come from a different server.
+//! Answers are never combined, and each is only valid for a few seconds.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -13,13 +14,16 @@ use super::identity::is_continuous;
 use super::server::PolledServer;
 use super::statistics::Statistics;
 
-/// How long an answer is valid. This covers three rounds, in which even a random load balancer reaches every server. A lost server is forgotten within ten seconds.
+/// How long an answer is valid. This covers three rounds, in which even a random load balancer
+/// reaches every server. A lost server is forgotten within ten seconds.
 const MAX_AGE: Duration = Duration::from_secs(5);
 const QUERIES_PER_MEMBER: usize = 4;
 const MAX_QUERIES: usize = 32;
-/// The time that one round may spend on querying statistics. It may spend the same time again on querying server ids.
+/// The time that one round may spend on querying statistics. It may spend the same time again on
+/// querying server ids.
 const TIME_PER_ROUND: Duration = Duration::from_secs(1);
-/// The lower bound for a query's timeout. Within the bounds, the timeout is four times the duration of the last query, so that a hanging server leaves time for the others.
+/// The lower bound for a query's timeout. Within the bounds, the timeout is four times the duration
+/// of the last query, so that a hanging server leaves time for the others.
 const MIN_TIMEOUT: Duration = Duration::from_millis(400);
 const MAX_TIMEOUT: Duration = Duration::from_millis(1_500);
 const PROBE_INTERVAL: Duration = Duration::from_secs(60);
@@ -27,7 +31,8 @@ const PROBE_INTERVAL: Duration = Duration::from_secs(60);
 /// The recent answers of one address.
 #[derive(Debug, Default)]
 pub(super) struct Survey {
-    /// The console's session during these answers. A new session restarts the survey, because an election ends the session, and also changes the roles and resets the counters.
+    /// The console's session during these answers. A new session restarts the survey, because an
+    /// election ends the session, and also changes the roles and resets the counters.
     session: Option<SessionId>,
     /// The recent answers from servers that are serving, the oldest first.
     answers: Vec<Statistics>,
@@ -68,7 +73,8 @@ impl Sightings {
 }
 
 impl Survey {
-    /// Queries the address several times, and returns one answer that represents it, preferably from a server that is serving.
+    /// Queries the address several times, and returns one answer that represents it, preferably
+    /// from a server that is serving.
     pub(super) async fn poll(
         &mut self,
         server: &mut PolledServer,
@@ -83,7 +89,8 @@ impl Survey {
             };
         }
 
-        // The regular statistics query is sent occasionally, because only it detects that the AdminServer has become available.
+        // The regular statistics query is sent occasionally, because only it detects that the
+        // AdminServer has become available.
         if self.probed_at.get_or_insert_with(Instant::now).elapsed() >= PROBE_INTERVAL {
             self.probed_at = None;
             drop(server.statistics().await);
@@ -211,7 +218,8 @@ impl Survey {
     }
 
     pub(super) fn sightings(&self) -> Sightings {
-        // A working session proves that there is a leader, even if that leader accepts no clients and so was never seen.
+        // A working session proves that there is a leader, even if that leader accepts no clients
+        // and so was never seen.
         let followers = self.distinct(ServerRole::Follower);
         let has_leader = self.leader().is_some() || followers > 0 && self.session.is_some();
 
@@ -229,7 +237,9 @@ impl Survey {
         }
     }
 
-    /// Returns the minimum number of servers that could have given the answers with this role. One server's request count never falls, so this is the length of the longest subsequence of answers with falling counts.
+    /// Returns the minimum number of servers that could have given the answers with this role. One
+    /// server's request count never falls, so this is the length of the longest subsequence of
+    /// answers with falling counts.
     fn distinct(&self, role: ServerRole) -> usize {
         let mut series: Vec<(u64, usize)> = Vec::new();
 
@@ -238,7 +248,8 @@ impl Survey {
                 continue;
             };
 
-            // `srvr` counts its own request, so one server never reports the same number twice. Through the AdminServer, it can.
+            // `srvr` counts its own request, so one server never reports the same number twice.
+            // Through the AdminServer, it can.
             let is_srvr = answer.needs_whitelist;
             let others = series
                 .iter()
@@ -252,7 +263,9 @@ impl Survey {
     }
 }
 
-/// Charges the queries that [`Survey::ask`] has cut short, which the budget would otherwise miss. If other servers have answered, only the lost time is charged and no timeout, so that one hanging server does not immediately pause the queries to all of them.
+/// Charges the queries that [`Survey::ask`] has cut short, which the budget would otherwise miss.
+/// If other servers have answered, only the lost time is charged and no timeout, so that one
+/// hanging server does not immediately pause the queries to all of them.
 fn charge_timeouts(server: &PolledServer, query: StatusQuery, wasted: Duration, has_answer: bool) {
     if !wasted.is_zero() {
         let error = (!has_answer).then_some(QueryError::Timeout);

@@ -9,7 +9,8 @@ use super::identity::check_single_server;
 use super::responses::{Socket, WatchedPaths};
 use super::server::PolledServer;
 
-/// The timeout for listing watches. A busy ZooKeeper 3.9.6 took up to 2.6 s to list 199,000 watches.
+/// The timeout for listing watches. A busy ZooKeeper 3.9.6 took up to 2.6 s to list 199,000
+/// watches.
 const LIST_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A copy of a polled server, so that listing its watches does not delay the health checks.
@@ -23,7 +24,8 @@ pub(crate) struct WatchSource {
 #[derive(Debug, Default)]
 pub(crate) struct WatchList {
     pub(crate) paths: WatchedPaths,
-    /// The number of watches that `mntr` reports, which includes the watches on children (`DataTree.getWatchCount`).
+    /// The number of watches that `mntr` reports, which includes the watches on children
+    /// (`DataTree.getWatchCount`).
     pub(crate) total: Option<u64>,
     /// The server's connections. The list is empty if the server did not report them.
     pub(crate) sockets: Vec<Socket>,

@@ -31,7 +31,8 @@ pub struct ConnectOptions {
 }
 
 impl ConnectOptions {
-    /// Returns whether sessions with these options log in, and so may read more than an anonymous session.
+    /// Returns whether sessions with these options log in, and so may read more than an anonymous
+    /// session.
     pub(crate) fn has_login(&self) -> bool {
         let has_certificate = self
             .tls
@@ -95,7 +96,8 @@ pub enum Credentials {
 }
 
 impl ConnectOptions {
-    /// The default limit for the size of a reply, which is enough for the names of a million children.
+    /// The default limit for the size of a reply, which is enough for the names of a million
+    /// children.
     pub const DEFAULT_MAX_REPLY_BYTES: usize = 64 * 1024 * 1024;
 }
 
@@ -204,10 +206,12 @@ pub fn tls_provider() -> CryptoProvider {
 }
 
 impl TlsOptions {
-    /// Reads the certificate files and builds the TLS configuration. This call blocks while it reads, and while it derives keys from the password of a store.
+    /// Reads the certificate files and builds the TLS configuration. This call blocks while it
+    /// reads, and while it derives keys from the password of a store.
     ///
     /// # Errors
-    /// Returns the affected key of `[cluster.tls]` and a message if a file is unreadable or invalid, or if other users can read a private key or a password.
+    /// Returns the affected key of `[cluster.tls]` and a message if a file is unreadable or
+    /// invalid, or if other users can read a private key or a password.
     pub fn client_config(&self) -> Result<Arc<ClientConfig>, (&'static str, String)> {
         let builder = ClientConfig::builder_with_provider(tls_provider().into())
             .with_safe_default_protocol_versions()
@@ -236,7 +240,9 @@ pub struct ConnectString {
 impl ConnectString {
     const DEFAULT_PORT: u16 = 2181;
 
-    /// Parses a connect string. A server may be preceded by `tcp://` or `tcp+tls://`, and the default port is 2181. Dubbo's form, `zookeeper://a:2181?backup=b:2181,c:2181`, is accepted too.
+    /// Parses a connect string. A server may be preceded by `tcp://` or `tcp+tls://`, and the
+    /// default port is 2181. Dubbo's form, `zookeeper://a:2181?backup=b:2181,c:2181`, is accepted
+    /// too.
     ///
     /// # Errors
     /// Returns advice for the operator if a host, a port or the chroot is invalid.
@@ -272,7 +278,9 @@ impl ConnectString {
         })
     }
 
-    /// Makes all connections refuse link-local addresses, where cloud providers serve a machine's credentials. Each connection checks the addresses that it actually uses, so a later change in DNS cannot bypass the check.
+    /// Makes all connections refuse link-local addresses, where cloud providers serve a machine's
+    /// credentials. Each connection checks the addresses that it actually uses, so a later change
+    /// in DNS cannot bypass the check.
     #[must_use]
     pub fn without_link_local(self) -> Self {
         Self {
@@ -281,7 +289,8 @@ impl ConnectString {
         }
     }
 
-    /// Routes all connections through a proxy, which also resolves the host names. The text of the connect string stays the same.
+    /// Routes all connections through a proxy, which also resolves the host names. The text of the
+    /// connect string stays the same.
     #[must_use]
     pub fn with_proxy(self, proxy: SocksProxy) -> Self {
         Self {
@@ -290,7 +299,8 @@ impl ConnectString {
         }
     }
 
-    /// Returns the SOCKS proxy, if there is one. Host names and addresses, including `localhost`, are then interpreted on the proxy's machine.
+    /// Returns the SOCKS proxy, if there is one. Host names and addresses, including `localhost`,
+    /// are then interpreted on the proxy's machine.
     pub fn proxy(&self) -> Option<&SocksProxy> {
         match &self.route {
             Route::Proxy(proxy) => Some(proxy),
@@ -319,7 +329,8 @@ impl ConnectString {
         self.chroot == other.chroot && self.shares_server(other)
     }
 
-    /// Returns whether both connect strings have a host and port in common, regardless of their chroots.
+    /// Returns whether both connect strings have a host and port in common, regardless of their
+    /// chroots.
     pub fn shares_server(&self, other: &Self) -> bool {
         self.servers().any(|own| {
             let mut others = other.servers();
@@ -345,9 +356,11 @@ impl ConnectString {
     }
 }
 
-/// Extracts the servers from a Dubbo registry address, and returns them separated by commas. Returns `None` if the text is not such an address.
+/// Extracts the servers from a Dubbo registry address, and returns them separated by commas.
+/// Returns `None` if the text is not such an address.
 ///
-/// An address with anything besides servers is refused, because its path is not a chroot and its parameters can contain a login. For the same reason, the error never quotes a parameter.
+/// An address with anything besides servers is refused, because its path is not a chroot and its
+/// parameters can contain a login. For the same reason, the error never quotes a parameter.
 fn dubbo_servers(text: &str) -> Result<Option<String>, String> {
     let without_scheme = text.trim().strip_prefix("zookeeper://");
     let url = without_scheme.unwrap_or(text);
@@ -375,8 +388,8 @@ fn dubbo_servers(text: &str) -> Result<Option<String>, String> {
     Ok(Some(servers))
 }
 
-/// Corrects `a:1/app,b:1/app`, which ZooKeeper's clients read as one server with the chroot `/app,b:1/app`. `None` if the text does not
-/// have this mistake: a chroot may contain commas.
+/// Corrects `a:1/app,b:1/app`, which ZooKeeper's clients read as one server with the chroot
+/// `/app,b:1/app`. `None` if the text does not have this mistake: a chroot may contain commas.
 fn without_repeated_chroots(text: &str) -> Option<String> {
     let parts: Vec<(&str, &str)> = text.split(',').map(split_chroot).collect();
     let first = parts.iter().position(|(_, chroot)| !chroot.is_empty())?;

@@ -1,4 +1,5 @@
-//! Opens the streams to the servers of a cluster, for sessions, four-letter words and the AdminServer. It adds TLS to a [`Route`].
+//! Opens the streams to the servers of a cluster, for sessions, four-letter words and the
+//! AdminServer. It adds TLS to a [`Route`].
 
 use std::error::Error;
 use std::io;
@@ -22,10 +23,12 @@ use zooscope_protocol::tree::session::QueryError;
 use super::route::{Route, RouteError};
 use super::{ConnectOptions, Server, TlsOptions, TrafficCounter};
 
-/// How long certificates are cached before their files are read again. Certificates can be renewed while the console runs.
+/// How long certificates are cached before their files are read again. Certificates can be renewed
+/// while the console runs.
 const CERTIFICATES_MAX_AGE: Duration = Duration::from_secs(60);
 
-/// Opens connections to the servers of a cluster. The default dialer connects directly, and has no certificates.
+/// Opens connections to the servers of a cluster. The default dialer connects directly, and has no
+/// certificates.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Dialer {
     route: Route,
@@ -41,7 +44,8 @@ pub(crate) struct Endpoint {
     pub(crate) dialer: Dialer,
 }
 
-/// A connection to a server. With TLS, it may end without `close_notify`, which some proxies don't send.
+/// A connection to a server. With TLS, it may end without `close_notify`, which some proxies don't
+/// send.
 #[derive(Debug)]
 pub(crate) struct Stream {
     transport: Either<TcpStream, Box<TlsStream<TcpStream>>>,
@@ -82,7 +86,8 @@ pub(crate) enum DialError {
 }
 
 impl Dialer {
-    /// Creates a dialer from the route and the certificates in `options`. It keeps no ZooKeeper password, and sends the client certificate only to servers whose own certificate is valid.
+    /// Creates a dialer from the route and the certificates in `options`. It keeps no ZooKeeper
+    /// password, and sends the client certificate only to servers whose own certificate is valid.
     pub(crate) fn new(options: &ConnectOptions) -> Self {
         let plain = Self {
             route: options.connect.route.clone(),
@@ -109,7 +114,8 @@ impl Dialer {
         &self.route
     }
 
-    /// Returns whether the proxy has yet to answer the newest connection attempt. In that case, a timeout says nothing about the server.
+    /// Returns whether the proxy has yet to answer the newest connection attempt. In that case, a
+    /// timeout says nothing about the server.
     pub(crate) fn awaits_proxy(&self) -> bool {
         self.awaits_proxy.load(Ordering::Relaxed)
     }
@@ -122,7 +128,8 @@ impl Dialer {
         }
     }
 
-    /// Opens a connection to a server. Before each step, `on_step` is called with the error to report if the caller times out during that step.
+    /// Opens a connection to a server. Before each step, `on_step` is called with the error to
+    /// report if the caller times out during that step.
     pub(crate) async fn connect(
         &self,
         server: &Server,
@@ -136,7 +143,8 @@ impl Dialer {
         self.connect_with(server, config, on_step).await
     }
 
-    /// Returns whether a server's port uses TLS. It starts a handshake that trusts no certificate, and looks at how the handshake fails.
+    /// Returns whether a server's port uses TLS. It starts a handshake that trusts no certificate,
+    /// and looks at how the handshake fails.
     pub(super) async fn speaks_tls(&self, server: &Server) -> bool {
         let builder = ClientConfig::builder_with_provider(super::tls_provider().into());
         let Ok(builder) = builder.with_safe_default_protocol_versions() else {
@@ -214,7 +222,9 @@ impl Endpoint {
 }
 
 impl Certificates {
-    /// Returns the TLS configuration. Only the first call waits for the files. Later reloads run in the background, because a key store is slow to decrypt. If the files become invalid, the old configuration stays in use.
+    /// Returns the TLS configuration. Only the first call waits for the files. Later reloads run in
+    /// the background, because a key store is slow to decrypt. If the files become invalid, the old
+    /// configuration stays in use.
     async fn config(self: &Arc<Self>) -> Result<Arc<ClientConfig>, DialError> {
         let load = || {
             let certificates = self.clone();
@@ -288,7 +298,8 @@ impl DialError {
     }
 }
 
-/// Converts the error of a stream that is already open. It can still be a TLS error, because with TLS 1.3 a server refuses the client's certificate only after the handshake.
+/// Converts the error of a stream that is already open. It can still be a TLS error, because with
+/// TLS 1.3 a server refuses the client's certificate only after the handshake.
 impl From<io::Error> for DialError {
     fn from(error: io::Error) -> Self {
         match tls_error(&error) {
@@ -304,7 +315,8 @@ pub(crate) fn tls_error<'a>(error: &'a (dyn Error + 'static)) -> Option<&'a rust
 }
 
 impl Stream {
-    /// Returns the IP address and port of the server at the other end. Returns `None` with TLS, which needs the host name, and behind a proxy.
+    /// Returns the IP address and port of the server at the other end. Returns `None` with TLS,
+    /// which needs the host name, and behind a proxy.
     pub(super) fn plain_peer(&self, route: &Route) -> Option<Server> {
         match (&self.transport, route) {
             (Either::Right(_), _) | (_, Route::Proxy(_)) => None,

@@ -1,4 +1,5 @@
-//! Defines the errors of ZooKeeper and its client, each with a message and a recommended [`Reaction`]. The numeric codes are those of `KeeperException.Code`.
+//! Defines the errors of ZooKeeper and its client, each with a message and a recommended
+//! [`Reaction`]. The numeric codes are those of `KeeperException.Code`.
 
 use zookeeper_client as zk;
 use zooscope_protocol::RefusalCode;
@@ -40,7 +41,8 @@ pub enum Error {
     Api,
     #[error("the server does not support this operation")]
     Unsupported,
-    /// The server could not decode or encode a message. It also sends this error for any exception while it processes a request, such as `addWatch` with `WatchManagerOptimized`.
+    /// The server could not decode or encode a message. It also sends this error for any exception
+    /// while it processes a request, such as `addWatch` with `WatchManagerOptimized`.
     #[error("the server could not decode or process the request; see its log")]
     Marshalling,
     #[error("reconfiguration is disabled")]
@@ -67,7 +69,8 @@ pub enum Error {
     /// The mirror has no session to send the request on.
     #[error("the console is not connected to ZooKeeper; see the status of the cluster")]
     NotConnected,
-    /// The tree is too large to be mirrored. ZooKeeper may be healthy, but without a tree the console cannot tell which znodes hold secrets.
+    /// The tree is too large to be mirrored. ZooKeeper may be healthy, but without a tree the
+    /// console cannot tell which znodes hold secrets.
     #[error("the tree does not fit into the console's memory; see the status of the cluster")]
     NotMirrored,
     /// The server did not answer in time. The request may or may not have been executed.
@@ -87,7 +90,8 @@ pub enum Error {
     InvalidReply(String),
     #[error("the ZooKeeper client failed: {0}")]
     Client(String),
-    /// No session could be opened. `message` has the address and the cause for each server that was tried.
+    /// No session could be opened. `message` has the address and the cause for each server that was
+    /// tried.
     #[error("{message}")]
     Connect {
         cause: ConnectCause,
@@ -98,12 +102,14 @@ pub enum Error {
         "ZooKeeper requires a login, and the console has no credentials; set [cluster.auth] in the configuration"
     )]
     LoginRequired,
-    /// The server has refused the credentials. It also refuses valid credentials if `enforce.auth.schemes` does not list their scheme.
+    /// The server has refused the credentials. It also refuses valid credentials if
+    /// `enforce.auth.schemes` does not list their scheme.
     #[error(
         "ZooKeeper refused the console's credentials; check the scheme, the user and the password"
     )]
     AuthFailed,
-    /// The server refused the first step of the DIGEST-MD5 login, which contains no credentials. A server that offers only Kerberos does so too.
+    /// The server refused the first step of the DIGEST-MD5 login, which contains no credentials. A
+    /// server that offers only Kerberos does so too.
     #[error(
         "ZooKeeper does not offer SASL DIGEST-MD5, and has not checked the password; since 3.9.6 it needs -Dzookeeper.fips-mode=false \
          for that. Start the servers with it, or use another scheme in [cluster.auth]"
@@ -120,7 +126,8 @@ pub enum Reaction {
     Retry,
     /// Open a new session, which may be on another server.
     NewSession,
-    /// Tell the operator. New sessions fail too, until the configuration of the console or the servers changes.
+    /// Tell the operator. New sessions fail too, until the configuration of the console or the
+    /// servers changes.
     Reconfigure,
 }
 
@@ -173,11 +180,13 @@ impl Error {
     /// Whether ZooKeeper certainly changed nothing, because it refused the request.
     pub fn is_refusal(&self) -> bool {
         match self.reaction() {
-            // `Marshalling` is not a refusal, because the server also sends it if it fails to build the reply to a write that it has applied (`FinalRequestProcessor`).
+            // `Marshalling` is not a refusal, because the server also sends it if it fails to build
+            // the reply to a write that it has applied (`FinalRequestProcessor`).
             Reaction::Accept => *self != Self::Marshalling,
             Reaction::Retry => true,
             Reaction::NewSession => matches!(self, Self::ReadOnly | Self::Connect { .. }),
-            // The client fails all pending requests with such an error, including those that the server has executed.
+            // The client fails all pending requests with such an error, including those that the
+            // server has executed.
             Reaction::Reconfigure => false,
         }
     }
@@ -255,7 +264,8 @@ impl From<zk::Error> for Error {
             zk::Error::ConnectionLoss => Self::ConnectionLost,
             zk::Error::Timeout | zk::Error::NoHosts => Self::NoAnswer,
             zk::Error::RuntimeInconsistent => Self::RuntimeInconsistency,
-            // The client also maps the code -124, "a login is required", to this variant. `SessionHandle::open` tells the two apart.
+            // The client also maps the code -124, "a login is required", to this variant.
+            // `SessionHandle::open` tells the two apart.
             zk::Error::AuthFailed => Self::AuthFailed,
             zk::Error::UnexpectedErrorCode(code) => Self::from_code(code),
             zk::Error::UnmarshalError { .. } => Self::InvalidReply(error.to_string()),
@@ -264,7 +274,8 @@ impl From<zk::Error> for Error {
             zk::Error::Custom(custom) if custom.to_string().starts_with("no response") => {
                 Self::NoAnswer
             }
-            // The other custom errors are I/O errors, and the client's move from a read-only server to a writable one.
+            // The other custom errors are I/O errors, and the client's move from a read-only server
+            // to a writable one.
             zk::Error::Custom(_) => Self::ConnectionLost,
             // The client's enum is `non_exhaustive`. The arms above cover the pinned version.
             _ => Self::Client(error.to_string()),

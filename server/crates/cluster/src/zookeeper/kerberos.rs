@@ -1,7 +1,9 @@
-//! Gets Kerberos tickets with a keytab (RFC 4120), and makes the tokens of SASL's GSSAPI mechanism from them (RFC 4752).
+//! Gets Kerberos tickets with a keytab (RFC 4120), and makes the tokens of SASL's GSSAPI mechanism
+//! from them (RFC 4752).
 //!
-//! `krb5_gss` provides the encodings, the ciphers and the tokens. Its own client (0.2.0) sends `name/host` as a single component,
-//! which no KDC knows, so the two requests to the KDC are put together here.
+//! `krb5_gss` provides the encodings, the ciphers and the tokens. Its own client (0.2.0) sends
+//! `name/host` as a single component, which no KDC knows, so the two requests to the KDC are put
+//! together here.
 
 mod kdc;
 mod keytab;
@@ -28,7 +30,8 @@ const FIRST_SEQUENCE_NUMBER: u32 = 1;
 /// ZooKeeper uses SASL only to authenticate. It neither signs nor encrypts later messages.
 const NO_SECURITY_LAYER: u8 = 1;
 
-/// A principal with its keytab. Each connection reads the keytab and gets new tickets, so nothing expires or must be renewed.
+/// A principal with its keytab. Each connection reads the keytab and gets new tickets, so nothing
+/// expires or must be renewed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct KerberosLogin {
     /// The name of the console's principal, without the realm.
@@ -36,7 +39,8 @@ pub struct KerberosLogin {
     realm: String,
     keytab: PathBuf,
     kdcs: Vec<Server>,
-    /// The name of the servers' principal, which may contain [`HOST`]. It has no realm, because the client's realm is used.
+    /// The name of the servers' principal, which may contain [`HOST`]. It has no realm, because the
+    /// client's realm is used.
     service: String,
 }
 
@@ -88,12 +92,14 @@ pub(super) struct Exchange {
     /// The `AP-REQ`, which is sent first.
     pub(super) request: Vec<u8>,
     session_key: Key,
-    /// The time in the request, in seconds and microseconds. The server proves its identity by returning it.
+    /// The time in the request, in seconds and microseconds. The server proves its identity by
+    /// returning it.
     time: (String, i32),
 }
 
 impl KerberosLogin {
-    /// Checks the settings and the keytab, without contacting a KDC. If `kdcs` is `None`, the KDCs are taken from `krb5.conf`.
+    /// Checks the settings and the keytab, without contacting a KDC. If `kdcs` is `None`, the KDCs
+    /// are taken from `krb5.conf`.
     ///
     /// # Errors
     /// Returns the name of the wrong setting, and a message.
@@ -140,7 +146,8 @@ impl KerberosLogin {
         })
     }
 
-    /// Gets a ticket for a server. `host` is the server's name as written in the connect string. The KDC is reached over the same route as the servers.
+    /// Gets a ticket for a server. `host` is the server's name as written in the connect string.
+    /// The KDC is reached over the same route as the servers.
     pub(super) async fn start(&self, host: &str, route: &Route) -> Result<Exchange, LoginError> {
         let service = self
             .service
@@ -229,7 +236,8 @@ fn is_name(name: &str) -> bool {
         .all(|component| !component.is_empty() && component.chars().all(is_valid))
 }
 
-/// Builds a principal name. The name type does not matter, because it is only a hint (RFC 4120, 6.2).
+/// Builds a principal name. The name type does not matter, because it is only a hint (RFC 4120,
+/// 6.2).
 fn principal_name(name: &str) -> PrincipalName {
     PrincipalName {
         name_type: NT_PRINCIPAL,

@@ -1,4 +1,5 @@
-//! Defines the largest request that each kind of server accepts, and computes the size of the writes in a request.
+//! Defines the largest request that each kind of server accepts, and computes the size of the
+//! writes in a request.
 
 use zooscope_model::RequestLimit;
 use zooscope_protocol::ZnodePath;
@@ -8,11 +9,13 @@ use super::{ServerKind, Write};
 
 /// The largest request that the console ever sends, even to servers with a higher limit.
 pub(super) const MAX_REQUEST_BYTES: usize = 16 * 1024 * 1024;
-/// The largest request for servers before 3.6. These servers accept requests that then exceed their own limit when forwarded to peers and written to the log (ZOOKEEPER-3496).
+/// The largest request for servers before 3.6. These servers accept requests that then exceed their
+/// own limit when forwarded to peers and written to the log (ZOOKEEPER-3496).
 const MAX_OLD_REQUEST_BYTES: usize = 512 * 1024;
 
 const TTL_BYTES: usize = 8;
-/// The encoded size of the console's ACL, `auth:` and `world:anyone`. Each entry also has its permissions and two string lengths.
+/// The encoded size of the console's ACL, `auth:` and `world:anyone`. Each entry also has its
+/// permissions and two string lengths.
 const CONSOLE_ACL_BYTES: usize = 6 * size_of::<i32>() + "authworldanyone".len();
 
 pub(super) fn request_limit(server: ServerKind, chroot: &ZnodePath) -> RequestLimit {

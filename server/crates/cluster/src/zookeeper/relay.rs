@@ -1,6 +1,9 @@
-//! An in-process proxy between `zookeeper_client` and the servers. It adds the [`Dialer`], Kerberos and `null` data. It also adds two limits that the client (0.11.2, `session/mod.rs`) lacks: the client reads replies of any length, and queues any number of watch events.
+//! An in-process proxy between `zookeeper_client` and the servers. It adds the [`Dialer`], Kerberos
+//! and `null` data. It also adds two limits that the client (0.11.2, `session/mod.rs`) lacks: the
+//! client reads replies of any length, and queues any number of watch events.
 //!
-//! The client connects to the relay on a loopback port. If a server exceeds a limit, the relay closes the connection, which leads to a new session.
+//! The client connects to the relay on a loopback port. If a server exceeds a limit, the relay
+//! closes the connection, which leads to a new session.
 
 mod fields;
 mod handshake;
@@ -48,9 +51,11 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long answers are still forwarded after the client has closed its side.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
 const BUFFER_BYTES: usize = 64 * 1024;
-/// The maximum size of a watch event. An event contains one path, and ZooKeeper limits the request with that path to 1 MiB.
+/// The maximum size of a watch event. An event contains one path, and ZooKeeper limits the request
+/// with that path to 1 MiB.
 const MAX_EVENT_BYTES: usize = 1024 * 1024 + 64;
-/// The only four-letter word that is forwarded. The client sends it to find a server that accepts writes.
+/// The only four-letter word that is forwarded. The client sends it to find a server that accepts
+/// writes.
 const ISRO: &str = "isro";
 /// The xid of watch events (`ClientCnxn.NOTIFICATION_XID`).
 const EVENT_XID: [u8; 4] = (-1_i32).to_be_bytes();
@@ -59,12 +64,14 @@ const CHILDREN_CHANGED: [u8; 4] = 4_i32.to_be_bytes();
 /// Each reply starts with its xid and the last transaction that the server has applied.
 const HEADER_BYTES: usize = 12;
 
-/// Listens on one port for each server until it is dropped. Open connections continue until one side closes them.
+/// Listens on one port for each server until it is dropped. Open connections continue until one
+/// side closes them.
 #[derive(Debug)]
 pub(super) struct Relay {
     pub(super) addresses: Vec<SocketAddr>,
     pub(super) state: Arc<RelayState>,
-    /// The secret that the client must send as its first `auth` request, to prove that it belongs to this process.
+    /// The secret that the client must send as its first `auth` request, to prove that it belongs
+    /// to this process.
     pub(super) pass: Option<Pass>,
     dialer: Dialer,
     _stop: DropGuard,
@@ -97,7 +104,8 @@ pub(super) struct RelayState {
     reply_zxid: AtomicI64,
     /// How often `reply_zxid` has gone backwards.
     pub(super) setbacks: AtomicU64,
-    /// Whether the session has a recursive watch. Only the events of that watch count towards the backlog, because a child watch gets at most one event.
+    /// Whether the session has a recursive watch. Only the events of that watch count towards the
+    /// backlog, because a child watch gets at most one event.
     pub(super) has_recursive_watch: AtomicBool,
 }
 
@@ -114,9 +122,11 @@ enum RelayError {
 }
 
 impl Relay {
-    /// Starts listening on a loopback port for each server. Fails if there is no free port, or if the certificates cannot be read.
+    /// Starts listening on a loopback port for each server. Fails if there is no free port, or if
+    /// the certificates cannot be read.
     pub(super) async fn start(options: &ConnectOptions) -> io::Result<Self> {
-        // The certificates are read again for each session, because they can be renewed while the console runs.
+        // The certificates are read again for each session, because they can be renewed while the
+        // console runs.
         let dialer = Dialer::new(options);
         dialer.load_certificates().await.map_err(io::Error::other)?;
 
@@ -128,7 +138,8 @@ impl Relay {
         let adds_identity =
             kerberos.is_some() || tls.is_some_and(|tls| tls.client_certificate.is_some());
 
-        // The pass cannot be used with DIGEST-MD5, because the client holds back its other requests during a SASL login.
+        // The pass cannot be used with DIGEST-MD5, because the client holds back its other requests
+        // during a SASL login.
         let uses_sasl = matches!(options.credentials, Some(Credentials::DigestMd5 { .. }));
         let pass = (adds_identity && !uses_sasl).then(Pass::new);
 
@@ -211,11 +222,13 @@ impl RelayState {
         }
     }
 
-    /// Why servers have not opened a session, as `ADDRESS, ADDRESS: cause; ADDRESS: cause`. `None` if no attempt has failed.
+    /// Why servers have not opened a session, as `ADDRESS, ADDRESS: cause; ADDRESS: cause`. `None`
+    /// if no attempt has failed.
     pub(super) fn connect_error(&self) -> Option<Error> {
         let failures = self.connect_failures.lock();
 
-        // Report the cause from the server with which the console got furthest, because that says most about the ensemble.
+        // Report the cause from the server with which the console got furthest, because that says
+        // most about the ensemble.
         let causes = failures.values().map(|(cause, _)| *cause);
         let cause = causes.min_by_key(|cause| match cause {
             ConnectCause::LoginRefused | ConnectCause::NoKdc => 0,
@@ -240,7 +253,9 @@ impl RelayState {
 }
 
 impl Upstream {
-    /// Returns whether a local connection may use the relay. Other users of the machine must not borrow the identity that the relay adds. A password is not at risk, because the client sends it, not the relay.
+    /// Returns whether a local connection may use the relay. Other users of the machine must not
+    /// borrow the identity that the relay adds. A password is not at risk, because the client sends
+    /// it, not the relay.
     async fn admits(&self, peer: SocketAddr, local: SocketAddr) -> bool {
         match tokio::task::spawn_blocking(move || peer_user(peer, local)).await {
             Ok(PeerUser::Same) => true,
@@ -262,7 +277,8 @@ impl Upstream {
             return Ok(client.write_all(answer.as_bytes()).await?);
         }
 
-        // Nothing else is forwarded before the server has answered, so that passwords only go to ZooKeeper.
+        // Nothing else is forwarded before the server has answered, so that passwords only go to
+        // ZooKeeper.
         let request =
             read_frame(&mut first.as_slice().chain(&mut client), MAX_REQUEST_BYTES).await?;
         let pass_reply = match &self.pass {
@@ -276,7 +292,8 @@ impl Upstream {
         let (server, response) = match timeout(CONNECT_TIMEOUT, self.handshake(&request)).await {
             Ok(Ok(opened)) => opened,
             Ok(Err(failure)) => {
-                // Record the failure before the client's connection is closed, so that it is available to explain the client's error.
+                // Record the failure before the client's connection is closed, so that it is
+                // available to explain the client's error.
                 self.record_failure(&failure);
                 return Ok(());
             }
@@ -327,7 +344,8 @@ impl Upstream {
         }
     }
 
-    /// On a busy ensemble, leaves the next events in the socket for a moment, so that they are forwarded as a bunch. The wait ends early if the client expects a reply.
+    /// On a busy ensemble, leaves the next events in the socket for a moment, so that they are
+    /// forwarded as a bunch. The wait ends early if the client expects a reply.
     async fn collect_events(
         &self,
         server: &mut BufReader<impl AsyncRead + Unpin>,
@@ -348,7 +366,8 @@ impl Upstream {
         Ok(())
     }
 
-    /// Forwards replies and events to the client, and enforces the limits on them. `unanswered` counts the requests that have no reply yet.
+    /// Forwards replies and events to the client, and enforces the limits on them. `unanswered`
+    /// counts the requests that have no reply yet.
     async fn forward_replies(
         &self,
         server: &mut (impl AsyncRead + Unpin),
@@ -445,7 +464,8 @@ async fn forward_data(
     Ok(reply.len() as u64)
 }
 
-/// Reads a message that is preceded by its length. Fails with `InvalidData` if it is longer than `max_bytes`.
+/// Reads a message that is preceded by its length. Fails with `InvalidData` if it is longer than
+/// `max_bytes`.
 async fn read_frame(
     stream: &mut (impl AsyncRead + Unpin),
     max_bytes: usize,

@@ -15,7 +15,8 @@ pub use self::socks::SocksProxy;
 use super::Server;
 use super::server::is_link_local;
 
-/// The timeout for a TCP connection. It is long enough to survive one lost packet, and short enough to report a wrong address quickly.
+/// The timeout for a TCP connection. It is long enough to survive one lost packet, and short enough
+/// to report a wrong address quickly.
 const TCP_TIMEOUT: Duration = Duration::from_secs(3);
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -62,7 +63,8 @@ impl RouteError {
 }
 
 impl Route {
-    /// Opens a plain TCP connection, regardless of `server.tls`. Before each step, `on_step` is called with the error to report if the caller times out during that step.
+    /// Opens a plain TCP connection, regardless of `server.tls`. Before each step, `on_step` is
+    /// called with the error to report if the caller times out during that step.
     pub(super) async fn connect(
         &self,
         server: &Server,
@@ -103,7 +105,8 @@ impl Route {
             })
     }
 
-    /// Returns the IP addresses of a host, or an empty set if they are unknown. SOCKS cannot look up a name, so behind a proxy this works only for `localhost` and for literal addresses.
+    /// Returns the IP addresses of a host, or an empty set if they are unknown. SOCKS cannot look
+    /// up a name, so behind a proxy this works only for `localhost` and for literal addresses.
     pub(crate) async fn resolve(&self, host: &str) -> BTreeSet<IpAddr> {
         if let Self::Proxy(_) = self {
             let address = match host {

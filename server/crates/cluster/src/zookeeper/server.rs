@@ -37,7 +37,8 @@ impl Server {
         }
     }
 
-    /// Returns whether the host has a link-local address. The result is also `false` if its name cannot be resolved right now.
+    /// Returns whether the host has a link-local address. The result is also `false` if its name
+    /// cannot be resolved right now.
     pub async fn has_link_local_address(&self) -> bool {
         match timeout(LOOKUP_TIMEOUT, lookup_host((self.host.as_str(), self.port))).await {
             Ok(Ok(mut addresses)) => addresses.any(|address| is_link_local(&address)),

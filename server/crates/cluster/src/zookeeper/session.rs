@@ -19,12 +19,14 @@ use super::relay::{NULL_DATA, Pass, Relay, RelayState};
 use super::srvr::{ask, count_requests, count_znodes, identify};
 use super::{Error, Reaction, Server, ServerKind, ServerSoftware, Write};
 
-/// The time limit for each request. `zookeeper_client` would wait for ever on a server that accepts requests and never answers.
+/// The time limit for each request. `zookeeper_client` would wait for ever on a server that accepts
+/// requests and never answers.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a writable session retries one throttled request.
 const THROTTLE_TIMEOUT: Duration = Duration::from_secs(5);
 const THROTTLE_PAUSE: Duration = Duration::from_millis(100);
-/// The maximum total size of the paths in one multi-read. A multi-read with a single path may exceed it.
+/// The maximum total size of the paths in one multi-read. A multi-read with a single path may
+/// exceed it.
 const MAX_READ_REQUEST_BYTES: usize = 256 * 1024;
 const MAX_MULTI_READS: usize = 1_000;
 /// How many separate reads are sent at once to a server that has no multi-read.
@@ -47,18 +49,24 @@ static CONSOLE_ACL: [zk::Acl; 2] = [
     zk::Acl::new_const(zk::Permission::READ, "world", "anyone"),
 ];
 
-/// A ZooKeeper session. It is closed when the last clone is dropped. Paths are relative to the chroot.
+/// A ZooKeeper session. It is closed when the last clone is dropped. Paths are relative to the
+/// chroot.
 ///
-/// In addition to the errors that each method lists, any request can fail with an error of the session or the connection, such as [`Error::NoAnswer`] or [`Error::ConnectionLost`]. These are the errors whose [`Error::reaction`] is not `Accept`. After such an error, a write may or may not have been executed.
+/// In addition to the errors that each method lists, any request can fail with an error of the
+/// session or the connection, such as [`Error::NoAnswer`] or [`Error::ConnectionLost`]. These are
+/// the errors whose [`Error::reaction`] is not `Accept`. After such an error, a write may or may
+/// not have been executed.
 #[derive(Debug, Clone)]
 pub struct SessionHandle {
     client: zk::Client,
     purpose: Purpose,
     options: Arc<ConnectOptions>,
     software: Arc<ServerSoftware>,
-    /// A watcher that has seen the state of the first connection, so its next change is the end of that connection.
+    /// A watcher that has seen the state of the first connection, so its next change is the end of
+    /// that connection.
     first_state: zk::StateWatcher,
-    // The relay must be dropped after the client, because it forwards the request that closes the session.
+    // The relay must be dropped after the client, because it forwards the request that closes the
+    // session.
     pub(super) relay: Arc<Relay>,
 }
 
@@ -76,23 +84,27 @@ pub(crate) enum ConnectionState {
     Disconnected,
 }
 
-/// The position of a session's server in the transaction history, according to its replies. No znode changes while this value stays the same.
+/// The position of a session's server in the transaction history, according to its replies. No
+/// znode changes while this value stays the same.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Progress {
     /// The highest zxid in any reply so far.
     pub(crate) zxid: Zxid,
-    /// How often a reply has had a lower zxid than the previous reply, as happens after the AdminServer's `restore`.
+    /// How often a reply has had a lower zxid than the previous reply, as happens after the
+    /// AdminServer's `restore`.
     pub(crate) setbacks: u64,
 }
 
-/// A recursive watch on everything below the chroot. The connection is closed if its events are not received fast enough.
+/// A recursive watch on everything below the chroot. The connection is closed if its events are not
+/// received fast enough.
 #[derive(Debug)]
 pub(crate) struct Watch {
     watcher: zk::PersistentWatcher,
     relay: Arc<RelayState>,
 }
 
-/// A watch for the next change of a directory's children. The server checks the ACL of the directory, not that of the child.
+/// A watch for the next change of a directory's children. The server checks the ACL of the
+/// directory, not that of the child.
 #[derive(Debug)]
 pub(crate) struct ChildWatch(zk::OneshotWatcher);
 
@@ -111,7 +123,9 @@ pub(crate) struct ZnodeEvent {
     pub(crate) path: ZnodePath,
     /// The zxid of the change. Servers before 3.9 don't send it.
     pub(crate) zxid: Option<Zxid>,
-    /// The last zxid that was known before the event arrived. The server sends an event before any reply that reflects the change, so any state of the znode that is newer than this zxid includes the change.
+    /// The last zxid that was known before the event arrived. The server sends an event before any
+    /// reply that reflects the change, so any state of the znode that is newer than this zxid
+    /// includes the change.
     pub(crate) previous_zxid: Zxid,
 }
 
@@ -155,7 +169,8 @@ pub(crate) enum ReadResult {
     Failed(Error),
 }
 
-/// Why a transaction failed. For `Failed`, [`Error::is_refusal`] tells whether the transaction certainly changed nothing.
+/// Why a transaction failed. For `Failed`, [`Error::is_refusal`] tells whether the transaction
+/// certainly changed nothing.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum CommitError {
     /// ZooKeeper refused one of the writes, so nothing was changed.
@@ -170,16 +185,19 @@ pub enum CommitError {
 }
 
 impl SessionHandle {
-    /// Opens a session for reading, also on a read-only server. Each server is tried once, within about `session_timeout`.
+    /// Opens a session for reading, also on a read-only server. Each server is tried once, within
+    /// about `session_timeout`.
     ///
     /// # Errors
-    /// [`Error::Connect`], [`Error::LoginRequired`], [`Error::AuthFailed`] or [`Error::DigestMd5Disabled`], and
-    /// [`Error::NoAnswer`] if a server opens the session and then stops answering.
+    /// [`Error::Connect`], [`Error::LoginRequired`], [`Error::AuthFailed`] or
+    /// [`Error::DigestMd5Disabled`], and [`Error::NoAnswer`] if a server opens the session and then
+    /// stops answering.
     pub async fn open(options: &ConnectOptions, session_timeout: Duration) -> Result<Self, Error> {
         Self::open_for(Purpose::Reading, options, session_timeout).await
     }
 
-    /// Like [`Self::open`], but skips read-only servers. The session retries throttled requests for a few seconds.
+    /// Like [`Self::open`], but skips read-only servers. The session retries throttled requests for
+    /// a few seconds.
     ///
     /// # Errors
     /// Returns the same errors as [`Self::open`].
@@ -190,7 +208,8 @@ impl SessionHandle {
         Self::open_for(Purpose::Writing, options, session_timeout).await
     }
 
-    /// Like [`Self::open`], but for testing a single server. It gives up after `limit`, and its error never contains text that the server has sent.
+    /// Like [`Self::open`], but for testing a single server. It gives up after `limit`, and its
+    /// error never contains text that the server has sent.
     pub(crate) async fn probe(
         options: &ConnectOptions,
         limit: Duration,
@@ -240,7 +259,8 @@ impl SessionHandle {
         let mut connector = zk::Client::connector()
             .with_session_timeout(session_timeout)
             .with_readonly(purpose == Purpose::Reading)
-            // Claiming version 3.4 only makes the client send `create`, which every server knows, instead of `create2`.
+            // Claiming version 3.4 only makes the client send `create`, which every server knows,
+            // instead of `create2`.
             .with_server_version(3, 4, 0)
             .with_fail_eagerly();
         if let Some(pass) = &relay.pass {
@@ -326,14 +346,15 @@ impl SessionHandle {
         }
     }
 
-    /// Counts the requests of other clients. Only the difference of two counts has a meaning; writes may count twice. `None` if the
-    /// server does not answer `srvr`.
+    /// Counts the requests of other clients. Only the difference of two counts has a meaning;
+    /// writes may count twice. `None` if the server does not answer `srvr`.
     pub(crate) async fn count_other_requests(&self) -> Option<i64> {
         let requests = count_requests(&self.relay.endpoint()?).await?;
         Some(requests.wrapping_sub(self.relay.state.replies.load(Ordering::Relaxed)))
     }
 
-    /// The server's last transaction and its number of znodes, also outside the chroot. `None` if it does not answer `srvr`.
+    /// The server's last transaction and its number of znodes, also outside the chroot. `None` if
+    /// it does not answer `srvr`.
     pub(crate) async fn count_znodes(&self) -> Option<(Zxid, i64)> {
         count_znodes(&self.relay.endpoint()?).await
     }
@@ -347,12 +368,15 @@ impl SessionHandle {
             .cast_unsigned()
     }
 
-    /// The number of events that have arrived for the recursive watch, including those that [`Watch::next`] has not returned yet.
+    /// The number of events that have arrived for the recursive watch, including those that
+    /// [`Watch::next`] has not returned yet.
     pub(crate) fn event_count(&self) -> u64 {
         self.relay.state.backlog.total()
     }
 
-    /// Given an event that was received at `arrived`, returns when the rest of its bunch will have arrived, if that is still in the future. On a busy ensemble, the relay delivers events in bunches about 50 ms apart.
+    /// Given an event that was received at `arrived`, returns when the rest of its bunch will have
+    /// arrived, if that is still in the future. On a busy ensemble, the relay delivers events in
+    /// bunches about 50 ms apart.
     pub(crate) fn bunch_complete_at(&self, arrived: Instant) -> Option<Instant> {
         let pace = self.relay.state.pace.lock();
         pace.complete_at(arrived, Instant::now())
@@ -368,7 +392,8 @@ impl SessionHandle {
         self.options.connect.chroot()
     }
 
-    /// Returns the same session with paths that are relative to the ensemble's root instead of the chroot.
+    /// Returns the same session with paths that are relative to the ensemble's root instead of the
+    /// chroot.
     pub fn without_chroot(self) -> Self {
         let (Ok(client) | Err(client)) = self.client.clone().chroot("/");
         Self { client, ..self }
@@ -395,7 +420,8 @@ impl SessionHandle {
         }
     }
 
-    /// Waits until the session's first connection has ended. The client then reconnects by itself, but events are lost.
+    /// Waits until the session's first connection has ended. The client then reconnects by itself,
+    /// but events are lost.
     pub(crate) fn disconnected(&self) -> impl Future<Output = Error> + use<> {
         let mut states = self.first_state.clone();
         async move {
@@ -407,7 +433,8 @@ impl SessionHandle {
         }
     }
 
-    /// Sets a recursive watch on the chroot. Call this only for [`ServerKind::Current`]. It fails with [`Error::Marshalling`] if the server runs `WatchManagerOptimized`.
+    /// Sets a recursive watch on the chroot. Call this only for [`ServerKind::Current`]. It fails
+    /// with [`Error::Marshalling`] if the server runs `WatchManagerOptimized`.
     pub(crate) async fn watch(&self) -> Result<Watch, Error> {
         let has_watch = &self.relay.state.has_recursive_watch;
         has_watch.store(true, Ordering::Relaxed);
@@ -445,7 +472,8 @@ impl SessionHandle {
         Ok((Listing { names, stat }, watch))
     }
 
-    /// Reads a batch: in one request if the server can, else in pipelined ones. The results are in the order of the reads.
+    /// Reads a batch: in one request if the server can, else in pipelined ones. The results are in
+    /// the order of the reads.
     pub(crate) async fn read(&self, reads: &[Read]) -> Result<Vec<ReadResult>, Error> {
         if !self.has_multi_read() {
             return try_join_all(reads.iter().map(|read| self.read_one(read))).await;
@@ -492,7 +520,8 @@ impl SessionHandle {
     /// Returns the stat of a znode, or `None` if it does not exist.
     ///
     /// # Errors
-    /// Since ZooKeeper 3.8.4 and 3.9.2, this fails with [`Error::NoAuth`] without READ permission (ZOOKEEPER-2590).
+    /// Since ZooKeeper 3.8.4 and 3.9.2, this fails with [`Error::NoAuth`] without READ permission
+    /// (ZOOKEEPER-2590).
     pub async fn stat(&self, path: &ZnodePath) -> Result<Option<Stat>, Error> {
         Ok(self
             .request(|| self.client.check_stat(path.as_str()))
@@ -512,7 +541,8 @@ impl SessionHandle {
         }
     }
 
-    /// Returns the whole data of a znode and its stat. The data is `None` for `null`, which clients distinguish from empty data.
+    /// Returns the whole data of a znode and its stat. The data is `None` for `null`, which clients
+    /// distinguish from empty data.
     ///
     /// # Errors
     /// [`Error::NoNode`], or [`Error::NoAuth`] without READ permission.
@@ -521,10 +551,13 @@ impl SessionHandle {
         Ok(received_data(data, &stat))
     }
 
-    /// Reads the data of many znodes in few requests, and returns the results in the order of the paths. The total size of the data should stay well below [`ConnectOptions::max_reply_bytes`], because one reply may contain all of it.
+    /// Reads the data of many znodes in few requests, and returns the results in the order of the
+    /// paths. The total size of the data should stay well below
+    /// [`ConnectOptions::max_reply_bytes`], because one reply may contain all of it.
     ///
     /// # Errors
-    /// Fails only with an error of the session or the connection. [`Error::NoNode`] and [`Error::NoAuth`] are returned in the result for each path.
+    /// Fails only with an error of the session or the connection. [`Error::NoNode`] and
+    /// [`Error::NoAuth`] are returned in the result for each path.
     pub async fn read_all(
         &self,
         paths: &[ZnodePath],
@@ -575,14 +608,17 @@ impl SessionHandle {
         batches
     }
 
-    /// Returns the size limit for requests, which depends on the server's version and on the chroot.
+    /// Returns the size limit for requests, which depends on the server's version and on the
+    /// chroot.
     pub fn limit(&self) -> RequestLimit {
         request_limit(self.software.kind, self.options.connect.chroot())
     }
 
     /// Returns the data of `/zookeeper/config`, regardless of the chroot.
     ///
-    /// The result is [`Error::NoNode`] before 3.5, and empty for a standalone server. On those servers a client may have written the znode, and clients must not be able to choose the addresses that the console contacts.
+    /// The result is [`Error::NoNode`] before 3.5, and empty for a standalone server. On those
+    /// servers a client may have written the znode, and clients must not be able to choose the
+    /// addresses that the console contacts.
     pub(crate) async fn ensemble_config(&self) -> Result<Vec<u8>, Error> {
         let (config, _) = with_timeout(self.client.get_config()).await?;
 
@@ -610,10 +646,12 @@ impl SessionHandle {
         self.acl_and_stat(path).await.map(|(acl, _)| acl)
     }
 
-    /// Returns the ACL of a znode and its stat. The stat has the ACL's version, which [`Self::set_acl`] needs.
+    /// Returns the ACL of a znode and its stat. The stat has the ACL's version, which
+    /// [`Self::set_acl`] needs.
     ///
     /// # Errors
-    /// [`Error::NoNode`], or [`Error::NoAuth`] with neither READ nor ADMIN permission (ZOOKEEPER-1392).
+    /// [`Error::NoNode`], or [`Error::NoAuth`] with neither READ nor ADMIN permission
+    /// (ZOOKEEPER-1392).
     pub async fn acl_and_stat(&self, path: &ZnodePath) -> Result<(Vec<AclEntry>, Stat), Error> {
         let (acls, stat) = self.request(|| self.client.get_acl(path.as_str())).await?;
         Ok((acls.iter().map(to_acl_entry).collect(), to_stat(&stat)))
@@ -622,7 +660,8 @@ impl SessionHandle {
     /// Replaces the ACL if it has this version, and returns the new stat.
     ///
     /// # Errors
-    /// [`Error::NoNode`], [`Error::BadVersion`], [`Error::InvalidAcl`], or [`Error::NoAuth`] without ADMIN permission.
+    /// [`Error::NoNode`], [`Error::BadVersion`], [`Error::InvalidAcl`], or [`Error::NoAuth`]
+    /// without ADMIN permission.
     pub async fn set_acl(
         &self,
         path: &ZnodePath,
@@ -695,7 +734,8 @@ impl SessionHandle {
         Ok(())
     }
 
-    /// Like [`Self::create`], but creates an ephemeral znode, which is deleted when this session ends.
+    /// Like [`Self::create`], but creates an ephemeral znode, which is deleted when this session
+    /// ends.
     ///
     /// # Errors
     /// Returns the same errors as [`Self::create`].
@@ -718,7 +758,8 @@ impl SessionHandle {
     /// Deletes the znode if its data has this version. -1 matches any version.
     ///
     /// # Errors
-    /// [`Error::NoNode`], [`Error::BadVersion`], [`Error::NotEmpty`], or [`Error::NoAuth`] without DELETE permission on the parent.
+    /// [`Error::NoNode`], [`Error::BadVersion`], [`Error::NotEmpty`], or [`Error::NoAuth`] without
+    /// DELETE permission on the parent.
     pub async fn delete(&self, path: &ZnodePath, version: i32) -> Result<(), Error> {
         self.request(|| self.client.delete(path.as_str(), Some(version)))
             .await
@@ -727,7 +768,8 @@ impl SessionHandle {
     /// Executes all writes or none. Returns the paths of the created znodes.
     ///
     /// # Errors
-    /// [`CommitError::Refused`] names the first write that ZooKeeper refused. [`Error::TooLarge`] above [`Self::limit`].
+    /// [`CommitError::Refused`] names the first write that ZooKeeper refused. [`Error::TooLarge`]
+    /// above [`Self::limit`].
     pub async fn commit(&self, writes: &[Write]) -> Result<Vec<ZnodePath>, CommitError> {
         let limit = self.limit();
         self.check_size(writes.iter().map(|write| write.size(limit)).sum())
@@ -794,7 +836,8 @@ impl SessionHandle {
         Ok(writer)
     }
 
-    /// Checks the size of a single write, but only for servers before 3.6. Newer servers get no limit here, because they may have larger znodes if `jute.maxbuffer` was raised.
+    /// Checks the size of a single write, but only for servers before 3.6. Newer servers get no
+    /// limit here, because they may have larger znodes if `jute.maxbuffer` was raised.
     fn check_single_write(
         &self,
         path: &ZnodePath,
@@ -814,7 +857,8 @@ impl SessionHandle {
         Ok(())
     }
 
-    /// Sends a request. Retrying is safe for writes too, because the server drops a throttled request before it executes it.
+    /// Sends a request. Retrying is safe for writes too, because the server drops a throttled
+    /// request before it executes it.
     async fn request<T, F>(&self, send: impl Fn() -> F) -> Result<T, Error>
     where
         F: Future<Output = Result<T, zk::Error>>,
@@ -830,7 +874,8 @@ impl SessionHandle {
         }
     }
 
-    /// Returns the ACL for the console's own znodes. Without credentials it is open to everyone, because ZooKeeper cannot then tell the console from other clients.
+    /// Returns the ACL for the console's own znodes. Without credentials it is open to everyone,
+    /// because ZooKeeper cannot then tell the console from other clients.
     fn console_acl(&self) -> zk::Acls<'static> {
         if self.options.credentials.is_some() {
             zk::Acls::new(&CONSOLE_ACL)
@@ -885,7 +930,8 @@ fn data_to_send(data: Option<&[u8]>) -> &[u8] {
     data.unwrap_or(NULL_DATA.as_bytes())
 }
 
-/// Converts the data and the stat of a reply. The data becomes `None` if the stat has a negative length, which is how the relay marks `null`.
+/// Converts the data and the stat of a reply. The data becomes `None` if the stat has a negative
+/// length, which is how the relay marks `null`.
 fn received_data(data: Vec<u8>, stat: &zk::Stat) -> (Option<Vec<u8>>, Stat) {
     let mut stat = to_stat(stat);
     let is_null = stat.data_length < 0;
@@ -904,9 +950,11 @@ fn create_options(mode: CreateMode, acls: zk::Acls<'_>) -> zk::CreateOptions<'_>
     }
 }
 
-/// Works out why a login was refused. The error code does not tell, because the server uses the same codes for all refused logins (observed with 3.9.6).
+/// Works out why a login was refused. The error code does not tell, because the server uses the
+/// same codes for all refused logins (observed with 3.9.6).
 fn explain_failed_login(credentials: Option<&Credentials>, relay: &RelayState) -> Error {
-    // DIGEST-MD5 sends the proof of the password only in its second request. If the first request was refused, the password has not been checked.
+    // DIGEST-MD5 sends the proof of the password only in its second request. If the first request
+    // was refused, the password has not been checked.
     let is_first_reply = relay.replies.load(Ordering::Relaxed) == 1;
 
     match credentials {

@@ -1,4 +1,5 @@
-//! Sends and parses the four-letter word `srvr`, which every server answers regardless of its whitelist.
+//! Sends and parses the four-letter word `srvr`, which every server answers regardless of its
+//! whitelist.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -23,7 +24,8 @@ pub(crate) struct ServerSoftware {
 }
 
 impl ServerSoftware {
-    /// Returns whether the server is older than 3.5. On such a server, `/zookeeper/config` is an ordinary znode that any client can create.
+    /// Returns whether the server is older than 3.5. On such a server, `/zookeeper/config` is an
+    /// ordinary znode that any client can create.
     pub(crate) fn predates_config_znode(&self) -> bool {
         let version = self.version.as_deref().unwrap_or_default();
         self.kind == ServerKind::Old && !version.starts_with("3.5.")
@@ -37,12 +39,13 @@ pub(crate) enum ServerKind {
     Current,
     /// ZooKeeper 3.4 or 3.5. It closes the connection after a multi-read or a recursive watch.
     Old,
-    /// ClickHouse Keeper. Its multi-read encodes errors differently (ClickHouse#58747), and its recursive events carry the path of the
-    /// watch instead of the znode's (ClickHouse#115475).
+    /// ClickHouse Keeper. Its multi-read encodes errors differently (ClickHouse#58747), and its
+    /// recursive events carry the path of the watch instead of the znode's (ClickHouse#115475).
     Keeper,
 }
 
-/// The lines of an answer to `srvr`, such as `Mode: leader`. There are none if the server has refused the command.
+/// The lines of an answer to `srvr`, such as `Mode: leader`. There are none if the server has
+/// refused the command.
 #[derive(Debug, Default)]
 pub(crate) struct SrvrAnswer {
     values_by_label: BTreeMap<String, String>,
@@ -75,7 +78,8 @@ impl SrvrAnswer {
         self.mode() == Some("standalone")
     }
 
-    /// Returns the server's last zxid. Older versions of ClickHouse Keeper print it in decimal instead of hexadecimal.
+    /// Returns the server's last zxid. Older versions of ClickHouse Keeper print it in decimal
+    /// instead of hexadecimal.
     pub(crate) fn zxid(&self) -> Option<Zxid> {
         let text = self.value("Zxid")?;
         let zxid = match text.strip_prefix("0x") {
@@ -125,7 +129,9 @@ pub(super) async fn identify(server: &Endpoint) -> ServerSoftware {
     SrvrAnswer::parse(&text).software().unwrap_or_default()
 }
 
-/// Returns the number of requests that this server has received, plus the ensemble's number of transactions. The transactions are added because `srvr` does not count writes that arrive through other servers.
+/// Returns the number of requests that this server has received, plus the ensemble's number of
+/// transactions. The transactions are added because `srvr` does not count writes that arrive
+/// through other servers.
 pub(super) async fn count_requests(server: &Endpoint) -> Option<i64> {
     let text = query(server, "srvr", COUNT_TIMEOUT).await?;
     SrvrAnswer::parse(&text).requests()
@@ -151,7 +157,8 @@ pub(super) async fn read_answer(server: &Endpoint, word: &str) -> Result<String,
     Ok(answer)
 }
 
-/// Extracts the version number from a full version text, such as `3.9.5` from `3.9.5-293c895a, built on …`.
+/// Extracts the version number from a full version text, such as `3.9.5` from
+/// `3.9.5-293c895a, built on …`.
 pub(crate) fn short_version(text: &str) -> &str {
     let mut parts = text.trim_start_matches('v').split(['-', ',', ' ']);
     parts.next().unwrap_or_default()

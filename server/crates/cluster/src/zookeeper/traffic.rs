@@ -3,9 +3,11 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// Counts the bytes of sessions, four-letter words and AdminServer requests, without the overhead of TLS and TCP. Clones share the counts.
+/// Counts the bytes of sessions, four-letter words and AdminServer requests, without the overhead
+/// of TLS and TCP. Clones share the counts.
 ///
-/// Any two counters compare as equal, so that new traffic does not look like a change of the options that contain the counter.
+/// Any two counters compare as equal, so that new traffic does not look like a change of the
+/// options that contain the counter.
 #[derive(Debug, Clone, Default)]
 pub struct TrafficCounter(Arc<Counts>);
 

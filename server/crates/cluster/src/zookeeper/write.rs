@@ -3,7 +3,8 @@
 use zooscope_protocol::action::CreateMode;
 use zooscope_protocol::{AclEntry, ZnodePath};
 
-/// An operation in a transaction. The numbers are the expected data versions. Data that is `None` is written as `null`.
+/// An operation in a transaction. The numbers are the expected data versions. Data that is `None`
+/// is written as `null`.
 #[derive(Debug, Clone)]
 pub enum Write {
     Check(ZnodePath, i32),

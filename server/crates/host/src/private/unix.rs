@@ -34,7 +34,9 @@ pub(super) fn is_exposed(path: &Path) -> io::Result<bool> {
     Ok(metadata.mode() & forbidden != 0)
 }
 
-/// Returns whether a group may have access to a private file: root's group or, on Linux, a group of this process. On macOS the process's groups are not trusted, because all users are in the group `staff`.
+/// Returns whether a group may have access to a private file: root's group or, on Linux, a group of
+/// this process. On macOS the process's groups are not trusted, because all users are in the group
+/// `staff`.
 fn is_trusted_group(group: u32) -> bool {
     let own = getgroups()
         .unwrap_or_default()
@@ -48,7 +50,8 @@ fn is_trusted_group(group: u32) -> bool {
 pub(super) fn repair_command(path: &Path) -> String {
     let file = shell_word(&path.to_string_lossy()).into_owned();
 
-    // With mode 600 only the owner can read the file, so another user's file also needs a new group or owner.
+    // With mode 600 only the owner can read the file, so another user's file also needs a new group
+    // or owner.
     if !path.exists() || is_own(path) || geteuid().is_root() {
         format!("chmod 600 {file}")
     } else if cfg!(target_os = "linux") {

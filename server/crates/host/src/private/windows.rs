@@ -1,4 +1,5 @@
-//! Keeps files private on Windows by their ACLs. Users and groups are compared by the text of their security identifier (SID).
+//! Keeps files private on Windows by their ACLs. Users and groups are compared by the text of their
+//! security identifier (SID).
 
 use std::collections::BTreeSet;
 use std::fs::{self, File, OpenOptions};
@@ -20,7 +21,8 @@ const READ_CONTROL: u32 = 0x2_0000;
 const WRITE_DAC: u32 = 0x4_0000;
 /// Windows requires this flag to open a folder.
 const FILE_FLAG_BACKUP_SEMANTICS: u32 = 0x200_0000;
-/// The rights that give no access to contents: reading attributes and permissions, passing through a folder, and waiting for a handle.
+/// The rights that give no access to contents: reading attributes and permissions, passing through
+/// a folder, and waiting for a handle.
 const HARMLESS_RIGHTS: u32 = 0x12_00a8;
 
 const EVERYONE: &str = "S-1-1-0";
@@ -28,16 +30,19 @@ const SYSTEM: &str = "S-1-5-18";
 const ADMINISTRATORS: &str = "S-1-5-32-544";
 /// The SIDs of `CREATOR OWNER` and `OWNER RIGHTS`.
 const OWNER_PLACEHOLDERS: [&str; 2] = ["S-1-3-0", "S-1-3-4"];
-/// The prefix of the SIDs for sandboxed applications. Such an application also needs an ACL entry for its user, so an entry with this prefix grants no access by itself.
+/// The prefix of the SIDs for sandboxed applications. Such an application also needs an ACL entry
+/// for its user, so an entry with this prefix grants no access by itself.
 const APP_CONTAINER_PREFIX: &str = "S-1-15-";
 
-/// Creates a private file, and then opens it. These are two steps, because `OpenOptions` cannot give a file an ACL.
+/// Creates a private file, and then opens it. These are two steps, because `OpenOptions` cannot
+/// give a file an ACL.
 pub(super) fn create_new(path: &Path) -> io::Result<File> {
     create_empty(path)?;
     OpenOptions::new().write(true).open(path)
 }
 
-/// Creates an empty private file. The file is held open exclusively until it has its ACL, because a handle that another user opened earlier would keep its access.
+/// Creates an empty private file. The file is held open exclusively until it has its ACL, because a
+/// handle that another user opened earlier would keep its access.
 fn create_empty(path: &Path) -> io::Result<()> {
     let mut options = OpenOptions::new();
     options.write(true).create_new(true).share_mode(0);
@@ -67,7 +72,8 @@ pub(super) fn protect_folder(path: &Path) -> io::Result<()> {
         ));
     }
 
-    // Only an empty folder is restricted, because a new ACL is passed on to all files below it, and those may belong to other programs.
+    // Only an empty folder is restricted, because a new ACL is passed on to all files below it, and
+    // those may belong to other programs.
     if fs::read_dir(path)?.next().is_none() {
         restrict(path)?;
     }
@@ -85,7 +91,8 @@ pub(super) fn is_exposed(path: &Path) -> io::Result<bool> {
     Ok(!strangers(path)?.is_empty())
 }
 
-/// Returns a command that works in both PowerShell and `cmd`. ACL entries that are not inherited must be removed by their SID.
+/// Returns a command that works in both PowerShell and `cmd`. ACL entries that are not inherited
+/// must be removed by their SID.
 pub(super) fn repair_command(path: &Path) -> String {
     let user = own_user().map_or_else(|_| "USER".to_owned(), |sid| format!("*{sid}"));
     let inheritance = if path.is_dir() { "(OI)(CI)" } else { "" };
@@ -100,7 +107,9 @@ pub(super) fn repair_command(path: &Path) -> String {
     command
 }
 
-/// Returns whether a file belongs to this process's user. Files that an elevated process creates are owned by the group of administrators, so such a file also counts if its ACL has an entry for this user.
+/// Returns whether a file belongs to this process's user. Files that an elevated process creates
+/// are owned by the group of administrators, so such a file also counts if its ACL has an entry for
+/// this user.
 pub(super) fn is_own(path: &Path) -> bool {
     let (Ok(own), Ok(Some(owner))) = (own_user(), owner(path)) else {
         return false;
@@ -122,12 +131,14 @@ pub(super) fn take_over_command(path: &Path) -> String {
     )
 }
 
-/// Replaces the ACL, unless it is private already. A file in a private folder thus keeps the entries that it has inherited.
+/// Replaces the ACL, unless it is private already. A file in a private folder thus keeps the
+/// entries that it has inherited.
 fn restrict(path: &Path) -> io::Result<()> {
     let own = own_user()?;
     let mut result = Ok(());
 
-    // Wine adds the entries of the parent to the protected ACL of a file, but not to that of a kernel object.
+    // Wine adds the entries of the parent to the protected ACL of a file, but not to that of a
+    // kernel object.
     for kind in [SeObjectType::SE_FILE_OBJECT, SeObjectType::SE_KERNEL_OBJECT] {
         if is_exposed(path)? {
             result = grant_only(path, kind, &[own.as_str(), SYSTEM, ADMINISTRATORS]);
@@ -169,7 +180,8 @@ fn is_trusted(sid: &str, own: &str) -> bool {
         || sid.starts_with(APP_CONTAINER_PREFIX)
 }
 
-/// The users and groups that may read or change a file, or the new files of a folder. Entries that deny access are ignored.
+/// The users and groups that may read or change a file, or the new files of a folder. Entries that
+/// deny access are ignored.
 fn grantees(path: &Path) -> io::Result<BTreeSet<String>> {
     let descriptor = read_descriptor(path, SecurityInformation::Dacl)?;
 
@@ -216,7 +228,8 @@ fn read_descriptor(
     GetSecurityInfo(&handle, SeObjectType::SE_FILE_OBJECT, parts)
 }
 
-/// Opens a file to read or change its permissions. These rights don't count as access to the contents, so this works even while the file is open exclusively.
+/// Opens a file to read or change its permissions. These rights don't count as access to the
+/// contents, so this works even while the file is open exclusively.
 fn open_permissions(path: &Path, rights: u32) -> io::Result<File> {
     let mut options = OpenOptions::new();
     options

@@ -76,7 +76,8 @@ pub(super) fn listener_user(address: SocketAddr) -> Option<PeerUser> {
     }
 }
 
-/// Looks up the name of this process's user in `/etc/passwd`, where each line begins with `NAME:PASSWORD:ID` (`passwd(5)`).
+/// Looks up the name of this process's user in `/etc/passwd`, where each line begins with
+/// `NAME:PASSWORD:ID` (`passwd(5)`).
 pub(super) fn own_account() -> Option<String> {
     let accounts = std::fs::read_to_string("/etc/passwd").ok()?;
     let id = own_user().to_string();
@@ -108,7 +109,8 @@ fn find_user(matches: impl Fn(&Socket) -> bool) -> io::Result<Option<u32>> {
     Ok(None)
 }
 
-/// Parses a row of a table. Returns `None` for the heading, and for a socket that no process has open. The kernel lists such a socket with inode 0 and root as its owner.
+/// Parses a row of a table. Returns `None` for the heading, and for a socket that no process has
+/// open. The kernel lists such a socket with inode 0 and root as its owner.
 fn parse_row(row: &str) -> Option<Socket> {
     let fields: Vec<&str> = row.split_ascii_whitespace().collect();
     let [_, local, remote, _, _, _, _, user, _, inode, ..] = fields[..] else {
@@ -125,7 +127,8 @@ fn parse_row(row: &str) -> Option<Socket> {
     })
 }
 
-/// Parses an address from a table. The kernel prints the IP address as 32-bit words in the byte order of the machine.
+/// Parses an address from a table. The kernel prints the IP address as 32-bit words in the byte
+/// order of the machine.
 fn parse_address(text: &str) -> Option<SocketAddr> {
     let (host, port) = text.split_once(':')?;
     let port = u16::from_str_radix(port, 16).ok()?;

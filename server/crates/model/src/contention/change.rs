@@ -1,6 +1,8 @@
 //! Finds a period in which a time series was higher than before, by more than chance can explain.
 //!
-//! The search tries every period, and takes the one that differs most from the rest. The significance test allows for two effects that are usual where clients queue: columns vary more than their individual values would suggest, and neighbouring columns are correlated.
+//! The search tries every period, and takes the one that differs most from the rest. The
+//! significance test allows for two effects that are usual where clients queue: columns vary more
+//! than their individual values would suggest, and neighbouring columns are correlated.
 
 use std::ops::Range;
 
@@ -17,7 +19,8 @@ pub(super) struct Sample {
 pub(super) enum Series {
     /// The values are the logarithms of hold times.
     Holds,
-    /// The values are counts of requests. If requests are independent, the variance of a count equals its mean.
+    /// The values are counts of requests. If requests are independent, the variance of a count
+    /// equals its mean.
     Requests,
 }
 
@@ -42,7 +45,8 @@ impl Sample {
     }
 
     fn variance(self, series: Series) -> f64 {
-        /// A floor for the variance. Without it, holds of identical length would make even the smallest difference significant.
+        /// A floor for the variance. Without it, holds of identical length would make even the
+        /// smallest difference significant.
         const MIN_VARIANCE: f64 = 0.1 * 0.1;
 
         match series {
@@ -52,11 +56,13 @@ impl Sample {
     }
 }
 
-/// Returns the run of columns that stands out most above all other columns. Takes quadratic time in the number of columns.
+/// Returns the run of columns that stands out most above all other columns. Takes quadratic time in
+/// the number of columns.
 pub(super) fn highest_period(samples: &[Sample], minimum: Minimum) -> Option<Range<usize>> {
     let total = Sample::total(samples);
 
-    // Compute two prefix sums: the total weight before each column, and how far the values before it exceed the mean in total.
+    // Compute two prefix sums: the total weight before each column, and how far the values before
+    // it exceed the mean in total.
     let mut prefixes = vec![(0.0, 0.0)];
     for sample in samples {
         let (weight, excess) = prefixes[prefixes.len() - 1];
@@ -88,7 +94,8 @@ pub(super) fn highest_period(samples: &[Sample], minimum: Minimum) -> Option<Ran
 
 /// Adjusts both ends of a period that the search has found.
 ///
-/// The period runs to the last column, unless enough later values have returned towards the earlier level. If the period begins with empty columns, its start moves to the middle of them.
+/// The period runs to the last column, unless enough later values have returned towards the earlier
+/// level. If the period begins with empty columns, its start moves to the middle of them.
 fn extended(samples: &[Sample], period: Range<usize>, minimum: Minimum) -> Range<usize> {
     let [before, inside, after] = [0..period.start, period.clone(), period.end..samples.len()]
         .map(|columns| Sample::total(&samples[columns]));
@@ -101,7 +108,8 @@ fn extended(samples: &[Sample], period: Range<usize>, minimum: Minimum) -> Range
     period.start + empty / 2..if has_ended { period.end } else { samples.len() }
 }
 
-/// Returns the number of standard errors by which the mean of a period exceeds the mean of the columns before it.
+/// Returns the number of standard errors by which the mean of a period exceeds the mean of the
+/// columns before it.
 pub(super) fn significance(samples: &[Sample], period: &Range<usize>, series: Series) -> f64 {
     const MAX_CORRELATION: f64 = 0.9;
 
@@ -126,7 +134,8 @@ pub(super) fn significance(samples: &[Sample], period: &Range<usize>, series: Se
     let dispersion = squares / (residuals.len() as f64 - 2.0).max(1.0);
     let inflation = (dispersion * (1.0 + correlation) / (1.0 - correlation)).max(1.0);
 
-    // The few values of a short period may be alike by chance, so assume at least the variance of the earlier values.
+    // The few values of a short period may be alike by chance, so assume at least the variance of
+    // the earlier values.
     let inside_variance = inside.variance(series).max(before.variance(series));
     let variance = before.variance(series) / before.weight + inside_variance / inside.weight;
     (inside.mean() - before.mean()) / (variance * inflation).sqrt()

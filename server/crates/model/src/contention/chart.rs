@@ -17,7 +17,8 @@ const WIDTHS_S: [u64; 15] = [
     1, 2, 5, 10, 15, 30, 60, 120, 300, 600, 1_800, 3_600, 7_200, 10_800, 21_600,
 ];
 
-/// Maps the columns of a range to the bars of a chart. Each bar begins at a multiple of the bar width, so that it keeps its value while the range moves.
+/// Maps the columns of a range to the bars of a chart. Each bar begins at a multiple of the bar
+/// width, so that it keeps its value while the range moves.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Grid<'a> {
     range: &'a SumsRange,
@@ -62,7 +63,8 @@ impl<'a> Grid<'a> {
         (column + self.lead) / self.columns_per_bar
     }
 
-    /// Returns the bars that overlap a period. The result is empty if the period is outside the range.
+    /// Returns the bars that overlap a period. The result is empty if the period is outside the
+    /// range.
     pub(super) fn bars_in(self, (from, to): (Timestamp, Timestamp)) -> Range<usize> {
         let (start, width) = (self.start(), self.bar_ms().max(1));
         let first = start.millis_until(from) / width;
@@ -79,7 +81,8 @@ impl<'a> Grid<'a> {
         column(bars.start)..column(bars.end).min(self.range.columns.len())
     }
 
-    /// Builds the chart of `cells`, without marks. The chart names the top holders and waiters according to `focus`.
+    /// Builds the chart of `cells`, without marks. The chart names the top holders and waiters
+    /// according to `focus`.
     pub(super) fn chart(
         self,
         cells: &[&Cell],

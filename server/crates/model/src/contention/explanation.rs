@@ -1,6 +1,8 @@
 //! Explains why clients wait at a lock or at a family of locks.
 //!
-//! The waiting time results from the hold times and the request rate, but is far noisier than either. So the explanation looks for a change in the holds or the requests, and then only checks that the waiting time rose at the same time.
+//! The waiting time results from the hold times and the request rate, but is far noisier than
+//! either. So the explanation looks for a change in the holds or the requests, and then only checks
+//! that the waiting time rose at the same time.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -20,21 +22,25 @@ const MIN_TURNS: u64 = 30;
 const MIN_HOLDS: f64 = 8.0;
 const MIN_PERIOD_MS: u64 = 45_000;
 
-/// The minimum factor of a change. Thousands of periods are tried for each lock, so a change must be both large and far beyond chance.
+/// The minimum factor of a change. Thousands of periods are tried for each lock, so a change must
+/// be both large and far beyond chance.
 const MIN_FACTOR: f64 = 1.5;
 const MIN_CLIENT_FACTOR: f64 = 2.0;
 const MIN_HOLD_SIGNIFICANCE: f64 = 6.0;
 const MIN_REQUEST_SIGNIFICANCE: f64 = 5.0;
-/// The minimum growth of the hold time. A smaller difference can come from network round trips alone.
+/// The minimum growth of the hold time. A smaller difference can come from network round trips
+/// alone.
 const MIN_DIFFERENCE_MS: u64 = 20;
 
 /// A lock or a family, with its sums in each column.
 pub(super) struct Subject<'a> {
     pub(super) path: ZnodePath,
     pub(super) cells: Vec<&'a Cell>,
-    /// The locks of a family, each with its total waiting time in milliseconds. `None` for a single lock.
+    /// The locks of a family, each with its total waiting time in milliseconds. `None` for a single
+    /// lock.
     pub(super) keys: Option<Vec<(&'a ZnodePath, u64)>>,
-    /// The columns that `keys` and `sums` cover. A change is reported only if it overlaps these columns.
+    /// The columns that `keys` and `sums` cover. A change is reported only if it overlaps these
+    /// columns.
     pub(super) columns: Range<usize>,
     pub(super) sums: LockSums<ClientName>,
 }
@@ -65,7 +71,8 @@ struct Change {
     load_factor: f64,
 }
 
-/// Explains why the clients of `subject` wait. `all` lists every lock and family, including `subject`. Returns `None` if there are too few turns or if no client waits.
+/// Explains why the clients of `subject` wait. `all` lists every lock and family, including
+/// `subject`. Returns `None` if there are too few turns or if no client waits.
 pub(super) fn explain(
     range: &SumsRange,
     subject: &Subject<'_>,
@@ -93,7 +100,9 @@ pub(super) fn explain(
 
 /// Finds the most recent rise in hold times or requests.
 ///
-/// A recurring change does not stand out against a long past. So the search tries the whole range, then its last half, quarter and eighth, until it finds a change. It then starts again after the end of that change, to look for a later one.
+/// A recurring change does not stand out against a long past. So the search tries the whole range,
+/// then its last half, quarter and eighth, until it finds a change. It then starts again after the
+/// end of that change, to look for a later one.
 fn latest_change<'a>(
     range: &'a SumsRange,
     subject: &'a Subject<'a>,
@@ -122,9 +131,11 @@ fn latest_change<'a>(
 }
 
 fn hot_key(subject: &Subject<'_>) -> Option<WaitCause> {
-    /// The minimum size of the family. In a family of two, one lock always has at least half of the waiting.
+    /// The minimum size of the family. In a family of two, one lock always has at least half of the
+    /// waiting.
     const MIN_KEYS: usize = 4;
-    /// The minimum number of waits. In a family with hardly any waiting, a single collision would look like a hot key.
+    /// The minimum number of waits. In a family with hardly any waiting, a single collision would
+    /// look like a hot key.
     const MIN_WAITS: u64 = 10;
 
     let keys = subject
@@ -142,7 +153,9 @@ fn hot_key(subject: &Subject<'_>) -> Option<WaitCause> {
 
 /// Finds another lock for which the holders regularly wait during their holds.
 ///
-/// A turn of the same session at another lock may also come from an unrelated thread. But an unrelated thread that shows up in most holds would often show up several times in one hold. So a nested lock must occur in most holds, and mostly just once.
+/// A turn of the same session at another lock may also come from an unrelated thread. But an
+/// unrelated thread that shows up in most holds would often show up several times in one hold. So a
+/// nested lock must occur in most holds, and mostly just once.
 fn nested_lock(sums: &LockSums<ClientName>) -> Option<WaitCause> {
     let total = &sums.total;
     let regular = sums.nested.iter().filter(|(_, nested)| {
@@ -164,7 +177,8 @@ fn percent(part: u64, whole: u64) -> u32 {
 }
 
 impl<'a> History<'a> {
-    /// Collects the history from the first request on. Earlier columns are left out, so that the first use of a lock does not look like a rise in requests.
+    /// Collects the history from the first request on. Earlier columns are left out, so that the
+    /// first use of a lock does not look like a rise in requests.
     fn of(range: &'a SumsRange, subject: &'a Subject<'a>, first_column: usize) -> Option<Self> {
         let is_complete = |column: usize| {
             (first_column..subject.columns.end).contains(&column)
@@ -215,7 +229,8 @@ impl<'a> History<'a> {
         }
     }
 
-    /// Finds a period of longer holds. One slow client among many hardly changes the typical hold of the lock, so the holds of each main holder are also searched separately.
+    /// Finds a period of longer holds. One slow client among many hardly changes the typical hold
+    /// of the lock, so the holds of each main holder are also searched separately.
     fn longer_holds(&self) -> Option<Change> {
         const MAX_SEARCHED_CLIENTS: usize = 5;
 
@@ -228,7 +243,8 @@ impl<'a> History<'a> {
 
         let mut found = Vec::new();
         for columns in clients.map(|(_, columns)| columns).chain([&self.total]) {
-            // A new client has no earlier holds, so the earlier holds of all clients stand in for them.
+            // A new client has no earlier holds, so the earlier holds of all clients stand in for
+            // them.
             let unused = columns.iter().take_while(|sums| sums.holds == 0).count();
             let samples = hold_samples(&[&self.total[..unused], &columns[unused..]].concat());
             let Some(period) = highest_period(&samples, self.minimum(MIN_HOLDS)) else {
@@ -269,7 +285,8 @@ impl<'a> History<'a> {
         })
     }
 
-    /// Finds the client whose holds have grown most, provided that the holds of the other clients have hardly grown. A new client is compared with the other clients.
+    /// Finds the client whose holds have grown most, provided that the holds of the other clients
+    /// have hardly grown. A new client is compared with the other clients.
     fn slow_client(&self, columns: &Range<usize>) -> Option<WaitCause> {
         const MIN_MISSING_HOLDS: u64 = 15;
 
@@ -347,10 +364,12 @@ impl<'a> History<'a> {
             || average(columns.clone()) > 1.2 * average(0..columns.start)
     }
 
-    /// If most busy locks have slowed down in the same period, reports that general slowdown as the cause instead of this lock's longer holds.
+    /// If most busy locks have slowed down in the same period, reports that general slowdown as the
+    /// cause instead of this lock's longer holds.
     fn with_other_locks(&self, change: Change, all: &[Subject<'_>]) -> Change {
         const MIN_LOCKS: usize = 3;
-        /// This factor is lower than `MIN_FACTOR`, because a delay that all locks share is only a small part of a long hold.
+        /// This factor is lower than `MIN_FACTOR`, because a delay that all locks share is only a
+        /// small part of a long hold.
         const MIN_SHARED_FACTOR: f64 = 1.25;
         const MIN_SHARED_SIGNIFICANCE: f64 = 3.0;
 
@@ -395,7 +414,9 @@ impl<'a> History<'a> {
         }
     }
 
-    /// Names the holder that causes most of the waiting, or reports that the waiting is spread evenly. Returns `None` if most holders have no name, or if nearly all are known only by one shared host.
+    /// Names the holder that causes most of the waiting, or reports that the waiting is spread
+    /// evenly. Returns `None` if most holders have no name, or if nearly all are known only by one
+    /// shared host.
     fn main_holder(&self) -> Option<WaitCause> {
         let sums = &self.subject.sums;
         let holders = sums.clients.iter().filter(|(_, own)| own.caused_ms > 0);
@@ -404,7 +425,8 @@ impl<'a> History<'a> {
 
         let named_ms: u64 = holders.iter().map(|(caused_ms, _)| caused_ms).sum();
         let is_host = |name| !self.range.name_sources.contains_key(name);
-        // A client whose name changes with each turn is counted under its host after the first few turns. So one host need not have all of the holds.
+        // A client whose name changes with each turn is counted under its host after the first few
+        // turns. So one host need not have all of the holds.
         let mut clients = sums.clients.iter();
         let is_one_host =
             clients.any(|(name, own)| is_host(name) && percent(own.holds, sums.total.holds) >= 90);
@@ -416,7 +438,8 @@ impl<'a> History<'a> {
         let second_ms = holders.get(1).map_or(0, |(caused_ms, _)| *caused_ms);
         let percent = percent(first_ms, sums.total.waited_ms);
 
-        // A few unlucky holds can cause much waiting. So a client with less than 40 % of the waiting must also stand out by its total holding time.
+        // A few unlucky holds can cause much waiting. So a client with less than 40 % of the
+        // waiting must also stand out by its total holding time.
         let held_ms = sums.clients.get(first).map_or(0, |own| own.held_ms);
         let holds_most = held_ms * holders.len() as u64 >= sums.total.held_ms * 2;
         let stands_out = first_ms >= 2 * second_ms && (percent >= 40 || holds_most);
@@ -446,7 +469,8 @@ impl<'a> History<'a> {
         let range = self.range;
         let (start, end) = (columns.start + self.offset, columns.end + self.offset);
 
-        // A short time without requests at the end of the range does not mean that the change has ended.
+        // A short time without requests at the end of the range does not mean that the change has
+        // ended.
         let later = range.columns[end..self.subject.columns.end].iter();
         let later_ms: u64 = later.map(|column| column.recorded_ms).sum();
         let has_ended = columns.end < self.total.len() || later_ms > 2 * MIN_PERIOD_MS;
@@ -473,7 +497,8 @@ impl Comparison {
         }
     }
 
-    /// Returns the typical hold time before the period and during it. `None` if either has too few holds.
+    /// Returns the typical hold time before the period and during it. `None` if either has too few
+    /// holds.
     fn typical_ms(&self) -> Option<(u64, u64)> {
         let typical = |sums: &TurnSums| {
             let is_enough = sums.holds as f64 >= MIN_HOLDS / 2.0;
@@ -487,7 +512,8 @@ impl Comparison {
         Some(after_ms as f64 / before_ms as f64)
     }
 
-    /// Returns the typical hold time before the period and during it, if it has grown by at least `factor`.
+    /// Returns the typical hold time before the period and during it, if it has grown by at least
+    /// `factor`.
     fn longer_by(&self, factor: f64) -> Option<(u64, u64)> {
         let (before_ms, after_ms) = self.typical_ms()?;
         let is_longer = self.hold_factor()? >= factor

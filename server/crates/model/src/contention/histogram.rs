@@ -1,11 +1,13 @@
-//! A histogram of durations with logarithmic buckets. Histograms can be added up across locks and periods.
+//! A histogram of durations with logarithmic buckets. Histograms can be added up across locks and
+//! periods.
 
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 use zooscope_protocol::history::{Percentiles, histogram_position};
 
-/// The number of stored buckets for each bar of a chart. At this resolution, every duration is within 4 % of the middle of its bucket.
+/// The number of stored buckets for each bar of a chart. At this resolution, every duration is
+/// within 4 % of the middle of its bucket.
 const BUCKETS_PER_BAR: u16 = 4;
 
 /// A distribution of durations. Its fields are part of the stored format.

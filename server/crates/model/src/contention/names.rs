@@ -12,13 +12,16 @@ use zooscope_protocol::{Member, SessionId, ZnodePath};
 use crate::recognize::family_patterns::family_pattern;
 use crate::state::ClusterState;
 
-/// If a session uses a new name in more consecutive turns than this, its names identify requests rather than a client, and are ignored.
+/// If a session uses a new name in more consecutive turns than this, its names identify requests
+/// rather than a client, and are ignored.
 const MAX_NEW_IN_SESSION: u32 = 8;
-/// The limit on consecutive new names at one lock or family. It catches clients that open a new session for each turn.
+/// The limit on consecutive new names at one lock or family. It catches clients that open a new
+/// session for each turn.
 const MAX_NEW_AT_LOCK: u32 = 32;
 const MAX_NAME_BYTES: usize = 200;
 
-/// Identifies a client across its sessions, by its name, its host or both. The order of the fields is part of the stored format.
+/// Identifies a client across its sessions, by its name, its host or both. The order of the fields
+/// is part of the stored format.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct ClientKey {
     pub name: Option<String>,
@@ -51,7 +54,8 @@ impl Names {
         }
     }
 
-    /// Returns the key under which a contender's turns are counted. `None` if its client has neither a stable name nor a known host.
+    /// Returns the key under which a contender's turns are counted. `None` if its client has
+    /// neither a stable name nor a known host.
     pub(super) fn key(
         &mut self,
         state: &ClusterState,
@@ -99,7 +103,8 @@ pub(super) fn host(state: &ClusterState, session: Option<SessionId>) -> Option<S
     Some(host_of(address).to_owned())
 }
 
-/// Returns a directory above a znode whose path stays the same over time. The znode gets a new name in each turn or session, and so may its parent if that is a lock of a family.
+/// Returns a directory above a znode whose path stays the same over time. The znode gets a new name
+/// in each turn or session, and so may its parent if that is a lock of a family.
 fn lasting_directory(znode: &ZnodePath) -> ZnodePath {
     let parent = znode.parent().unwrap_or_default();
     match family_pattern(&parent) == parent {

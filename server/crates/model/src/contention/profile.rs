@@ -33,7 +33,8 @@ pub struct ProfileQuery<'a> {
     pub limit: usize,
 }
 
-/// The columns for which the profile reports figures. Earlier columns are used only to detect a change.
+/// The columns for which the profile reports figures. Earlier columns are used only to detect a
+/// change.
 struct Period<'a> {
     range: &'a SumsRange,
     columns: Range<usize>,
@@ -41,7 +42,8 @@ struct Period<'a> {
 
 /// Computes the profile of one lock, one family or all locks. The caller adds the gaps and marks.
 ///
-/// `range` must contain all locks, because the explanation for one lock compares it with the others.
+/// `range` must contain all locks, because the explanation for one lock compares it with the
+/// others.
 pub fn profile(range: &SumsRange, query: &ProfileQuery<'_>) -> ContentionProfile {
     let ProfileQuery { path, limit, .. } = *query;
     let grid = Grid::of(range);
@@ -68,7 +70,8 @@ pub fn profile(range: &SumsRange, query: &ProfileQuery<'_>) -> ContentionProfile
     let whole = period.subject(path.cloned().unwrap_or_default(), &wanted);
     let is_one_lock = path.is_some() && whole.keys.is_none();
 
-    // The text filter does not apply within a family, because its figures and its explanation cover all its locks.
+    // The text filter does not apply within a family, because its figures and its explanation cover
+    // all its locks.
     wanted.retain(|(place, cells)| path.is_none() || matches(place, cells, &text));
     let filtered;
     let parts = if path.is_none() && text.is_empty() {
@@ -237,7 +240,8 @@ impl<'a> Period<'a> {
                 nested: Vec::new(),
                 ..figures
             },
-            // A path without sums may not be a lock, may be hidden, or may have waiters that cannot be seen. So only the recorded time is reported.
+            // A path without sums may not be a lock, may be hidden, or may have waiters that cannot
+            // be seen. So only the recorded time is reported.
             Some(_) if whole.cells.is_empty() => TurnFigures {
                 recorded_ms: figures.recorded_ms,
                 ..TurnFigures::default()
@@ -284,7 +288,8 @@ impl<'a> Period<'a> {
     }
 }
 
-/// Ranks the locks and families that have contention. A lock whose waiters cannot be seen may still have some, so it is listed last rather than left out.
+/// Ranks the locks and families that have contention. A lock whose waiters cannot be seen may still
+/// have some, so it is listed last rather than left out.
 fn ranking<'a, 'b>(subjects: &'a [Subject<'b>], query: &ProfileQuery<'_>) -> Vec<&'a Subject<'b>> {
     let weight = |sums: &LockSums<ClientName>| {
         let Some(name) = query.client else {
@@ -307,7 +312,8 @@ fn clients(sums: &LockSums<ClientName>, limit: usize) -> (Vec<ClientFigures>, Cl
     clients.sort_by_key(|(_, own)| Reverse((own.caused_ms, own.waited_ms, own.held_ms)));
     clients.truncate(limit);
 
-    // While a semaphore is between two holders, no holder is charged for the waiting. Start from the total waiting time, so that this remainder goes to "others".
+    // While a semaphore is between two holders, no holder is charged for the waiting. Start from
+    // the total waiting time, so that this remainder goes to "others".
     let total = TurnSums {
         caused_ms: sums.total.waited_ms,
         ..sums.total

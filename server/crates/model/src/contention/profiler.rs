@@ -1,4 +1,5 @@
-//! Follows the unfinished turns at each lock from revision to revision. Each millisecond of waiting is charged to the waiter, and to the holders that cause it.
+//! Follows the unfinished turns at each lock from revision to revision. Each millisecond of waiting
+//! is charged to the waiter, and to the holders that cause it.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -13,7 +14,8 @@ use crate::recognize::family_patterns::family_pattern;
 use crate::recognize::holders::HolderRule;
 use crate::revision::Revision;
 
-/// The maximum number of followed locks that are held but have no waiters. The most recently changed ones are kept. The rest add no busy time until they change again.
+/// The maximum number of followed locks that are held but have no waiters. The most recently
+/// changed ones are kept. The rest add no busy time until they change again.
 const MAX_QUIET_LOCKS: usize = 1_000;
 const MAX_LISTED: usize = 50_000;
 /// The maximum number of a session's holds that are tracked to find nested locks.
@@ -24,7 +26,8 @@ const MAX_CLOCK_ERROR_MS: u64 = 20;
 
 type Client = Arc<ClientKey>;
 
-/// Adds up the waiting and holding times at all locks. The caller must pass every revision to it, and call [`Self::restart`] after a gap.
+/// Adds up the waiting and holding times at all locks. The caller must pass every revision to it,
+/// and call [`Self::restart`] after a gap.
 #[derive(Debug, Default)]
 pub struct Profiler {
     locks: HashMap<ZnodePath, FollowedLock>,
@@ -35,13 +38,15 @@ pub struct Profiler {
 
 #[derive(Debug, Default)]
 struct FollowedLock {
-    /// The sums since they were last taken. Time has been counted up to `summed_until`, but has not yet been charged to the unfinished turns.
+    /// The sums since they were last taken. Time has been counted up to `summed_until`, but has not
+    /// yet been charged to the unfinished turns.
     sums: LockSums<Client>,
     summed_until: Timestamp,
     changed_at: Timestamp,
     waiters: HashMap<ZnodePath, Waiter>,
     holders: HashMap<ZnodePath, Holder>,
-    /// The waiting time that a client would have caused if it had held the lock ever since the profiler began to follow it.
+    /// The waiting time that a client would have caused if it had held the lock ever since the
+    /// profiler began to follow it.
     caused_ms: f64,
     capacity: Option<u32>,
     /// The session and client of the waiter that is about to become the next holder.
@@ -78,7 +83,8 @@ struct OuterHold {
 }
 
 impl Profiler {
-    /// Creates a profiler. It takes no client names from the znodes that `masks` covers, because its sums are written to disk.
+    /// Creates a profiler. It takes no client names from the znodes that `masks` covers, because
+    /// its sums are written to disk.
     pub fn new(masks: Masks) -> Self {
         Self {
             names: Names::new(masks),
@@ -86,7 +92,8 @@ impl Profiler {
         }
     }
 
-    /// Forgets all turns, and starts again with the contenders of `revision`. Call [`Self::take`] first, or the present sums are lost.
+    /// Forgets all turns, and starts again with the contenders of `revision`. Call [`Self::take`]
+    /// first, or the present sums are lost.
     pub fn restart(&mut self, revision: Option<&Revision>, at: Timestamp) {
         self.locks.clear();
         self.holds.clear();
@@ -103,7 +110,8 @@ impl Profiler {
         }
     }
 
-    /// Continues with the next revision. Nested turns are noted first, because the outer hold may end in the same revision.
+    /// Continues with the next revision. Nested turns are noted first, because the outer hold may
+    /// end in the same revision.
     pub fn update(&mut self, revision: &Revision, at: Timestamp) {
         for (lock, event) in revision.turn_events() {
             self.note_nested(lock, event, at);
@@ -120,7 +128,8 @@ impl Profiler {
         }
     }
 
-    /// Adds the clients' hosts to the unfinished turns, because the servers report hosts only now and then. Linear in the number of those turns.
+    /// Adds the clients' hosts to the unfinished turns, because the servers report hosts only now
+    /// and then. Linear in the number of those turns.
     pub fn learn_hosts(&mut self, revision: &Revision) {
         for lock in self.locks.values_mut() {
             let waiters = lock.waiters.values_mut();
@@ -139,7 +148,8 @@ impl Profiler {
         }
     }
 
-    /// Returns the sums from the last call until `until`. Counting continues at `resume`. Linear in the number of unfinished turns.
+    /// Returns the sums from the last call until `until`. Counting continues at `resume`. Linear in
+    /// the number of unfinished turns.
     pub fn take(
         &mut self,
         until: Timestamp,
@@ -214,7 +224,8 @@ impl Profiler {
                 lock.sums.waits.add(*waited_ms);
             }
             TurnEvent::HoldBegan { holder, waited_ms } => {
-                // Reuse the client from the wait. Looking its name up a second time would make a one-off name look stable.
+                // Reuse the client from the wait. Looking its name up a second time would make a
+                // one-off name look stable.
                 let served = lock
                     .last_served
                     .take_if(|(session, _)| *waited_ms > Some(0) && *session == holder.session);
@@ -248,7 +259,8 @@ impl Profiler {
         }
     }
 
-    /// When a turn ends, records it as nested in each hold of the same session that began before it.
+    /// When a turn ends, records it as nested in each hold of the same session that began before
+    /// it.
     fn note_nested(&mut self, lock: &ZnodePath, event: &TurnEvent, at: Timestamp) {
         let (session, czxid, waited_until, waited_ms) = match event {
             TurnEvent::HoldEnded { holder, .. } => {
@@ -284,7 +296,8 @@ impl Profiler {
         }
     }
 
-    /// Copies the properties of a lock from the revision, and lists its contenders again if the events do not account for all of them.
+    /// Copies the properties of a lock from the revision, and lists its contenders again if the
+    /// events do not account for all of them.
     fn align(&mut self, path: &ZnodePath, revision: &Revision, at: Timestamp) {
         let Some(lock) = self.locks.get_mut(path) else {
             return;
@@ -306,7 +319,8 @@ impl Profiler {
         let (held_by, waiter_count) = (counts.0 as usize, counts.1 as usize);
         let (holders, waiters) = (lock.holders.len(), lock.waiters.len());
 
-        // While the first client of a semaphore moves from its request znode to its lease, the profiler and the revision may disagree on whether it holds. That difference is tolerated.
+        // While the first client of a semaphore moves from its request znode to its lease, the
+        // profiler and the revision may disagree on whether it holds. That difference is tolerated.
         let is_in_between = record
             .is_some_and(|it| it.detected.rule.request_directory(path).is_some())
             && waiter_count > 0
@@ -342,7 +356,8 @@ impl Profiler {
 
 type Members = BTreeMap<ZnodePath, Member>;
 
-/// Returns the holders and the waiters of a lock. A client with a pending lease is listed as a waiter, under the znode of its request.
+/// Returns the holders and the waiters of a lock. A client with a pending lease is listed as a
+/// waiter, under the znode of its request.
 fn contenders(path: &ZnodePath, rule: HolderRule, revision: &Revision) -> (Members, Members) {
     let Some(directory) = revision.directory(path) else {
         return Default::default();
@@ -453,7 +468,8 @@ impl FollowedLock {
         Some(holder)
     }
 
-    /// Ends the turns of all contenders that are in neither list, without counting those turns. Returns the znodes and sessions of the removed holders.
+    /// Ends the turns of all contenders that are in neither list, without counting those turns.
+    /// Returns the znodes and sessions of the removed holders.
     fn remove_others(
         &mut self,
         holders: &Members,
@@ -509,7 +525,8 @@ impl Waiter {
 }
 
 impl Holder {
-    /// Charges the holder for the waiting that it has caused. A fraction of a millisecond is carried over, so that the holders are never charged for more than the waiters have waited.
+    /// Charges the holder for the waiting that it has caused. A fraction of a millisecond is
+    /// carried over, so that the holders are never charged for more than the waiters have waited.
     fn charge(&mut self, sums: &mut LockSums<Client>, caused_ms: f64) {
         let whole_ms = (caused_ms - self.charged_ms).floor();
         self.charged_ms += whole_ms;

@@ -13,7 +13,8 @@ use crate::recognize::family_patterns::family_pattern;
 /// The label under which a reader sees a client: its name or its host.
 pub type ClientName = Arc<str>;
 
-/// A time range that is divided into columns of equal width, with the sums of each lock in each column.
+/// A time range that is divided into columns of equal width, with the sums of each lock in each
+/// column.
 #[derive(Debug, Clone, Default)]
 pub struct SumsRange {
     /// The start of the first column.
@@ -32,9 +33,11 @@ pub struct SumsRange {
 pub struct Coverage {
     /// The time within the column during which the console was counting.
     pub recorded_ms: u64,
-    /// False if an earlier version of the console wrote the column. Such a column has only the waiting time, some distributions and perhaps the acquisitions.
+    /// False if an earlier version of the console wrote the column. Such a column has only the
+    /// waiting time, some distributions and perhaps the acquisitions.
     pub has_all_sums: bool,
-    /// The number of items in all queues at the end of the column. The earliest versions of the console stored neither this number nor the acquisitions.
+    /// The number of items in all queues at the end of the column. The earliest versions of the
+    /// console stored neither this number nor the acquisitions.
     pub items: Option<u64>,
 }
 
@@ -42,7 +45,8 @@ pub struct Coverage {
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Place {
     Lock(ZnodePath),
-    /// The locks for which there was no room for a separate row. The path is the pattern of their family, or `/` for all remaining locks.
+    /// The locks for which there was no room for a separate row. The path is the pattern of their
+    /// family, or `/` for all remaining locks.
     Others(ZnodePath),
 }
 
@@ -67,7 +71,8 @@ impl Place {
         }
     }
 
-    /// Whether this row describes the lock at `path`, or locks of the family whose pattern is `path`.
+    /// Whether this row describes the lock at `path`, or locks of the family whose pattern is
+    /// `path`.
     pub fn belongs_to(&self, path: &ZnodePath) -> bool {
         match self {
             Self::Lock(own) if own == path => true,
@@ -90,7 +95,8 @@ impl SumsRange {
         matches!(place, Place::Lock(path) if self.possible_elections.contains(path))
     }
 
-    /// Returns the cells of a lock or family. For a family, locks that may be elections are left out.
+    /// Returns the cells of a lock or family. For a family, locks that may be elections are left
+    /// out.
     pub fn cells_of(&self, path: &ZnodePath) -> Vec<&Cell> {
         let is_counted = |place: &Place| place.path() == path || !self.is_possible_election(place);
         let places = self.places.iter();
@@ -98,7 +104,8 @@ impl SumsRange {
         places.flat_map(|(_, cells)| cells).collect()
     }
 
-    /// Returns the columns in which a lock or family has no sums of its own, but its turns may have been counted in a [`Place::Others`] row.
+    /// Returns the columns in which a lock or family has no sums of its own, but its turns may have
+    /// been counted in a [`Place::Others`] row.
     pub fn crowded_columns(&self, path: &ZnodePath, cells: &[&Cell]) -> BTreeSet<usize> {
         let family = Place::Lock(path.clone()).family();
         let places = [Some(ZnodePath::root()), family].into_iter().flatten();

@@ -1,4 +1,5 @@
-//! The sums of the turns at one lock in one period. Sums can be added up across periods and across locks.
+//! The sums of the turns at one lock in one period. Sums can be added up across periods and across
+//! locks.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -9,24 +10,28 @@ use zooscope_protocol::ZnodePath;
 use super::histogram::Histogram;
 use crate::learn::TurnOutcome;
 
-/// This offset is added to each hold time before taking its logarithm, so that the jitter of very short holds does not dominate.
+/// This offset is added to each hold time before taking its logarithm, so that the jitter of very
+/// short holds does not dominate.
 const LOG_OFFSET_MS: f64 = 10.0;
 /// Logarithms are stored as whole multiples of this unit.
 const LOG_UNIT: f64 = 0.02;
 
-/// The sums of one lock. `C` identifies a client. The order of the fields is part of the stored format.
+/// The sums of one lock. `C` identifies a client. The order of the fields is part of the stored
+/// format.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LockSums<C: Ord> {
     /// The sums of all clients, including those that `clients` does not list.
     pub total: TurnSums,
-    /// The time during which the lock had a holder. For a semaphore of known size, the time is weighted by the share of its leases that were in use.
+    /// The time during which the lock had a holder. For a semaphore of known size, the time is
+    /// weighted by the share of its leases that were in use.
     pub busy_ms: u64,
     pub holds: Histogram,
     pub waits: Histogram,
     pub clients: BTreeMap<C, TurnSums>,
     /// The milliseconds that each session has waited.
     pub sessions: BTreeMap<i64, u64>,
-    /// The turns at other locks that were nested in holds of this lock, keyed by the family pattern of the inner lock.
+    /// The turns at other locks that were nested in holds of this lock, keyed by the family pattern
+    /// of the inner lock.
     pub nested: BTreeMap<ZnodePath, NestedSums>,
     /// Whether the lock could have been an election at the end of the period.
     pub may_be_election: bool,
@@ -34,7 +39,8 @@ pub struct LockSums<C: Ord> {
     pub has_unseen_waiters: bool,
 }
 
-/// The sums of the turns of one client, or of all clients. The order of the fields is part of the stored format.
+/// The sums of the turns of one client, or of all clients. The order of the fields is part of the
+/// stored format.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TurnSums {
     pub acquired: u64,
@@ -46,12 +52,14 @@ pub struct TurnSums {
     /// The number of holds that the console saw from start to end.
     pub holds: u64,
     pub held_ms: u64,
-    /// The sum of the logarithms of the hold times. The next field sums their squares. Unlike a plain mean, logarithms are not dominated by a few very long holds.
+    /// The sum of the logarithms of the hold times. The next field sums their squares. Unlike a
+    /// plain mean, logarithms are not dominated by a few very long holds.
     pub log_sum: u64,
     pub log_squares: u64,
 }
 
-/// The sums of the turns at an inner lock that began and ended while the same session held the outer lock.
+/// The sums of the turns at an inner lock that began and ended while the same session held the
+/// outer lock.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NestedSums {
     pub holds: u64,
@@ -120,7 +128,8 @@ impl TurnSums {
     pub(super) fn typical_hold_ms(&self) -> Option<u64> {
         let mean = self.logarithms().0 / self.holds as f64;
         let typical_ms = (mean.exp_m1() * LOG_OFFSET_MS).round() as u64;
-        // Rounding must not lift the geometric mean above the arithmetic mean. The two are equal if all holds have the same length.
+        // Rounding must not lift the geometric mean above the arithmetic mean. The two are equal if
+        // all holds have the same length.
         Some(typical_ms.min(self.held_ms.checked_div(self.holds)?))
     }
 }
@@ -177,7 +186,8 @@ impl<C: Ord + Clone> LockSums<C> {
         }
     }
 
-    /// Replaces the key of each client. Clients that get the same key are added up, and clients that get `None` remain only in the total.
+    /// Replaces the key of each client. Clients that get the same key are added up, and clients
+    /// that get `None` remain only in the total.
     pub fn map_clients<D: Ord>(self, mut key_of: impl FnMut(&C) -> Option<D>) -> LockSums<D> {
         let mut clients: BTreeMap<D, TurnSums> = BTreeMap::new();
         for (client, sums) in &self.clients {
@@ -199,7 +209,8 @@ impl<C: Ord + Clone> LockSums<C> {
         }
     }
 
-    /// Keeps the clients and the sessions that matter most for the waiting, and the most frequent inner locks.
+    /// Keeps the clients and the sessions that matter most for the waiting, and the most frequent
+    /// inner locks.
     pub fn keep_largest(&mut self, limit: usize) {
         const MAX_NESTED: usize = 3;
 

@@ -1,6 +1,10 @@
-//! Collects the findings of a revision. A finding is a fact about a problem, with the znodes that are its evidence.
+//! Collects the findings of a revision. A finding is a fact about a problem, with the znodes that
+//! are its evidence.
 //!
-//! Findings that depend on only one directory are stored in the catalogue. The checks here also need the time or the servers' reports. They examine contended locks and queues, and never every member of a healthy lock. Facts contain start times rather than durations, so that they do not change every second.
+//! Findings that depend on only one directory are stored in the catalogue. The checks here also
+//! need the time or the servers' reports. They examine contended locks and queues, and never every
+//! member of a healthy lock. Facts contain start times rather than durations, so that they do not
+//! change every second.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -30,7 +34,8 @@ mod watches;
 pub(crate) use locks::contended_locks;
 pub(crate) use queues::{claim_limit, pause_limit, pause_stall};
 
-/// A check appends the findings that it detects. Their order does not matter, because they are sorted afterwards.
+/// A check appends the findings that it detects. Their order does not matter, because they are
+/// sorted afterwards.
 type Check = fn(&ClusterState, &mut Vec<Finding>);
 
 const CHECKS: &[&[Check]] = &[
@@ -45,7 +50,8 @@ const CHECKS: &[&[Check]] = &[
     &[left_over_directories, rollback],
 ];
 
-/// Adds the client to a finding about a leaked contender. The catalogue creates that finding without knowing the names and addresses of sessions.
+/// Adds the client to a finding about a leaked contender. The catalogue creates that finding
+/// without knowing the names and addresses of sessions.
 fn name_client(state: &ClusterState, finding: &mut Finding) {
     let client = || {
         let (.., member) = state.contender(finding.members.first()?)?;
@@ -184,7 +190,9 @@ fn directory_finding(state: &ClusterState, path: &ZnodePath, finding: &Finding) 
     finding
 }
 
-/// Reports a rollback of the ensemble's data. A server does not answer a client that has seen a later zxid than its own, so that client never learns that its session is gone (observed with 3.9.5).
+/// Reports a rollback of the ensemble's data. A server does not answer a client that has seen a
+/// later zxid than its own, so that client never learns that its session is gone (observed with
+/// 3.9.5).
 fn rollback(state: &ClusterState, found: &mut Vec<Finding>) {
     let Some(Rollback { at, from, to }) = state.info.rollback else {
         return;
@@ -216,7 +224,8 @@ fn left_over_directories(state: &ClusterState, found: &mut Vec<Finding>) {
     }
 }
 
-/// Returns the children of `parent` that are empty lock directories, and are known to have been unchanged for longer than the `left_over` threshold.
+/// Returns the children of `parent` that are empty lock directories, and are known to have been
+/// unchanged for longer than the `left_over` threshold.
 pub fn left_over_locks(state: &ClusterState, parent: &ZnodePath) -> Vec<ZnodePath> {
     let unused = unused_locks(state, parent, usize::MAX);
     unused.map(|(path, _)| path).collect()
@@ -236,7 +245,8 @@ fn unused_locks<'a>(
             .zip(last_old)
             .is_some_and(|(last, old)| last <= old);
 
-        // A directory with data is not left over: kazoo's semaphore stores its number of leases there.
+        // A directory with data is not left over: kazoo's semaphore stores its number of leases
+        // there.
         is_old && is_left_over(znode) && znode.stat().data_length == 0
     };
 
@@ -248,7 +258,8 @@ fn unused_locks<'a>(
         .filter(|(path, _)| is_in_family_of_locks(state, path))
 }
 
-/// Whether the console has seen a lock at this path or in its family. The znode alone cannot tell, because an empty queue or group looks the same as an unused lock.
+/// Whether the console has seen a lock at this path or in its family. The znode alone cannot tell,
+/// because an empty queue or group looks the same as an unused lock.
 fn is_in_family_of_locks(state: &ClusterState, path: &ZnodePath) -> bool {
     let families = &state.observations.families.by_pattern;
     let of_family = || Some(families.get(&family_pattern(path))?.example.as_ref());

@@ -1,4 +1,5 @@
-//! Describes each hold of a lock as a [`Stall`]: how long it has lasted, whom it keeps waiting, and how certain that is.
+//! Describes each hold of a lock as a [`Stall`]: how long it has lasted, whom it keeps waiting, and
+//! how certain that is.
 
 use zooscope_protocol::fact::limit::{Limit, LimitBasis, TimeLimit};
 use zooscope_protocol::finding::holds::HoldDoubt;
@@ -14,7 +15,8 @@ use crate::state::ClusterState;
 
 const MAX_WAITERS: usize = 1_000;
 
-/// A lock whose holds can be too long: its holders are expected to release it, and other clients may wait for that.
+/// A lock whose holds can be too long: its holders are expected to release it, and other clients
+/// may wait for that.
 #[derive(Clone, Copy)]
 pub(crate) struct JudgedLock<'a> {
     state: &'a ClusterState,
@@ -23,18 +25,21 @@ pub(crate) struct JudgedLock<'a> {
 }
 
 impl<'a> JudgedLock<'a> {
-    /// Returns the lock at a path. `None` for an election, a lease, a barrier, a group, and a znode that is not known to be a lock.
+    /// Returns the lock at a path. `None` for an election, a lease, a barrier, a group, and a znode
+    /// that is not known to be a lock.
     pub(crate) fn at(state: &'a ClusterState, path: &'a ZnodePath) -> Option<Self> {
         let lock = state.lock(path)?;
         let has_victims = lock.rule.shows_waiters() || lock.may_have_unseen_waiters();
         (has_victims && state.changes_hands(path, lock)).then_some(Self { state, path, lock })
     }
 
-    /// Returns the time limit for the hold of `holder`. If that znode does not hold the lock, the limit is for the first holder, or at a free lock for a hold that begins now.
+    /// Returns the time limit for the hold of `holder`. If that znode does not hold the lock, the
+    /// limit is for the first holder, or at a free lock for a hold that begins now.
     pub(crate) fn limit(self, holder: Option<&ZnodePath>) -> TimeLimit {
         let tenure = self.tenure_of(holder).or(self.tenures().first());
 
-        // If no client wants the lock at the moment, show the limit that applies as soon as one does.
+        // If no client wants the lock at the moment, show the limit that applies as soon as one
+        // does.
         let expected = match self.lock.rule.shows_waiters() {
             true => Victims::Waiting(0),
             false => Victims::Unknown,
@@ -45,7 +50,8 @@ impl<'a> JudgedLock<'a> {
         let limit_with = |victims| self.stall(tenure, victims).limit(&self.state.thresholds);
         let mut limit = limit_with(victims);
 
-        // A single-znode lock can become critical as soon as the servers report a watcher, so show that limit unless the servers hide their watches.
+        // A single-znode lock can become critical as soon as the servers report a watcher, so show
+        // that limit unless the servers hide their watches.
         let are_watches_hidden = self.state.observations.are_watches_hidden == Some(true);
         if !self.lock.rule.shows_waiters() && !are_watches_hidden {
             let critical_ms = limit_with(Victims::Waiting(0)).critical_ms;
@@ -70,7 +76,8 @@ impl<'a> JudgedLock<'a> {
 
     /// Describes a hold as a stall. Without a `tenure`, describes a hold that begins now.
     ///
-    /// The past comes from the holds that the console has seen, or else from an estimate. The ceiling is lowered if the waiters may not really be blocked.
+    /// The past comes from the holds that the console has seen, or else from an estimate. The
+    /// ceiling is lowered if the waiters may not really be blocked.
     pub(super) fn stall(self, tenure: Option<&Tenure>, victims: Victims) -> Stall {
         let Self { state, path, lock } = self;
         let since = tenure.map_or(state.at, |tenure| self.held_since(tenure));
@@ -85,7 +92,8 @@ impl<'a> JudgedLock<'a> {
             .ordinary
             .or(estimate.map(|usual| (usual.ms.into(), LimitBasis::Estimate)));
 
-        // The backup server of Artemis 2.40 polls a Curator semaphore for as long as its primary is healthy, so failed attempts at such a semaphore may come from a standby.
+        // The backup server of Artemis 2.40 polls a Curator semaphore for as long as its primary is
+        // healthy, so failed attempts at such a semaphore may come from a standby.
         let holds = state.lessons().holds(path);
         let may_have_standby = lock.rule == HolderRule::CuratorSemaphore
             && matches!(victims, Victims::TurnedAway(_))
@@ -110,14 +118,16 @@ impl<'a> JudgedLock<'a> {
 
     /// Returns the time at which a holder acquired the lock, or an estimate of it.
     ///
-    /// After a restart or a gap, the console knows only when the holder queued. The estimate assumes that the holder first waited in a line as long as the present one.
+    /// After a restart or a gap, the console knows only when the holder queued. The estimate
+    /// assumes that the holder first waited in a line as long as the present one.
     pub(crate) fn held_since(self, tenure: &Tenure) -> Timestamp {
         let live_since = self.state.observations.acquisitions.live_since;
         let Some(live_since) = live_since.filter(|_| !tenure.seen) else {
             return tenure.since;
         };
 
-        // The holder acquired the lock no later than when the console first saw it hold. A later gap does not change that.
+        // The holder acquired the lock no later than when the console first saw it hold. A later
+        // gap does not change that.
         let live_since = live_since.min(tenure.noticed.unwrap_or(live_since));
         let usual_ms = self.state.lessons().usual_ms(self.path).unwrap_or(0);
         let line_ms = u64::from(usual_ms) * u64::from(self.lock.counts.waiter_count);
@@ -127,7 +137,9 @@ impl<'a> JudgedLock<'a> {
 
     /// Returns the reason to doubt that the holder blocks the other contenders, if there is one.
     ///
-    /// The reasons are checked in this order: the path may not be a lock at all, the lock may admit several holders, or contenders with different labels may want different resources. Watches can dispel the last two.
+    /// The reasons are checked in this order: the path may not be a lock at all, the lock may admit
+    /// several holders, or contenders with different labels may want different resources. Watches
+    /// can dispel the last two.
     pub(crate) fn doubt(self) -> Option<HoldDoubt> {
         let track = self.state.observations.locks.track(self.path)?;
         if self.lock.is_guess(
@@ -137,7 +149,8 @@ impl<'a> JudgedLock<'a> {
             return Some(HoldDoubt::Guess);
         }
 
-        // If a contender watches one ahead of it, the two exclude each other, whatever their turns or labels suggest.
+        // If a contender watches one ahead of it, the two exclude each other, whatever their turns
+        // or labels suggest.
         let waiters = self.state.proven_waiters(self.path);
         if self.state.observations.may_be_shared(self.path) && waiters.is_empty() {
             return Some(HoldDoubt::Sharing);
@@ -158,7 +171,8 @@ impl<'a> JudgedLock<'a> {
         (is_undecided || labels.has_other_line).then_some(HoldDoubt::Labels)
     }
 
-    /// Returns the first [`MAX_WAITERS`] waiters, without those that want another resource than the holder has.
+    /// Returns the first [`MAX_WAITERS`] waiters, without those that want another resource than the
+    /// holder has.
     pub(super) fn waiters_behind(self, tenure: &Tenure) -> Vec<Member> {
         let rule = self.lock.rule;
         let directory = self.state.directory(self.path);
@@ -172,12 +186,15 @@ impl<'a> JudgedLock<'a> {
 
     /// Returns the clients that a hold keeps waiting, or `None` if no other client wants the lock.
     ///
-    /// At a single-znode lock, only watches show waiters. At other locks, clients that are in line or have timed out count before clients that give up at once. If the lock may be shared, only the waiters that watches have proven count as waiting.
+    /// At a single-znode lock, only watches show waiters. At other locks, clients that are in line
+    /// or have timed out count before clients that give up at once. If the lock may be shared, only
+    /// the waiters that watches have proven count as waiting.
     pub(super) fn victims(self, tenure: &Tenure) -> Option<Victims> {
         let Self { state, path, lock } = self;
         let age_ms = |since: Timestamp| since.millis_until(state.at);
         if !lock.rule.shows_waiters() {
-            // The wait of a watcher cannot be measured. Assume that it lost the race for the znode, and so has waited for the whole hold.
+            // The wait of a watcher cannot be measured. Assume that it lost the race for the znode,
+            // and so has waited for the whole hold.
             return Some(match state.lock_watchers(path).is_empty() {
                 true => Victims::Unknown,
                 false => Victims::Waiting(age_ms(tenure.since)),
@@ -190,7 +207,8 @@ impl<'a> JudgedLock<'a> {
             .as_ref()
             .and_then(|attempts| attempts.repeated_since());
 
-        // A client that tries the lock without waiting is also in line for a moment. Where such attempts recur, a contender must stay for a while to count as a waiter.
+        // A client that tries the lock without waiting is also in line for a moment. Where such
+        // attempts recur, a contender must stay for a while to count as a waiter.
         let min_wait_ms = match tried_since {
             None => 0,
             Some(_) if state.may_be_election(path) => state.thresholds.min_overdue_ms(),

@@ -1,4 +1,5 @@
-//! Connects an incident with the holds, claims or pauses that caused it. This tells whether another one is running now, and whether the incident has raised a time limit.
+//! Connects an incident with the holds, claims or pauses that caused it. This tells whether another
+//! one is running now, and whether the incident has raised a time limit.
 
 use std::ops::RangeInclusive;
 
@@ -29,9 +30,11 @@ pub struct RunningStall {
 }
 
 impl<'a> StallPeriod<'a> {
-    /// Selects the findings of an incident that depend on a learned limit. Returns `None` if there are none.
+    /// Selects the findings of an incident that depend on a learned limit. Returns `None` if there
+    /// are none.
     ///
-    /// `findings` must be about the incident's own lock, queue or deadlock. `period` runs from the start of the incident until it was last seen.
+    /// `findings` must be about the incident's own lock, queue or deadlock. `period` runs from the
+    /// start of the incident until it was last seen.
     pub fn new(
         findings: impl IntoIterator<Item = &'a Finding>,
         period: RangeInclusive<Timestamp>,
@@ -41,7 +44,8 @@ impl<'a> StallPeriod<'a> {
         (!findings.is_empty()).then_some(Self { findings, period })
     }
 
-    /// Returns the keys of the baselines that the incident affects. Each comes with the path of its lock or queue, and with the kind of victims, which decides the minimum limit.
+    /// Returns the keys of the baselines that the incident affects. Each comes with the path of its
+    /// lock or queue, and with the kind of victims, which decides the minimum limit.
     pub(crate) fn baselines(
         &self,
         state: &ClusterState,
@@ -66,7 +70,8 @@ impl<'a> StallPeriod<'a> {
         baselines
     }
 
-    /// Returns the oldest hold, claim or pause that is running now at the locks or queues of the incident. It may still be within its limit.
+    /// Returns the oldest hold, claim or pause that is running now at the locks or queues of the
+    /// incident. It may still be within its limit.
     pub fn running_stall(&self, state: &ClusterState) -> Option<RunningStall> {
         let running = self
             .baselines(state)
@@ -94,9 +99,13 @@ impl<'a> StallPeriod<'a> {
         running.min_by_key(|stall| stall.since)
     }
 
-    /// Returns the limit that the incident has raised, or will raise once its durations count as examples.
+    /// Returns the limit that the incident has raised, or will raise once its durations count as
+    /// examples.
     ///
-    /// For each baseline, this computes the warning time without the incident. It compares that with the warning time now, after the incident is over, and after the incident is confirmed as harmless. The first of these that is clearly higher is the lesson. A limit that a setting states is never raised.
+    /// For each baseline, this computes the warning time without the incident. It compares that
+    /// with the warning time now, after the incident is over, and after the incident is confirmed
+    /// as harmless. The first of these that is clearly higher is the lesson. A limit that a setting
+    /// states is never raised.
     pub fn lesson(&self, state: &ClusterState, now: Timestamp) -> Option<Lesson> {
         let mut baselines = self.baselines(state).into_iter();
 
@@ -109,7 +118,8 @@ impl<'a> StallPeriod<'a> {
                 Measure::Pause => Limit::Pause,
             };
 
-            // This closure gives the warning time that a stall would have with a given ordinary time.
+            // This closure gives the warning time that a stall would have with a given ordinary
+            // time.
             let warn_ms = |time| {
                 let stall = Stall {
                     blocker: None,
@@ -154,7 +164,8 @@ fn measure_of(finding: &Finding) -> Option<Measure> {
     }
 }
 
-/// Returns the baseline and the kind of victims for a finding about a hold. If the lock is gone by now, as short-lived locks often are, the key is derived from its path alone.
+/// Returns the baseline and the kind of victims for a finding about a hold. If the lock is gone by
+/// now, as short-lived locks often are, the key is derived from its path alone.
 fn hold_baseline(
     state: &ClusterState,
     path: &ZnodePath,

@@ -1,11 +1,15 @@
-//! Decides when a hold of a lock, a claim of an item or a pause of a queue has lasted too long. All three are described as a [`Stall`], and differ only in their victims.
+//! Decides when a hold of a lock, a claim of an item or a pause of a queue has lasted too long. All
+//! three are described as a [`Stall`], and differ only in their victims.
 //!
 //! A stall is rated twice, and gets the lower of the two severities:
 //!
-//! - **By its length:** has it lasted much longer than is ordinary at this path? [`Stall::limit`] gives the times to compare with.
+//! - **By its length:** has it lasted much longer than is ordinary at this path? [`Stall::limit`]
+//!   gives the times to compare with.
 //! - **By its victims:** has another client or an item been kept waiting for long enough?
 //!
-//! Two sets of thresholds apply to locks. `Thresholds::waiting` says how long a client may wait. The longer `Thresholds::held` says how long a lock may be held. It covers a waiter that has only just arrived at a very old hold, and locks with neither a known past nor visible waiters.
+//! Two sets of thresholds apply to locks. `Thresholds::waiting` says how long a client may wait.
+//! The longer `Thresholds::held` says how long a lock may be held. It covers a waiter that has only
+//! just arrived at a very old hold, and locks with neither a known past nor visible waiters.
 
 use zooscope_protocol::fact::limit::{LimitBasis, TimeLimit};
 use zooscope_protocol::{Severity, Timestamp, ZnodePath};
@@ -25,9 +29,11 @@ pub(crate) struct Stall {
     pub(super) lasted_ms: u64,
     pub(super) victims: Victims,
     pub(super) past: Past,
-    /// The limit in seconds, if a setting states one. It replaces the limit from the past and the thresholds.
+    /// The limit in seconds, if a setting states one. It replaces the limit from the past and the
+    /// thresholds.
     pub(super) stated_s: Option<u32>,
-    /// The highest severity that the stall can get. It is below critical if there may be no real victims, as in a possible election.
+    /// The highest severity that the stall can get. It is below critical if there may be no real
+    /// victims, as in a possible election.
     pub(super) ceiling: Severity,
 }
 
@@ -36,7 +42,8 @@ pub(crate) struct Stall {
 pub(crate) enum Victims {
     /// Clients have been waiting for this many milliseconds.
     Waiting(u64),
-    /// For this many milliseconds, clients have been trying the lock and giving up at once. Some applications elect their leader this way.
+    /// For this many milliseconds, clients have been trying the lock and giving up at once. Some
+    /// applications elect their leader this way.
     TurnedAway(u64),
     /// The tree does not show who waits: the lock is one znode, or its contenders may share it.
     Unknown,
@@ -51,7 +58,8 @@ pub(crate) enum Victims {
 pub(super) struct Past {
     /// Whether enough earlier durations are known to justify a limit below the default.
     pub(super) is_known: bool,
-    /// The ordinary time in milliseconds, and where it comes from. `None` if no long duration is ordinary at this path.
+    /// The ordinary time in milliseconds, and where it comes from. `None` if no long duration is
+    /// ordinary at this path.
     pub(super) ordinary: Option<(u64, LimitBasis)>,
 }
 
@@ -64,7 +72,8 @@ pub(super) struct Verdict {
     pub(super) ordinary_ms: Option<u64>,
 }
 
-/// The seconds that must pass before a stall is a warning or critical, however short the ordinary time is.
+/// The seconds that must pass before a stall is a warning or critical, however short the ordinary
+/// time is.
 #[derive(Debug, Clone, Copy)]
 struct Minimum {
     warn_s: u64,
@@ -85,12 +94,14 @@ impl Past {
         since: Timestamp,
         own: Option<OrdinaryTime>,
     ) -> Self {
-        // No item leaves a queue while its consumers work on long items, so a pause may be as long as an ordinary claim.
+        // No item leaves a queue while its consumers work on long items, so a pause may be as long
+        // as an ordinary claim.
         let claims = (key.measure == Measure::Pause)
             .then(|| BaselineKey::of_queue(&key.path, Measure::Claim));
         let ordinary = own.max(claims.and_then(|claims| ordinary_time(state, &claims, since)));
 
-        // If the median is itself overdue and no long duration has become ordinary, the past does not justify the lowest limit.
+        // If the median is itself overdue and no long duration has become ordinary, the past does
+        // not justify the lowest limit.
         let baseline = state.lessons().baseline(&key.path, key.measure);
         let is_known = baseline.and_then(Baseline::median_ms).is_some_and(|ms| {
             ordinary.is_some() || u64::from(ms) < state.thresholds.min_overdue_ms()
@@ -112,7 +123,8 @@ impl Past {
 }
 
 impl Stall {
-    /// Returns the minimum times for this kind of victim. Without a known past or a stated limit, the longer defaults apply, unless clients are visibly waiting.
+    /// Returns the minimum times for this kind of victim. Without a known past or a stated limit,
+    /// the longer defaults apply, unless clients are visibly waiting.
     fn minimum(&self, thresholds: &Thresholds) -> Minimum {
         let Thresholds { held, waiting, .. } = thresholds;
         let knows_what_to_expect = self.past.is_known || self.stated_s.is_some();
@@ -130,13 +142,17 @@ impl Stall {
         Minimum { warn_s, critical_s }
     }
 
-    /// Returns the lengths at which the stall becomes a warning and critical, assuming that it has had victims from its start.
+    /// Returns the lengths at which the stall becomes a warning and critical, assuming that it has
+    /// had victims from its start.
     ///
-    /// A stated limit wins. Otherwise each length is a multiple of the ordinary time, but at least the minimum for the victims. The minimum comes first in both cases, because it decides whether the stall can become critical at all.
+    /// A stated limit wins. Otherwise each length is a multiple of the ordinary time, but at least
+    /// the minimum for the victims. The minimum comes first in both cases, because it decides
+    /// whether the stall can become critical at all.
     pub(crate) fn limit(&self, thresholds: &Thresholds) -> TimeLimit {
         let mut minimum = self.minimum(thresholds);
 
-        // A hold with waiters also counts once it reaches the thresholds for holds, which may be configured lower than those for waits.
+        // A hold with waiters also counts once it reaches the thresholds for holds, which may be
+        // configured lower than those for waits.
         if matches!(self.victims, Victims::Waiting(_)) {
             minimum.warn_s = minimum.warn_s.min(thresholds.held.warn);
             minimum.critical_s = minimum.critical_s.min(Some(thresholds.held.critical));
@@ -180,9 +196,11 @@ impl Stall {
         self.lasted_ms >= self.limit(thresholds).warn_ms
     }
 
-    /// Rates the stall by its length and by its victims, and returns the lower severity, capped by the ceiling.
+    /// Rates the stall by its length and by its victims, and returns the lower severity, capped by
+    /// the ceiling.
     ///
-    /// The victims alone decide whether there is a verdict. So a stall that keeps clients waiting for long is still an info while its length is ordinary.
+    /// The victims alone decide whether there is a verdict. So a stall that keeps clients waiting
+    /// for long is still an info while its length is ordinary.
     pub(super) fn judge(&self, thresholds: &Thresholds) -> Option<Verdict> {
         let limit = self.limit(thresholds);
         let by_length = severity(self.lasted_ms, limit.warn_ms, limit.critical_ms);
@@ -205,7 +223,8 @@ impl Stall {
         })
     }
 
-    /// Rates how long the victims have been kept waiting. If that time is not measured, the length of the stall stands in for it.
+    /// Rates how long the victims have been kept waiting. If that time is not measured, the length
+    /// of the stall stands in for it.
     fn severity_by_victims(
         &self,
         by_length: Option<Severity>,
@@ -220,7 +239,8 @@ impl Stall {
         let minimum = self.minimum(thresholds);
         let by_wait = severity(waited_s, minimum.warn_s, minimum.critical_s);
 
-        // As soon as a client waits, the whole hold counts. Against clients that give up at once, only the time since they began to try counts.
+        // As soon as a client waits, the whole hold counts. Against clients that give up at once,
+        // only the time since they began to try counts.
         let held_s = match self.victims {
             Victims::Waiting(_) => self.lasted_ms / 1_000,
             _ => waited_s,

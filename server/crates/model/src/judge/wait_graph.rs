@@ -1,8 +1,12 @@
-//! The wait graph: how many clients each lock and session blocks, and which sessions wait for each other.
+//! The wait graph: how many clients each lock and session blocks, and which sessions wait for each
+//! other.
 //!
-//! A session that waits for a lock waits for its holders. At a mutex, or as a writer behind readers, it needs all of them to release. At a semaphore, any one is enough.
+//! A session that waits for a lock waits for its holders. At a mutex, or as a writer behind
+//! readers, it needs all of them to release. At a semaphore, any one is enough.
 //!
-//! The nodes are sessions and not contenders, because one thread of a process may hold what another one needs. A session that waits for itself is not a deadlock, because it may have several threads. Elections are left out, because their standbys are not blocked.
+//! The nodes are sessions and not contenders, because one thread of a process may hold what another
+//! one needs. A session that waits for itself is not a deadlock, because it may have several
+//! threads. Elections are left out, because their standbys are not blocked.
 //!
 //! The analysis takes nearly linear time in the number of waiters.
 
@@ -46,7 +50,8 @@ pub(crate) struct Waits {
 }
 
 impl WaitAnalysis {
-    /// Analyses a state. `known` lists the deadlocks of earlier revisions, which keep their start times.
+    /// Analyses a state. `known` lists the deadlocks of earlier revisions, which keep their start
+    /// times.
     pub(crate) fn of(state: &ClusterState, known: &KnownDeadlocks) -> Self {
         let waits = Arc::new(Waits::of(state, |_| true));
         let deadlocks = deadlock::find(state, &waits.input, known);
@@ -62,7 +67,8 @@ impl WaitAnalysis {
         !self.deadlocks.is_empty()
     }
 
-    /// Returns the deadlocks without hidden waiters and masked identities. `waits` must contain only the visible contenders.
+    /// Returns the deadlocks without hidden waiters and masked identities. `waits` must contain
+    /// only the visible contenders.
     pub(crate) fn deadlocks(&self, shown: &impl Shown, waits: &Waits) -> Vec<Deadlock> {
         let describe = |tracked: &TrackedDeadlock| {
             let mut deadlock = tracked.with_identities(shown);
@@ -137,7 +143,8 @@ impl Waits {
         saturating_u32(locks.iter().map(|lock| lock.waiters.len()).sum())
     }
 
-    /// Returns how many waiters a sum over the selected locks would count twice, because their client waits for several of those locks.
+    /// Returns how many waiters a sum over the selected locks would count twice, because their
+    /// client waits for several of those locks.
     pub(crate) fn repeated_waiters(&self, is_counted: impl Fn(&ZnodePath) -> bool) -> u32 {
         let locks = self.input.locks.iter();
         let counted: Vec<bool> = locks.map(|lock| is_counted(&lock.path)).collect();
@@ -170,7 +177,8 @@ impl Waits {
             .map_or(0, |index| self.blocked_by_session[index])
     }
 
-    /// Returns another lock for which the holders of this lock are waiting. For a semaphore, all holders must be waiting, because one running holder keeps it moving.
+    /// Returns another lock for which the holders of this lock are waiting. For a semaphore, all
+    /// holders must be waiting, because one running holder keeps it moving.
     pub(crate) fn awaited_by_holders(
         &self,
         path: &ZnodePath,
@@ -209,7 +217,8 @@ impl Waits {
         )
     }
 
-    /// Builds the graph of the most important sessions: first those in deadlocks, then those that block the most clients.
+    /// Builds the graph of the most important sessions: first those in deadlocks, then those that
+    /// block the most clients.
     fn graph(&self, shown: &impl Shown, deadlocked: impl Iterator<Item = SessionId>) -> WaitGraph {
         const MAX_EDGES: usize = 4 * WaitGraph::MAX_SESSIONS;
 
@@ -281,7 +290,8 @@ impl Waits {
         }
     }
 
-    /// Returns the direct blockers of a waiter, each with whether it holds the lock. The list is capped, because a writer may wait for a thousand readers.
+    /// Returns the direct blockers of a waiter, each with whether it holds the lock. The list is
+    /// capped, because a writer may wait for a thousand readers.
     fn blockers(&self, lock: usize, waiter: usize) -> Vec<(usize, bool)> {
         const MAX_HOLDERS: usize = 16;
 

@@ -1,6 +1,10 @@
-//! Learns how long the holds, claims or pauses at one path ordinarily last. A duration is *ordinary* once it has ended by itself on two separate occasions.
+//! Learns how long the holds, claims or pauses at one path ordinarily last. A duration is
+//! *ordinary* once it has ended by itself on two separate occasions.
 //!
-//! A baseline keeps the last durations, whose median is the *usual* time. It also keeps the long durations as *examples*. A duration that exceeds the usual time and the ordinary time begins an *incident*, and the long durations that follow belong to the same incident. A whole incident counts as one example, counts only after it is over, and does not change the usual time.
+//! A baseline keeps the last durations, whose median is the *usual* time. It also keeps the long
+//! durations as *examples*. A duration that exceeds the usual time and the ordinary time begins an
+//! *incident*, and the long durations that follow belong to the same incident. A whole incident
+//! counts as one example, counts only after it is over, and does not change the usual time.
 
 mod examples;
 mod schedule;
@@ -24,7 +28,8 @@ use crate::tree::thresholds::Thresholds;
 pub(super) const HOUR_MS: u64 = 3_600_000;
 pub(super) const DAY_MS: u64 = 24 * HOUR_MS;
 pub(super) const MEMORY_MS: u64 = schedule::MAX_DAYS as u64 * DAY_MS;
-/// Overdue durations that are less than this far apart belong to one incident, even if usual durations lie between them.
+/// Overdue durations that are less than this far apart belong to one incident, even if usual
+/// durations lie between them.
 const INCIDENT_GAP_MS: u64 = 600_000;
 /// Two events that are less than this far apart may have the same cause.
 const SAME_MOMENT_MS: u64 = 2_000;
@@ -35,7 +40,8 @@ pub(crate) const WARN_FACTOR: u64 = 2;
 const MAX_RECENT: usize = 15;
 /// The minimum number of durations from which a usual time is computed.
 pub(super) const MIN_RECENT: usize = 5;
-/// The number of short holds that tell a lock from an election. Even an election has a few short terms now and then, for example while its candidates start.
+/// The number of short holds that tell a lock from an election. Even an election has a few short
+/// terms now and then, for example while its candidates start.
 const MIN_SHORT_HOLDS: usize = 10;
 const MAX_SIBLINGS_WITH_PAST: usize = 1_000;
 
@@ -48,7 +54,8 @@ pub(crate) enum Measure {
     Pause,
 }
 
-/// Identifies one lock within its family. The value is a hash of the path, so it takes little room and reveals no name.
+/// Identifies one lock within its family. The value is a hash of the path, so it takes little room
+/// and reveals no name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct Sibling(u32);
 
@@ -71,27 +78,32 @@ pub(crate) struct Baseline {
     pub(super) at: Timestamp,
     /// The time since which enough holds have been known to tell a lock from an election.
     pub(crate) known_since: Option<Timestamp>,
-    /// Whether the same clients have kept coming back for short holds for over an hour. A leader in a crash loop never does that, so this flag stays set through any outage.
+    /// Whether the same clients have kept coming back for short holds for over an hour. A leader in
+    /// a crash loop never does that, so this flag stays set through any outage.
     has_proved_lock: bool,
-    /// The time at which the last duration of any kind ended, accurate to an hour. Earlier versions of Zooscope did not save this field.
+    /// The time at which the last duration of any kind ended, accurate to an hour. Earlier versions
+    /// of Zooscope did not save this field.
     used_at: Option<Timestamp>,
     deferred: Option<Deferred>,
     /// The newest incident, which may be over.
     incident: Option<Incident>,
     /// The long durations, sorted with the longest first.
     examples: Arc<Vec<Example>>,
-    /// The locks of the family that have a *past*: several holds outside incidents. They are in the order in which they were added.
+    /// The locks of the family that have a *past*: several holds outside incidents. They are in the
+    /// order in which they were added.
     siblings_with_past: Arc<Vec<Sibling>>,
 }
 
-/// The long durations since the last usual one. They are held back from the recent durations until they have gone on for a day.
+/// The long durations since the last usual one. They are held back from the recent durations until
+/// they have gone on for a day.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 struct Deferred {
     span: Span,
     durations_ms: Vec<u32>,
 }
 
-/// The time for which a series of long durations has gone on. A pause between two of them counts as half a day at most.
+/// The time for which a series of long durations has gone on. A pause between two of them counts as
+/// half a day at most.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 struct Span {
     ms: u64,
@@ -108,7 +120,8 @@ struct Incident {
     has_recovered: bool,
 }
 
-/// The ways in which a baseline may use a duration. Every duration is also used to decide whether an incident goes on.
+/// The ways in which a baseline may use a duration. Every duration is also used to decide whether
+/// an incident goes on.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Uses {
     pub(super) as_recent: bool,
@@ -122,7 +135,8 @@ pub(crate) struct Effect {
     pub(crate) present: Option<OrdinaryTime>,
     /// The ordinary time that will apply once the incident is over.
     pub(crate) when_over: Option<OrdinaryTime>,
-    /// The ordinary time that will apply if the holders also take another turn, or the consumers catch up.
+    /// The ordinary time that will apply if the holders also take another turn, or the consumers
+    /// catch up.
     pub(crate) if_confirmed: Option<OrdinaryTime>,
 }
 
@@ -192,7 +206,8 @@ impl Baseline {
         (durations.len() >= MIN_RECENT).then(|| durations[durations.len() / 2])
     }
 
-    /// Returns the second-longest recent duration. The longest is skipped because it may be an outlier.
+    /// Returns the second-longest recent duration. The longest is skipped because it may be an
+    /// outlier.
     pub(crate) fn second_longest_ms(&self) -> Option<u32> {
         let mut durations = self.recent_ms.clone();
         durations.sort_unstable();
@@ -227,7 +242,9 @@ impl Baseline {
         short.count() >= MIN_SHORT_HOLDS
     }
 
-    /// Returns the ordinary time for a duration that begins at `since`, or `None` if too few long examples apply. Only examples that ended by `now` count, because `now` is in the past in Rewind.
+    /// Returns the ordinary time for a duration that begins at `since`, or `None` if too few long
+    /// examples apply. Only examples that ended by `now` count, because `now` is in the past in
+    /// Rewind.
     pub(crate) fn ordinary(
         &self,
         key: &BaselineKey,
@@ -237,7 +254,8 @@ impl Baseline {
         let mut examples = self.examples_for(key, since);
         examples.retain(|example| example.until() <= now);
 
-        // An incident does not count while it lasts. For a time in the past, the examples that ended after `since` show which incidents were still open.
+        // An incident does not count while it lasts. For a time in the past, the examples that
+        // ended after `since` show which incidents were still open.
         let unfinished = self.examples.iter().filter(|it| it.until() > since);
         let present = self.incident.filter(|incident| incident.lasts_at(since));
         let open: Vec<Timestamp> = unfinished
@@ -258,7 +276,8 @@ impl Baseline {
         for example in &mut examples {
             example.idle_ms = example.idle_ms.saturating_add(idle_ms);
 
-            // If a new lock has long holds from the start while its siblings work as usual, that is not an outage. Its examples therefore belong to no incident.
+            // If a new lock has long holds from the start while its siblings work as usual, that is
+            // not an outage. Its examples therefore belong to no incident.
             if is_newcomer && example.sibling == key.sibling && self.at > example.since {
                 example.incident = None;
             }
@@ -266,14 +285,16 @@ impl Baseline {
         examples
     }
 
-    /// Computes the ordinary time from a list of examples. A lock that has a past of its own adopts a time from its family only if at least two of its siblings have reached that time.
+    /// Computes the ordinary time from a list of examples. A lock that has a past of its own adopts
+    /// a time from its family only if at least two of its siblings have reached that time.
     fn time_by(&self, examples: &[Example], key: &BaselineKey, slot: Slot) -> Option<OrdinaryTime> {
         let shared = ordinary_time(examples, key.measure, slot)?;
         if key.sibling.is_none() || !self.has_past(key.sibling) {
             return Some(shared);
         }
 
-        // `applicable` yields the longest example first. So the first example of a second sibling has the longest time that two siblings have reached.
+        // `applicable` yields the longest example first. So the first example of a second sibling
+        // has the longest time that two siblings have reached.
         let is_own = |example: &Example| example.sibling.is_none_or(|it| Some(it) == key.sibling);
         let own: Vec<Example> = examples.iter().copied().filter(is_own).collect();
 
@@ -297,7 +318,8 @@ impl Baseline {
         }
     }
 
-    /// Returns how much of the time since the path's last use does not age the examples. A break of a day or more ages them by only half a day.
+    /// Returns how much of the time since the path's last use does not age the examples. A break of
+    /// a day or more ages them by only half a day.
     fn idle_ms(&self, until: Timestamp) -> u64 {
         match self.used_at.map_or(0, |at| at.millis_until(until)) {
             ms @ DAY_MS.. => ms - DAY_MS / 2,
@@ -307,8 +329,9 @@ impl Baseline {
 
     /// Learns from a duration that has ended, and returns whether it belongs to an incident.
     ///
-    /// The duration is first judged by what was known before it. That decides whether it begins, continues or ends an incident. Only
-    /// then does it become a recent duration and an example, so that no incident can justify itself.
+    /// The duration is first judged by what was known before it. That decides whether it begins,
+    /// continues or ends an incident. Only then does it become a recent duration and an example, so
+    /// that no incident can justify itself.
     pub(super) fn add(
         &mut self,
         key: &BaselineKey,
@@ -340,7 +363,8 @@ impl Baseline {
             self.add_recent(&ended, exceeded_ms.is_some() || would_hide_lock);
         }
 
-        // A regular worker that takes a short turn, an hour or more after the lock became known, proves that it is not an election.
+        // A regular worker that takes a short turn, an hour or more after the lock became known,
+        // proves that it is not an election.
         let known_ms = self.known_since.map(|at| at.millis_until(ended.since));
         let is_usual_turn = is_lock && !would_hide_lock && ended.awaits.is_some();
         self.has_proved_lock |= is_usual_turn && known_ms >= Some(HOUR_MS);
@@ -352,7 +376,8 @@ impl Baseline {
         exceeded_ms.is_some()
     }
 
-    /// Returns the ordinary time if a long duration exceeds both the ordinary and the usual time. Returns `None` if the duration is no surprise.
+    /// Returns the ordinary time if a long duration exceeds both the ordinary and the usual time.
+    /// Returns `None` if the duration is no surprise.
     fn exceeded_ms(
         &self,
         key: &BaselineKey,
@@ -363,7 +388,8 @@ impl Baseline {
             Some(median_ms) => ended.ms >= WARN_FACTOR * u64::from(median_ms),
             None => self.incident.is_some_and(|it| !it.has_recovered),
         };
-        // The busiest lock dominates the usual time of a family. So a lock with a past of its own is also compared with its own limit.
+        // The busiest lock dominates the usual time of a family. So a lock with a past of its own
+        // is also compared with its own limit.
         let has_own_limit = key.sibling.is_some()
             && self.has_past(key.sibling)
             && ended.ms >= thresholds.min_overdue_ms();
@@ -393,7 +419,8 @@ impl Baseline {
         }
     }
 
-    /// Assigns a duration to the current incident, or begins a new one. If the incident has lasted a whole day, all its durations become ordinary instead.
+    /// Assigns a duration to the current incident, or begins a new one. If the incident has lasted
+    /// a whole day, all its durations become ordinary instead.
     fn continue_incident(&mut self, ended: &mut Example, is_overdue: bool) {
         let earlier = self.incident.take().filter(|it| it.lasts_at(ended.since));
         let since = earlier.map_or(ended.since, |incident| incident.since);
@@ -407,7 +434,9 @@ impl Baseline {
             return;
         }
 
-        // Frequent long durations may be part of a path's normal work. So the gap that still joins them into one incident starts at zero, and grows during the first day on which the path is known.
+        // Frequent long durations may be part of a path's normal work. So the gap that still joins
+        // them into one incident starts at zero, and grows during the first day on which the path
+        // is known.
         let known_ms = self.known_since.map_or(0, |at| at.millis_until(since));
         let gap_ms = match is_overdue {
             true => known_ms.min(DAY_MS) * INCIDENT_GAP_MS / DAY_MS,
@@ -424,7 +453,8 @@ impl Baseline {
         ended.incident = Some(since);
     }
 
-    /// Marks the current incident as recovered. A queue recovers only when its consumers have caught up with the backlog.
+    /// Marks the current incident as recovered. A queue recovers only when its consumers have
+    /// caught up with the backlog.
     fn note_recovery(&mut self, at: Timestamp) {
         let Some(incident) = self.incident.as_mut().filter(|it| !it.has_recovered) else {
             return;
@@ -439,14 +469,17 @@ impl Baseline {
         }
     }
 
-    /// Adds a duration to the recent ones, or defers it. Holds of siblings that overlap and end together count as one, because a process that leads many shards ends all its terms when it stops.
+    /// Adds a duration to the recent ones, or defers it. Holds of siblings that overlap and end
+    /// together count as one, because a process that leads many shards ends all its terms when it
+    /// stops.
     fn add_recent(&mut self, ended: &Example, is_deferred: bool) {
         let at = ended.until();
         if !self.recent_ms.is_empty() && self.at.millis_until(at) < ended.ms.min(SAME_MOMENT_MS) {
             return;
         }
 
-        // A deferred duration joins the earlier deferred ones, and any other duration discards them. They all become recent durations once they have gone on for a day.
+        // A deferred duration joins the earlier deferred ones, and any other duration discards
+        // them. They all become recent durations once they have gone on for a day.
         let earlier = self.deferred.take().filter(|_| is_deferred);
         let mut new = Deferred {
             span: Span::until(earlier.as_ref().map(|it| it.span), ended.since),
@@ -470,7 +503,8 @@ impl Baseline {
         }
     }
 
-    /// Applies `change` to the matching examples. The shared list is copied only if at least one example matches.
+    /// Applies `change` to the matching examples. The shared list is copied only if at least one
+    /// example matches.
     fn change_examples(
         &mut self,
         matches: impl Fn(&Example) -> bool,
@@ -491,7 +525,9 @@ impl Baseline {
         examples.any(|example| example.awaits == Some(session))
     }
 
-    /// Confirms the examples that were waiting for this session to take another turn. A znode that was `queued` before the long hold ended does not count: it belongs to another thread, and may vanish with the same session a moment later.
+    /// Confirms the examples that were waiting for this session to take another turn. A znode that
+    /// was `queued` before the long hold ended does not count: it belongs to another thread, and
+    /// may vanish with the same session a moment later.
     pub(super) fn note_return(&mut self, session: SessionId, queued: Timestamp) {
         self.change_examples(
             |example| {
@@ -510,7 +546,8 @@ impl Baseline {
         );
     }
 
-    /// Returns the examples that overlap a period, together with all other examples from the same incidents.
+    /// Returns the examples that overlap a period, together with all other examples from the same
+    /// incidents.
     fn examples_during(
         &self,
         key: &BaselineKey,
@@ -528,7 +565,8 @@ impl Baseline {
             .collect()
     }
 
-    /// Compares the ordinary time at the end of a period with and without the examples from that period. Returns `None` if the period has left no examples.
+    /// Compares the ordinary time at the end of a period with and without the examples from that
+    /// period. Returns `None` if the period has left no examples.
     pub(crate) fn effect(
         &self,
         key: &BaselineKey,
@@ -576,7 +614,8 @@ impl Baseline {
         })
     }
 
-    /// Forgets the examples from a period. Later examples are forgotten too if their length is within `excused_ms`, because such lengths were accepted only on account of that period.
+    /// Forgets the examples from a period. Later examples are forgotten too if their length is
+    /// within `excused_ms`, because such lengths were accepted only on account of that period.
     pub(super) fn forget(
         &mut self,
         key: &BaselineKey,
@@ -591,7 +630,9 @@ impl Baseline {
             !is_excused && !own.contains(example)
         });
 
-        // If the excused durations have become the usual time, the fault may still be going on. So they are removed, and an incident begins. A family is exempt, because its usual time also comes from its other locks.
+        // If the excused durations have become the usual time, the fault may still be going on. So
+        // they are removed, and an incident begins. A family is exempt, because its usual time also
+        // comes from its other locks.
         let is_excused = |ms: &u32| excused_ms.contains(&u64::from(*ms));
         if key.sibling.is_none() && self.recent_ms.iter().any(is_excused) {
             self.recent_ms.retain(|ms| !is_excused(ms));
@@ -604,7 +645,8 @@ impl Baseline {
         }
     }
 
-    /// Converts a baseline that an earlier version of Zooscope saved, by grouping its successive long durations into incidents.
+    /// Converts a baseline that an earlier version of Zooscope saved, by grouping its successive
+    /// long durations into incidents.
     pub(super) fn upgrade(&mut self) {
         let Some(newest) = self.examples.iter().map(Example::until).max() else {
             return;
@@ -621,7 +663,8 @@ impl Baseline {
             .collect();
         unusual.sort_by_key(|example| example.since);
 
-        // Earlier versions kept only eight examples of one length, so a hold may be missing between two of them.
+        // Earlier versions kept only eight examples of one length, so a hold may be missing between
+        // two of them.
         let mut previous: Option<Example> = None;
         for example in unusual {
             let continued = previous.filter(|previous| {

@@ -1,4 +1,5 @@
-//! Counts the changes in each directory. The counts come from the versions in the stats, so they are right even if the mirror saw several changes as one.
+//! Counts the changes in each directory. The counts come from the versions in the stats, so they
+//! are right even if the mirror saw several changes as one.
 
 use imbl::OrdMap;
 use zooscope_protocol::{Timestamp, ZnodePath};
@@ -51,7 +52,8 @@ impl ChangeCounts {
             self.earlier = std::mem::replace(&mut self.current, Window::new(at));
         }
 
-        // After a quiet period, the empty window is shortened. Otherwise the first new changes would be averaged over that whole period.
+        // After a quiet period, the empty window is shortened. Otherwise the first new changes
+        // would be averaged over that whole period.
         if age >= 2 * WINDOW_MS && self.earlier.counts.is_empty() {
             self.earlier.since = Timestamp(at.0.saturating_sub_unsigned(WINDOW_MS));
         }
@@ -64,7 +66,8 @@ impl ChangeCounts {
         differences: &[Difference],
         applications: &ApplicationRoots,
     ) {
-        // The children of `/` and of an application's root may belong to different applications, so each child is counted separately.
+        // The children of `/` and of an application's root may belong to different applications, so
+        // each child is counted separately.
         let is_shared = |path: &ZnodePath| path.is_root() || applications.contains(path);
 
         for Difference { path, kind } in differences {
@@ -106,7 +109,8 @@ impl ChangeCounts {
     }
 }
 
-/// Returns the number of writes to a znode, and the number of creations and deletions of its children.
+/// Returns the number of writes to a znode, and the number of creations and deletions of its
+/// children.
 fn changes(before: Option<&Znode>, after: Option<&Znode>) -> (u32, u32) {
     let Some(new) = after.map(Znode::stat) else {
         return (0, saturating_u32(before.map_or(0, Znode::child_count)));

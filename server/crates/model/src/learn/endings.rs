@@ -1,4 +1,5 @@
-//! Decides whether a long hold, claim or pause has ended by itself or by force. Only the former may teach a baseline, because a real hang must not come to count as ordinary.
+//! Decides whether a long hold, claim or pause has ended by itself or by force. Only the former may
+//! teach a baseline, because a real hang must not come to count as ordinary.
 
 use std::sync::Arc;
 
@@ -11,20 +12,27 @@ use crate::tree::Tree;
 use crate::tree::thresholds::Thresholds;
 
 const MAX_CYCLES: usize = 64;
-/// A session counts as a regular worker after this many turns, or if its first turn is `REGULAR_AGE_MS` old. One recent turn is not enough, because a job may take its lock briefly just before its real work, and then exit.
+/// A session counts as a regular worker after this many turns, or if its first turn is
+/// `REGULAR_AGE_MS` old. One recent turn is not enough, because a job may take its lock briefly
+/// just before its real work, and then exit.
 const REGULAR_TURNS: u8 = 3;
 const REGULAR_AGE_MS: u64 = 10_000;
-/// If the first turn of a session is older than this, the session is a long-running worker, and not a job with several steps.
+/// If the first turn of a session is older than this, the session is a long-running worker, and not
+/// a job with several steps.
 const MAX_JOB_AGE_MS: u64 = HOUR_MS;
 
-/// What the console remembers about how recent holds, claims and pauses have ended. A clone costs a few pointers.
+/// What the console remembers about how recent holds, claims and pauses have ended. A clone costs a
+/// few pointers.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Endings {
-    /// How each recent duration ended, by the czxid of its znode. This is remembered because the console may hear of an action or an expiry either before or after it sees the deletion.
+    /// How each recent duration ended, by the czxid of its znode. This is remembered because the
+    /// console may hear of an action or an expiry either before or after it sees the deletion.
     by_czxid: RecentMap<Zxid, Ending, 2_000>,
-    /// For each session and family of locks, the time at which the session's first hold ended, and the number of its holds.
+    /// For each session and family of locks, the time at which the session's first hold ended, and
+    /// the number of its holds.
     regulars: RecentMap<(SessionId, ZnodePath), (Timestamp, u8), 5_000>,
-    /// The number of holds that each lock of a family has had outside incidents, modulo `MIN_RECENT`.
+    /// The number of holds that each lock of a family has had outside incidents, modulo
+    /// `MIN_RECENT`.
     usual_holds: RecentMap<Sibling, usize, 5_000>,
     /// The most recent deadlocks, each with a flag that is true while the deadlock lasts.
     cycles: Arc<Vec<(Cycle, bool)>>,
@@ -46,7 +54,9 @@ pub(crate) struct Cycle {
 }
 
 impl Endings {
-    /// Counts a finished hold for its session. If the session was already a regular worker of this family when it queued, the hold will count as an example only after the session takes another turn.
+    /// Counts a finished hold for its session. If the session was already a regular worker of this
+    /// family when it queued, the hold will count as an example only after the session takes
+    /// another turn.
     pub(super) fn note_turn(
         &mut self,
         session: SessionId,
@@ -67,7 +77,8 @@ impl Endings {
         }
     }
 
-    /// Adds a duration to its baseline. A duration that was ended by force still continues its incident, but does not become an example.
+    /// Adds a duration to its baseline. A duration that was ended by force still continues its
+    /// incident, but does not become an example.
     pub(super) fn learn(
         &mut self,
         key: &BaselineKey,
@@ -76,7 +87,8 @@ impl Endings {
         thresholds: &Thresholds,
         lessons: &mut Lessons,
     ) {
-        // Check whether the znode is already known to have been removed by force. If not, remember the baseline, so that `force` can still remove the example later.
+        // Check whether the znode is already known to have been removed by force. If not, remember
+        // the baseline, so that `force` can still remove the example later.
         if uses.as_example && ended.ms >= thresholds.long_pause_ms() {
             uses.as_example = !matches!(self.by_czxid.get(&ended.czxid), Some(Ending::Forced));
             if uses.as_example {
@@ -91,7 +103,8 @@ impl Endings {
                 return;
             };
 
-            // A lock of a family has a past of its own once it has had `MIN_RECENT` holds outside incidents.
+            // A lock of a family has a past of its own once it has had `MIN_RECENT` holds outside
+            // incidents.
             let count = self.usual_holds.get(&sibling).map_or(1, |count| count + 1);
             self.usual_holds.insert(sibling, count % MIN_RECENT);
             if count == MIN_RECENT {
@@ -100,7 +113,9 @@ impl Endings {
         });
     }
 
-    /// Records that an action or a session expiry has removed a znode, so that its duration does not count as an example. If the znode was a holder in a deadlock, the same applies to the other holders.
+    /// Records that an action or a session expiry has removed a znode, so that its duration does
+    /// not count as an example. If the znode was a holder in a deadlock, the same applies to the
+    /// other holders.
     pub(crate) fn force(&mut self, czxid: Zxid, lessons: &mut Lessons, at: Timestamp) {
         // Collect the holders of every remembered deadlock in which this znode was a holder.
         let holders = self
@@ -131,7 +146,9 @@ impl Endings {
         }
     }
 
-    /// Checks how the current deadlocks end. If a waiter gives up, the deadlock was real, and its holds count as ended by force. If a holder leaves first, the cycle consisted only of separate threads with long work.
+    /// Checks how the current deadlocks end. If a waiter gives up, the deadlock was real, and its
+    /// holds count as ended by force. If a holder leaves first, the cycle consisted only of
+    /// separate threads with long work.
     pub(super) fn observe_cycles(&mut self, tree: &Tree, lessons: &mut Lessons, at: Timestamp) {
         let is_gone = |znode: &ZnodePath| tree.get(znode).is_none();
 

@@ -1,6 +1,8 @@
-//! Families of locks: siblings whose names differ only in a number or an id. Lists *fold* a large family into one row.
+//! Families of locks: siblings whose names differ only in a number or an id. Lists *fold* a large
+//! family into one row.
 //!
-//! The `LockTable` has the present members of each family. This module keeps the facts about a family that outlast its members.
+//! The `LockTable` has the present members of each family. This module keeps the facts about a
+//! family that outlast its members.
 
 use std::sync::Arc;
 
@@ -15,11 +17,13 @@ use crate::recognize::family_patterns::family_pattern;
 use crate::recognize::recipes::DetectedLock;
 use crate::saturating_u32;
 
-/// How long a removed lock still counts towards the size at which its family is folded. ZooKeeper removes all empty containers at once, by default each minute.
+/// How long a removed lock still counts towards the size at which its family is folded. ZooKeeper
+/// removes all empty containers at once, by default each minute.
 const REMEMBER_MS: u64 = 600_000;
 /// Limits the memory if an application uses a new parent for each lock.
 const MAX_EMPTY_FAMILIES: usize = 1_000;
-/// The `emptied` time of a family that has no members but still has empty directories. Such a family never expires, and is evicted last.
+/// The `emptied` time of a family that has no members but still has empty directories. Such a
+/// family never expires, and is evicted last.
 const NEVER: Timestamp = Timestamp(i64::MAX);
 
 /// The families of a cluster. A clone costs a few pointers, and a change takes logarithmic time.
@@ -28,7 +32,8 @@ pub(crate) struct Families {
     pub(crate) by_pattern: OrdMap<ZnodePath, Arc<Family>>,
     /// The families without members, by the time at which they lost the last one.
     pub(crate) empty: OrdSet<(Timestamp, ZnodePath)>,
-    /// The families that were large enough for folding when their members last changed. No other family is folded.
+    /// The families that were large enough for folding when their members last changed. No other
+    /// family is folded.
     pub(crate) foldable: OrdSet<ZnodePath>,
 }
 
@@ -36,7 +41,8 @@ pub(crate) struct Families {
 pub(crate) struct Family {
     /// The last [`MIN_FOLDED`] locks that were removed and have not come back, the oldest first.
     pub(crate) removed: Vec<(Timestamp, ZnodePath)>,
-    /// The time at which the family lost its last member, or [`NEVER`]. It is `None` while the family has members.
+    /// The time at which the family lost its last member, or [`NEVER`]. It is `None` while the
+    /// family has members.
     pub(crate) emptied: Option<Timestamp>,
     /// The newest member, as it was recognised.
     pub(crate) example: Arc<DetectedLock>,
@@ -95,7 +101,8 @@ impl Observations {
         self.update_foldable(pattern, catalog);
     }
 
-    /// Records that a lock has left its family. `removed` is the lock's path, or `None` if its empty directory still exists and counts towards the family.
+    /// Records that a lock has left its family. `removed` is the lock's path, or `None` if its
+    /// empty directory still exists and counts towards the family.
     pub(super) fn remove_from_family(
         &mut self,
         pattern: &ZnodePath,
@@ -137,7 +144,8 @@ impl Observations {
         };
     }
 
-    /// Makes the locks of a `later` state count towards folding here, as if they had just been removed. Takes time linear in the number of families.
+    /// Makes the locks of a `later` state count towards folding here, as if they had just been
+    /// removed. Takes time linear in the number of families.
     pub(crate) fn remember_families(&mut self, later: &Self, catalog: &Catalog, at: Timestamp) {
         for (pattern, known) in &later.families.by_pattern {
             let Some(family) = self.families.by_pattern.get_mut(pattern) else {
@@ -163,7 +171,8 @@ impl Observations {
         saturating_u32(members).saturating_add(self.unlisted_directories(pattern, catalog))
     }
 
-    /// The number of a family's empty directories that the console has forgotten, or has never seen in use.
+    /// The number of a family's empty directories that the console has forgotten, or has never seen
+    /// in use.
     pub(crate) fn unlisted_directories(&self, pattern: &ZnodePath, catalog: &Catalog) -> u32 {
         let members = self.locks.family(pattern);
         let listed = members.map_or(0, |members| members.count(|lock| lock.is_left_over));

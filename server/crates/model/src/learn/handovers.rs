@@ -1,4 +1,5 @@
-//! Finds locks by their behaviour: clients take turns at a path, and come back for more. This needs neither a telling name nor a report from the servers.
+//! Finds locks by their behaviour: clients take turns at a path, and come back for more. This needs
+//! neither a telling name nor a report from the servers.
 //!
 //! Restarting processes are not mistaken for a lock, because each new process has a new session.
 
@@ -19,26 +20,30 @@ use crate::recognize::recipes::{
 use crate::recognize::roles::Role;
 use crate::tree::{Difference, Tree, Znode};
 
-/// The score at which a family counts as a lock. Each handover adds 1, and the family stays a lock until its score falls to 0.
+/// The score at which a family counts as a lock. Each handover adds 1, and the family stays a lock
+/// until its score falls to 0.
 const MIN_SCORE: u32 = 10;
 const MAX_SCORE: u32 = 60;
 
 /// The points that a family loses for a turn during which other clients seemed to work, too.
 const PENALTY: u32 = 3;
 
-/// The number of turns that at least one session must take in one run. A single turn proves nothing, because in a rolling deployment each member of a registry seems to take one.
+/// The number of turns that at least one session must take in one run. A single turn proves
+/// nothing, because in a rolling deployment each member of a registry seems to take one.
 const MIN_OWN_TURNS: u32 = 3;
 /// A long turn that lasts this many times the median ends the current run of turns.
 const PAUSE_FACTOR: u64 = 10;
 
-/// A turn longer than this is taken for the term of a leader, and does not score. A leader also comes back with the same session, after a lost connection.
+/// A turn longer than this is taken for the term of a leader, and does not score. A leader also
+/// comes back with the same session, after a lost connection.
 const MAX_TURN_MS: u64 = 3_600_000;
 
 /// The recent turns at the paths that may be locks. A clone costs a few pointers.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Handovers {
     places: RecentMap<ZnodePath, Place, 5_000>,
-    /// For each session and family, the time at which the session's last turn ended, and the number of its turns in the current run.
+    /// For each session and family, the time at which the session's last turn ended, and the number
+    /// of its turns in the current run.
     last_turns: RecentMap<(SessionId, ZnodePath), (Timestamp, u32), 5_000>,
     families: RecentMap<ZnodePath, Candidate, 2_000>,
 }
@@ -56,7 +61,8 @@ struct Turn {
     since: Timestamp,
     /// The time since which other contenders have been queued behind the holder.
     contended_since: Option<Timestamp>,
-    /// The longest time that a later contender stayed before it left, while the holder was still there.
+    /// The longest time that a later contender stayed before it left, while the holder was still
+    /// there.
     overtaken_ms: u64,
 }
 
@@ -80,7 +86,8 @@ struct Candidate {
 }
 
 impl Handovers {
-    /// Follows the turns in one change, and sets or withdraws the role of their families in `lessons`. Takes logarithmic time for each difference.
+    /// Follows the turns in one change, and sets or withdraws the role of their families in
+    /// `lessons`. Takes logarithmic time for each difference.
     pub(super) fn update(&mut self, change: &Change<'_>, lessons: &mut Lessons) {
         if !change.is_complete {
             if !change.differences.is_empty() {
@@ -94,7 +101,8 @@ impl Handovers {
         }
     }
 
-    /// Whether a session has had a turn in a family that is known to be a lock only from its handovers.
+    /// Whether a session has had a turn in a family that is known to be a lock only from its
+    /// handovers.
     pub(super) fn has_had_turn(&self, session: SessionId, family: &ZnodePath) -> bool {
         self.last_turns.get(&(session, family.clone())).is_some()
     }
@@ -128,7 +136,8 @@ impl Handovers {
         if let Some(turn) = &mut place.turn {
             turn.observe_overtaking(deleted, change.at);
         } else {
-            // A holder that was there before this change is not followed, because the start of its turn is unknown.
+            // A holder that was there before this change is not followed, because the start of its
+            // turn is unknown.
             let earlier = holder_at(change.old_catalog, change.old_tree, &path);
             let is_new = earlier.map(|holder| holder.czxid) != czxid;
             place.turn = holder.filter(|_| is_new).map(|holder| Turn {
@@ -200,13 +209,17 @@ impl Handovers {
             last.map(|(ended, _)| ended)
         });
 
-        // A lock such as `/locks/order-17` may be taken only once, so its first turn counts if the path is named like a lock. Under another name, such znodes may only mark work in progress.
+        // A lock such as `/locks/order-17` may be taken only once, so its first turn counts if the
+        // path is named like a lock. Under another name, such znodes may only mark work in
+        // progress.
         let is_named = has_lock_word(path);
         let has_changed_hands =
             previous_session.map_or(is_named, |previous| Some(previous) != session);
         let is_handover = session.is_none() || last_turn.is_some() && has_changed_hands;
 
-        // Two signs speak against a lock. A contender that left early stayed too long to be a failed attempt, or one session held several siblings at once, like a process that owns several shards.
+        // Two signs speak against a lock. A contender that left early stayed too long to be a
+        // failed attempt, or one session held several siblings at once, like a process that owns
+        // several shards.
         let has_shared_work = turn.overtaken_ms * 10 > duration_ms;
         let owns_siblings = last_turn.is_some_and(|ended| ended > turn.since);
 
@@ -221,7 +234,8 @@ impl Handovers {
             lessons.update(&family, change.at, |known| {
                 known.role = Some(turn.holder.role.clone());
 
-                // If the path was already listed as a lock, its holds have been learned already, together with how they ended.
+                // If the path was already listed as a lock, its holds have been learned already,
+                // together with how they ended.
                 if change
                     .old_catalog
                     .locks
@@ -239,7 +253,8 @@ impl Handovers {
 }
 
 impl Turn {
-    /// Records how long the contenders stayed that left before the holder. This is skipped if the holder is a reader, because readers hold together and leave in any order.
+    /// Records how long the contenders stayed that left before the holder. This is skipped if the
+    /// holder is a reader, because readers hold together and leave in any order.
     fn observe_overtaking(&mut self, deleted: &[Stat], now: Timestamp) {
         let contended_ms = self
             .contended_since
@@ -255,7 +270,8 @@ impl Turn {
 }
 
 impl Holder {
-    /// Whether the holder's znode was deleted in this change. A znode that has ever had children does not count, because it was the directory of a lock and not a holder.
+    /// Whether the holder's znode was deleted in this change. A znode that has ever had children
+    /// does not count, because it was the directory of a lock and not a holder.
     fn has_left(&self, change: &Change<'_>) -> bool {
         let is_same = |znode: &&Znode| znode.stat().czxid == self.czxid;
         let before = change.old_tree.get(&self.znode).filter(is_same);
@@ -265,7 +281,8 @@ impl Holder {
     }
 }
 
-/// Returns the paths at which a possible contender was created or deleted, each with the stats of the deleted contenders.
+/// Returns the paths at which a possible contender was created or deleted, each with the stats of
+/// the deleted contenders.
 fn changed_places(change: &Change) -> BTreeMap<ZnodePath, Vec<Stat>> {
     let mut places: BTreeMap<_, Vec<_>> = BTreeMap::new();
     let czxid = |znode: &Znode| znode.stat().czxid;

@@ -1,4 +1,5 @@
-//! Everything that the console has learned about paths. The lessons are saved for the next start, and are kept after a path's directory is deleted.
+//! Everything that the console has learned about paths. The lessons are saved for the next start,
+//! and are kept after a path's directory is deleted.
 
 use std::cmp::Reverse;
 use std::ops::{Range, RangeInclusive};
@@ -16,7 +17,8 @@ use crate::set_entry;
 
 /// The lessons about at most [`Lessons::MAX_PATHS`] paths. A clone costs two pointers.
 ///
-/// Locks with the same [`family_pattern`] share their lessons. Each queue has its own lessons, because it has its own consumers.
+/// Locks with the same [`family_pattern`] share their lessons. Each queue has its own lessons,
+/// because it has its own consumers.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Lessons {
     by_path: OrdMap<ZnodePath, Arc<PathLessons>>,
@@ -32,9 +34,11 @@ pub struct PathLessons {
     pub used_at: Timestamp,
     /// What the clients use the path for, if their behaviour has shown more than the tree does.
     pub(crate) role: Option<Role>,
-    /// Whether contenders with different labels leave in the order of their numbers, so that they wait for each other.
+    /// Whether contenders with different labels leave in the order of their numbers, so that they
+    /// wait for each other.
     pub(crate) has_one_line: bool,
-    /// Whether contenders keep finishing before the one ahead of them, so that several may hold the lock at once.
+    /// Whether contenders keep finishing before the one ahead of them, so that several may hold the
+    /// lock at once.
     pub(crate) is_shared: bool,
     pub(crate) hold: Baseline,
     claim: Baseline,
@@ -80,16 +84,19 @@ impl PathLessons {
 }
 
 impl Lessons {
-    /// The maximum number of paths. Above it, the lessons that are easiest to learn again are forgotten.
+    /// The maximum number of paths. Above it, the lessons that are easiest to learn again are
+    /// forgotten.
     pub const MAX_PATHS: usize = 10_000;
-    /// For how many milliseconds after [`PathLessons::used_at`] the lessons of a path are worth saving.
+    /// For how many milliseconds after [`PathLessons::used_at`] the lessons of a path are worth
+    /// saving.
     pub const KEEP_MS: u64 = MEMORY_MS + DAY_MS;
 
     pub(crate) fn get(&self, key: &ZnodePath) -> Option<&PathLessons> {
         self.by_path.get(key).map(Arc::as_ref)
     }
 
-    /// Returns one baseline of `key`, which is the path of a queue or the pattern of a family of locks.
+    /// Returns one baseline of `key`, which is the path of a queue or the pattern of a family of
+    /// locks.
     pub(crate) fn baseline(&self, key: &ZnodePath, measure: Measure) -> Option<&Baseline> {
         let lessons = self.get(key)?;
         Some(match measure {
@@ -110,7 +117,8 @@ impl Lessons {
             .is_some_and(|known| known.is_shared)
     }
 
-    /// Whether any baseline has examples, in which case a limit may change merely because time passes. Takes time linear in the number of paths.
+    /// Whether any baseline has examples, in which case a limit may change merely because time
+    /// passes. Takes time linear in the number of paths.
     pub(crate) fn have_examples(&self) -> bool {
         self.by_path.values().any(|lessons| lessons.has_examples())
     }
@@ -135,7 +143,8 @@ impl Lessons {
         Some(median_ms.saturating_add(50) / 100 * 100)
     }
 
-    /// Applies `change` to the lessons of a path, and creates them if necessary. Takes amortised logarithmic time.
+    /// Applies `change` to the lessons of a path, and creates them if necessary. Takes amortised
+    /// logarithmic time.
     pub(super) fn update(
         &mut self,
         key: &ZnodePath,
@@ -179,7 +188,8 @@ impl Lessons {
         }
     }
 
-    /// Returns the paths whose lessons differ from those in `earlier`. A path that was forgotten comes with `None`. Takes time linear in the size of the difference.
+    /// Returns the paths whose lessons differ from those in `earlier`. A path that was forgotten
+    /// comes with `None`. Takes time linear in the size of the difference.
     pub fn changes_since<'a>(
         &'a self,
         earlier: &'a Self,
@@ -208,7 +218,8 @@ impl Lessons {
         }
     }
 
-    /// Forgets paths to make room. The rarely used members of large [`Crowds`] go first. Other paths go only if that frees too little.
+    /// Forgets paths to make room. The rarely used members of large [`Crowds`] go first. Other
+    /// paths go only if that frees too little.
     fn forget_some(&mut self) {
         const MIN_CROWD: usize = 100;
 

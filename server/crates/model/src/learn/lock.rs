@@ -1,4 +1,5 @@
-//! Updates the record of each lock. For each change, the old and the new holders are compared once, as a `LockStep`. All parts of the record are then derived from that step.
+//! Updates the record of each lock. For each change, the old and the new holders are compared once,
+//! as a `LockStep`. All parts of the record are then derived from that step.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -39,30 +40,36 @@ pub(super) mod table;
 pub(super) mod turns;
 mod watchers;
 
-/// The maximum number of holders of one lock that are tracked. A further holder is tracked once it moves up among these.
+/// The maximum number of holders of one lock that are tracked. A further holder is tracked once it
+/// moves up among these.
 pub(crate) const MAX_TENURES: usize = 16;
 
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct LockTrack {
     /// The tenures of the lock's first holders, in their order.
     pub(crate) tenures: Vec<Tenure>,
-    /// The contenders created up to this transaction have waited through a long hold, so they may be standbys. In a rolling restart each of them leads briefly. Such short terms are no evidence of a lock or of an unstable election.
+    /// The contenders created up to this transaction have waited through a long hold, so they may
+    /// be standbys. In a rolling restart each of them leads briefly. Such short terms are no
+    /// evidence of a lock or of an unstable election.
     pub(crate) standbys_until: Option<Zxid>,
     /// The time since which the lock has had waiters, if the console saw the first one arrive.
     pub(crate) contended_since: Option<Timestamp>,
-    /// Whether the directory's counters have shown, during the tenure of the first holder, that this is a lock and not an election.
+    /// Whether the directory's counters have shown, during the tenure of the first holder, that
+    /// this is a lock and not an election.
     pub(crate) has_estimate: bool,
     /// The attempts that have failed during the tenure of the first holder.
     pub(crate) attempts: Option<Box<FailedAttempts>>,
     pub(crate) stalled_waiter: Option<Box<StalledWaiter>>,
     /// The readers that may hold the lock after a downgrade, although a writer is ahead of them.
     pub(crate) possible_downgrades: Option<OrdSet<Name>>,
-    /// What is known about the labels in the contenders' names. This is tracked only for hand-written locks.
+    /// What is known about the labels in the contenders' names. This is tracked only for
+    /// hand-written locks.
     pub(crate) labels: Option<Box<Labels>>,
     pub(crate) sharing: Option<Box<Sharing>>,
     /// The former holders that watch the lock. This is tracked only for single-znode locks.
     pub(crate) watchers: Option<Box<Watchers>>,
-    /// The counter of the lock's turns. It is `None` if the acquisitions cannot be counted, or may include hidden ones.
+    /// The counter of the lock's turns. It is `None` if the acquisitions cannot be counted, or may
+    /// include hidden ones.
     pub(crate) turns: Option<TurnCounter>,
     pub(crate) overload: Option<Box<Overload>>,
     /// Whether the console could not read one of its holders.
@@ -77,7 +84,8 @@ pub(crate) struct Tenure {
     pub(crate) session: Option<SessionId>,
     pub(crate) mode: LockMode,
     queued: Timestamp,
-    /// The time at which the holder acquired the lock. If the console has not `seen` that happen, it is the time at which the holder queued.
+    /// The time at which the holder acquired the lock. If the console has not `seen` that happen,
+    /// it is the time at which the holder queued.
     pub(crate) since: Timestamp,
     pub(crate) seen: bool,
     /// The time at which the console first saw this znode as a holder. It is `None` in a recording.
@@ -88,7 +96,8 @@ pub(crate) struct Tenure {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct StalledWaiter {
     pub(crate) znode: ZnodePath,
-    /// Whether the znode is a pending lease of Curator. Otherwise it is a request in the semaphore's inner lock.
+    /// Whether the znode is a pending lease of Curator. Otherwise it is a request in the
+    /// semaphore's inner lock.
     pub(crate) is_pending: bool,
     pub(crate) czxid: Zxid,
     /// The time at which the console first saw the waiter in this state.
@@ -106,13 +115,15 @@ pub(super) struct LockStep<'a> {
     pub(super) directory: Option<Directory<'a>>,
     pub(super) before: &'a [Tenure],
     pub(super) after: Vec<Tenure>,
-    /// The tenures in `before` whose znodes were deleted. Other tenures can be missing from `after` merely because the directory is now recognised differently.
+    /// The tenures in `before` whose znodes were deleted. Other tenures can be missing from `after`
+    /// merely because the directory is now recognised differently.
     pub(super) released: Vec<&'a Tenure>,
     has_private_holder: bool,
 }
 
 impl LockTrack {
-    /// Returns for how long the lock has had waiters, which is an upper bound for any current wait. Returns `u64::MAX` if that is unknown.
+    /// Returns for how long the lock has had waiters, which is an upper bound for any current wait.
+    /// Returns `u64::MAX` if that is unknown.
     pub(crate) fn contended_ms(&self, now: Timestamp) -> u64 {
         self.contended_since
             .map_or(u64::MAX, |since| since.millis_until(now))
@@ -127,7 +138,8 @@ impl LockTrack {
 }
 
 impl Tenure {
-    /// Starts a tenure. `seen_at` is the time at which the console saw the holder acquire the lock, if it did.
+    /// Starts a tenure. `seen_at` is the time at which the console saw the holder acquire the lock,
+    /// if it did.
     pub(crate) fn new(holder: Member, seen_at: Option<Timestamp>) -> Self {
         Self {
             since: seen_at.unwrap_or(holder.created),
@@ -146,7 +158,8 @@ impl Tenure {
     }
 
     fn is_of(&self, holder: &Member) -> bool {
-        // A private znode has no czxid, so two with the same name are told apart by the time at which the console first saw them.
+        // A private znode has no czxid, so two with the same name are told apart by the time at
+        // which the console first saw them.
         let may_be_same =
             holder.has_stat() || holder.czxid != Zxid(0) || self.since >= holder.created;
         may_be_same && self.czxid == holder.czxid && self.holder == holder.path
@@ -158,7 +171,8 @@ impl Tenure {
 }
 
 impl<'a> LockStep<'a> {
-    /// Compares the present holders of a lock with the tenures in `known`, its track before the change.
+    /// Compares the present holders of a lock with the tenures in `known`, its track before the
+    /// change.
     fn new(path: &'a ZnodePath, known: Option<&'a LockTrack>, change: &'a Change<'a>) -> Self {
         let lock = change.catalog.locks.get(path).map(Arc::as_ref);
         let directory = lock.and_then(|_| change.catalog.directory(change.tree, path));
@@ -173,7 +187,8 @@ impl<'a> LockStep<'a> {
         let holders = holders.unwrap_or_default();
         let has_private_holder = !holders.iter().all(Member::has_stat);
 
-        // A holder that held the lock before keeps its times. Every other holder begins a new tenure.
+        // A holder that held the lock before keeps its times. Every other holder begins a new
+        // tenure.
         let mut after: Vec<Tenure> = Vec::with_capacity(holders.len());
         for holder in holders {
             let same = before.iter().find(|tenure| tenure.is_of(&holder));
@@ -187,7 +202,9 @@ impl<'a> LockStep<'a> {
                 continue;
             }
 
-            // If the lock is new to the console, two kinds of holder may have held it for a while already. No event reports a private holder. A group is recognised only when its second member appears, and may turn out to be a lock.
+            // If the lock is new to the console, two kinds of holder may have held it for a while
+            // already. No event reports a private holder. A group is recognised only when its
+            // second member appears, and may turn out to be a lock.
             let is_seen = change.is_complete && (holder.has_stat() && !is_group || known.is_some());
             after.push(Tenure {
                 noticed: Some(change.at),
@@ -247,9 +264,12 @@ impl<'a> LockStep<'a> {
 }
 
 impl Observations {
-    /// Updates the record of one lock after a change. `idle` is the lock that the console remembers at the path, if the tree shows none.
+    /// Updates the record of one lock after a change. `idle` is the lock that the console remembers
+    /// at the path, if the tree shows none.
     ///
-    /// It first compares the old and the new holders, and derives the turn events from that step. Then it builds the new track from the step and the events. The record is stored last, because its status depends on what was learned along the way.
+    /// It first compares the old and the new holders, and derives the turn events from that step.
+    /// Then it builds the new track from the step and the events. The record is stored last,
+    /// because its status depends on what was learned along the way.
     pub(super) fn observe_lock(
         &mut self,
         path: &ZnodePath,
@@ -266,7 +286,8 @@ impl Observations {
             (None, None, None) => return,
         };
 
-        // The short terms and the vacancy of an election outlast its directory, so they are copied even from a lock that was gone.
+        // The short terms and the vacancy of an election outlast its directory, so they are copied
+        // even from a lock that was gone.
         let mut record = LockRecord::new(path, detected, presence);
         if let Some(earlier) = &earlier {
             record.short_terms = earlier.short_terms;
@@ -281,7 +302,8 @@ impl Observations {
         let gave_up = count_with(&events, TurnOutcome::GaveUp);
         self.clients.observe(&step, &events);
 
-        // Correct the events. At a shared lock, a waiter that left may have held the lock. After a gap, the single turns are unknown.
+        // Correct the events. At a shared lock, a waiter that left may have held the lock. After a
+        // gap, the single turns are unknown.
         let sharing = Sharing::after(old.sharing.as_deref(), &step, &events, &mut self.lessons);
         if sharing.is_some() && self.lessons.is_shared(path) {
             doubt_give_ups(&mut events);
@@ -319,13 +341,15 @@ impl Observations {
 
         self.set_lock(path, Some(record), scene);
         self.add_turns(path, events);
-        // The acquisitions are counted last, because storing the record may have created the family.
+        // The acquisitions are counted last, because storing the record may have created the
+        // family.
         if let Some(count) = acquired {
             self.families.count(path, count, change.at);
         }
     }
 
-    /// Computes the status of a record, stores the record, and updates its family. The record of a lock that is gone is removed, unless it still has short terms or a vacancy.
+    /// Computes the status of a record, stores the record, and updates its family. The record of a
+    /// lock that is gone is removed, unless it still has short terms or a vacancy.
     pub(crate) fn set_lock(
         &mut self,
         path: &ZnodePath,
@@ -373,7 +397,8 @@ impl Observations {
         }
     }
 
-    /// Applies `change` to a copy of a lock's record, and stores the result. Does nothing if the path has no record.
+    /// Applies `change` to a copy of a lock's record, and stores the result. Does nothing if the
+    /// path has no record.
     pub(crate) fn change_lock(
         &mut self,
         path: &ZnodePath,
@@ -391,7 +416,8 @@ impl Observations {
         }
     }
 
-    /// Removes the record of a free lock. The lock's directory still exists, so its family does not count the lock as removed.
+    /// Removes the record of a free lock. The lock's directory still exists, so its family does not
+    /// count the lock as removed.
     pub(crate) fn forget_lock(&mut self, path: &ZnodePath, scene: &Scene<'_>) {
         let family = self.locks.get(path).and_then(|it| it.family.clone());
         self.locks.set(path, None);
@@ -401,7 +427,8 @@ impl Observations {
         }
     }
 
-    /// Recomputes the statuses that are outdated, either because time has passed or because the lessons differ from `earlier`. Returns the paths of those locks.
+    /// Recomputes the statuses that are outdated, either because time has passed or because the
+    /// lessons differ from `earlier`. Returns the paths of those locks.
     pub(crate) fn renew_statuses(
         &mut self,
         earlier: &Lessons,
@@ -410,7 +437,8 @@ impl Observations {
         let mut paths: BTreeSet<ZnodePath> = self.locks.outdated(scene.at).cloned().collect();
         let mut with_other_estimates = BTreeSet::new();
 
-        // A status depends on two verdicts of the baseline: whether the holds show a lock, and whether they are usually long.
+        // A status depends on two verdicts of the baseline: whether the holds show a lock, and
+        // whether they are usually long.
         for (key, lessons) in self.lessons.changes_since(earlier) {
             let old = earlier.baseline(key, Measure::Hold);
             let new = lessons.map(|lessons| &lessons.hold);
@@ -464,14 +492,16 @@ impl Observations {
     }
 }
 
-/// Selects the baseline for the hold of a znode. If several resources share one directory, each resource has its own baseline.
+/// Selects the baseline for the hold of a znode. If several resources share one directory, each
+/// resource has its own baseline.
 pub(crate) fn hold_key(path: &ZnodePath, lock: &DetectedLock, holder: &ZnodePath) -> BaselineKey {
     let resource = Some(lock.rule.resource(holder)).filter(|label| !label.is_empty());
     let resource = resource.and_then(|label| path.child(label).ok());
     BaselineKey::of_lock(resource.as_ref().unwrap_or(path))
 }
 
-/// Returns the first waiter of a semaphore if nothing keeps it from getting a lease, so that it should not be waiting.
+/// Returns the first waiter of a semaphore if nothing keeps it from getting a lease, so that it
+/// should not be waiting.
 fn stalled_waiter(
     directory: &Directory<'_>,
     lock: &DetectedLock,
@@ -490,11 +520,13 @@ fn stalled_waiter(
 
     let is_pending = first.state == MemberState::Pending;
     let is_stalled = if is_pending {
-        // No lease is created after the pending one, so a later change among the leases was a deletion.
+        // No lease is created after the pending one, so a later change among the leases was a
+        // deletion.
         let leases = directory.tree.get(&first.path.parent()?)?.stat();
         is_curator && leases.pzxid > first.czxid
     } else {
-        // A Curator client creates its lease as soon as it is first in line. A kazoo client does so only if a lease is free, and it counts every child as a lease.
+        // A Curator client creates its lease as soon as it is first in line. A kazoo client does so
+        // only if a lease is free, and it counts every child as a lease.
         let leases = saturating_u32(directory.znode.child_count());
         let has_turn =
             is_curator || lowest_limit(directory, lock).is_some_and(|limit| leases < limit);
@@ -509,7 +541,8 @@ fn stalled_waiter(
     })
 }
 
-/// Returns the lowest limit that any client of a kazoo semaphore may be using. If the limit was edited, running clients still use the old value, which is unknown.
+/// Returns the lowest limit that any client of a kazoo semaphore may be using. If the limit was
+/// edited, running clients still use the old value, which is unknown.
 fn lowest_limit(directory: &Directory<'_>, lock: &DetectedLock) -> Option<u32> {
     /// kazoo writes the limit right after it has created the directory.
     const MAX_SETUP_MS: u64 = 2_000;

@@ -1,4 +1,5 @@
-//! Sessions that own ephemeral znodes, although the servers no longer know them. Such znodes never expire.
+//! Sessions that own ephemeral znodes, although the servers no longer know them. Such znodes never
+//! expire.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +8,8 @@ use zooscope_protocol::{SessionId, Timestamp};
 use crate::recognize::catalog::Catalog;
 use crate::tree::session_report::SessionReport;
 
-/// How long the mirror may take to see the znodes of an ended session disappear. A session that ends normally leaves the servers' lists before that.
+/// How long the mirror may take to see the znodes of an ended session disappear. A session that
+/// ends normally leaves the servers' lists before that.
 const MAX_DELETION_DELAY_MS: u64 = 2_000;
 
 #[derive(Debug, Clone, Default)]
@@ -15,14 +17,17 @@ pub(crate) struct MissingSessions(BTreeMap<SessionId, Absence>);
 
 #[derive(Debug, Clone, Copy)]
 enum Absence {
-    /// One report, which arrived at this time, lacked the session. The session may simply be newer than that report.
+    /// One report, which arrived at this time, lacked the session. The session may simply be newer
+    /// than that report.
     Suspected(Timestamp),
-    /// A second report, which was requested after the first one arrived, also lacked the session. It arrived at this time.
+    /// A second report, which was requested after the first one arrived, also lacked the session.
+    /// It arrived at this time.
     Confirmed(Timestamp),
 }
 
 impl MissingSessions {
-    /// Updates the missing sessions from a report. A report that does not list all sessions can clear a suspicion, but cannot raise or confirm one.
+    /// Updates the missing sessions from a report. A report that does not list all sessions can
+    /// clear a suspicion, but cannot raise or confirm one.
     pub(crate) fn with_report(
         &self,
         report: &SessionReport,

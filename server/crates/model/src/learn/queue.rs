@@ -34,7 +34,8 @@ pub(crate) struct QueueRecord {
     /// The claims whose items do not exist, each with the time at which it was first seen.
     pub(crate) orphans: Vec<(OrphanedClaim, Timestamp)>,
     pub(crate) returning_items: ReturningItems,
-    /// The time at which each session last had an item. A session is forgotten once that time is outside the window for the rates.
+    /// The time at which each session last had an item. A session is forgotten once that time is
+    /// outside the window for the rates.
     pub(crate) consumers: HashMap<SessionId, Timestamp>,
 }
 
@@ -44,7 +45,8 @@ impl QueueRecord {
         self.detected.depth == 0 && self.orphans.is_empty() && !self.returning_items.has_returns()
     }
 
-    /// Returns the time at which the queue next needs a tick. That is always, because its rates and its trend need a sample from every tick, even while it is empty.
+    /// Returns the time at which the queue next needs a tick. That is always, because its rates and
+    /// its trend need a sample from every tick, even while it is empty.
     pub(crate) fn next_due(&self) -> Timestamp {
         ALWAYS
     }
@@ -79,7 +81,8 @@ pub(crate) struct QueueFlow {
     pub(crate) out_rate: Option<f64>,
     pub(crate) trend: Vec<u32>,
     pub(crate) rhythm: QueueRhythm,
-    /// The start of the oldest claim, and the size of the backlog at the moment when that claim became the oldest.
+    /// The start of the oldest claim, and the size of the backlog at the moment when that claim
+    /// became the oldest.
     pub(super) oldest_claim: Option<(Timestamp, u32)>,
     pub(crate) growth: QueueGrowth,
     head: Option<HeadItem>,
@@ -89,7 +92,8 @@ pub(crate) struct QueueFlow {
 struct HeadItem {
     /// The item's czxid and sequence number. Both are needed because a private item has no czxid.
     id: (Zxid, Option<i32>),
-    /// The time at which the item was first seen at the head. `deleted` is the number of items that had left the queue by then.
+    /// The time at which the item was first seen at the head. `deleted` is the number of items that
+    /// had left the queue by then.
     since: Timestamp,
     deleted: u32,
 }
@@ -115,7 +119,8 @@ impl QueueFlow {
     const MAX_TICKS_PER_TREND_POINT: u64 = 4;
     const MAX_TREND_POINTS: usize = 60;
 
-    /// Returns the time at which the first item reached the head of the queue, if other items have left since then.
+    /// Returns the time at which the first item reached the head of the queue, if other items have
+    /// left since then.
     pub(crate) fn head_passed_over(&self) -> Option<Timestamp> {
         let head = self.head?;
         let last = self.samples.back()?;
@@ -146,7 +151,8 @@ impl QueueFlow {
         }
     }
 
-    /// Adds a sample of the directory's counters, and updates the rates. Returns the number of items that have left since the previous sample.
+    /// Adds a sample of the directory's counters, and updates the rates. Returns the number of
+    /// items that have left since the previous sample.
     fn take_sample(
         &mut self,
         queue: &DetectedQueue,
@@ -207,7 +213,8 @@ impl QueueFlow {
         departures
     }
 
-    /// Adds a point to the trend if one is due. At first each tick adds a point. Whenever the trend is full, the interval between points doubles, up to a limit.
+    /// Adds a point to the trend if one is due. At first each tick adds a point. Whenever the trend
+    /// is full, the interval between points doubles, up to a limit.
     fn extend_trend(&mut self, depth: u32) {
         let interval_at = |tick: u64| {
             let interval = (tick / Self::MAX_TREND_POINTS as u64 + 1).next_power_of_two();
@@ -236,7 +243,8 @@ impl Observations {
         Some(&self.queues.get(queue)?.returning_items).filter(|items| !items.is_empty())
     }
 
-    /// Returns the number of consumers, including those that are between two items. Returns `None` if the recipe does not reveal its consumers.
+    /// Returns the number of consumers, including those that are between two items. Returns `None`
+    /// if the recipe does not reveal its consumers.
     pub(crate) fn consumer_count(&self, path: &ZnodePath, queue: &DetectedQueue) -> Option<u32> {
         let present = queue.taken_items.consumers.as_ref()?.len();
         let recent = self
@@ -250,7 +258,8 @@ impl Observations {
         self.queues.get_mut(queue).map(Arc::make_mut)
     }
 
-    /// Updates the record of one queue after a change. `idle` is the queue that the console remembers at the path, if the tree shows none.
+    /// Updates the record of one queue after a change. `idle` is the queue that the console
+    /// remembers at the path, if the tree shows none.
     pub(super) fn observe_queue(
         &mut self,
         path: &ZnodePath,
@@ -291,7 +300,8 @@ impl Observations {
         record.observe_consumers(queue, change.at);
     }
 
-    /// Forgets the returning items that have become dead letters. Otherwise they would be expected back for a while.
+    /// Forgets the returning items that have become dead letters. Otherwise they would be expected
+    /// back for a while.
     pub(super) fn observe_dead_letters(&mut self, change: &Change<'_>) {
         if self.queues.is_empty() {
             return;
@@ -319,7 +329,8 @@ impl Observations {
             ..
         } = *change;
 
-        // Some queues are known to have claims only while a claim exists. So a version of the queue that has claims is preferred.
+        // Some queues are known to have claims only while a claim exists. So a version of the queue
+        // that has claims is preferred.
         let queue_at = |path: &ZnodePath| {
             let idle = self.queues.get(path).filter(|record| record.is_idle);
             let known = [
@@ -345,7 +356,9 @@ impl Observations {
                 self.learn_claims(path, &queue, changed_items, change);
             }
 
-            // Returning items are not tracked in the queues of applications, which requeue at their own pace: each launcher of Nodepool locks a request before it declines it. Nor are they tracked among dead letters, which are meant to stay.
+            // Returning items are not tracked in the queues of applications, which requeue at their
+            // own pace: each launcher of Nodepool locks a request before it declines it. Nor are
+            // they tracked among dead letters, which are meant to stay.
             let is_ignored = (queue.recipe.is_protected() && !queue.has_claims_beside_items())
                 || queue.recipe.application.is_some()
                 || queue.kind == QueueKind::DeadLetter;

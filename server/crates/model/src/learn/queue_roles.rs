@@ -1,6 +1,9 @@
-//! Watches the items that leave a queue, to learn where its consumers claim them and whether a hand-written queue really is a queue.
+//! Watches the items that leave a queue, to learn where its consumers claim them and whether a
+//! hand-written queue really is a queue.
 //!
-//! A claim has the same name as its item, or one name ends with the other. But many queues use the same item names. A claim is therefore paired with an item only if no other znode with such a name has left at the same time.
+//! A claim has the same name as its item, or one name ends with the other. But many queues use the
+//! same item names. A claim is therefore paired with an item only if no other znode with such a
+//! name has left at the same time.
 
 use std::collections::BTreeMap;
 
@@ -17,24 +20,31 @@ use crate::tree::{DifferenceKind, Name};
 const MAX_GAP_MS: u64 = 2_000;
 const MAX_NAMESAKES: usize = 16;
 const MIN_PAIRS: u32 = 3;
-/// If more than this many znodes in a row leave a directory without a matching item, its earlier matches are put down to chance.
+/// If more than this many znodes in a row leave a directory without a matching item, its earlier
+/// matches are put down to chance.
 const MAX_ALONE: u32 = 20;
 
-/// The score at which a hand-written queue is confirmed. Items that leave in order raise the score, and an item that overtakes others costs [`PENALTY`].
+/// The score at which a hand-written queue is confirmed. Items that leave in order raise the score,
+/// and an item that overtakes others costs [`PENALTY`].
 const MIN_ITEMS: usize = 10;
 const PENALTY: usize = 3;
-/// An item counts as overtaking only if more than this many older items remain. Several workers take the first items together, and finish them in any order.
+/// An item counts as overtaking only if more than this many older items remain. Several workers
+/// take the first items together, and finish them in any order.
 const MAX_IN_WORK: usize = 16;
 
-/// The recent deletions from which the roles of queues and claims are learned. A clone costs a few pointers.
+/// The recent deletions from which the roles of queues and claims are learned. A clone costs a few
+/// pointers.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct QueueRoles {
-    /// The deleted znodes that have no partner yet, keyed by the sequence number in their names, or else by the whole name.
+    /// The deleted znodes that have no partner yet, keyed by the sequence number in their names, or
+    /// else by the whole name.
     unpaired: RecentMap<Name, Vec<Departure>, 2_000>,
-    /// The time at which each znode left a known directory of claims. It is kept because some consumers delete the claim before the item.
+    /// The time at which each znode left a known directory of claims. It is kept because some
+    /// consumers delete the claim before the item.
     released: RecentMap<ZnodePath, Timestamp, 2_000>,
     places: RecentMap<ZnodePath, Place, 2_000>,
-    /// For each directory and each way of naming claims in it, the queue whose item was last paired with such a claim, and the number of that queue's pairs in a row.
+    /// For each directory and each way of naming claims in it, the queue whose item was last paired
+    /// with such a claim, and the number of that queue's pairs in a row.
     pairs: RecentMap<(ZnodePath, ClaimNames), (ZnodePath, u32), 2_000>,
     candidates: RecentMap<ZnodePath, Candidate, 2_000>,
 }
@@ -54,7 +64,8 @@ struct Departure {
 struct Place {
     /// The number of znodes in the directory that have left together with an item of any queue.
     matches: u32,
-    /// The name of the last znode that matched an item. `alone` counts the znodes that have left since then.
+    /// The name of the last znode that matched an item. `alone` counts the znodes that have left
+    /// since then.
     last_name: Option<Name>,
     alone: u32,
 }
@@ -68,7 +79,8 @@ struct Candidate {
 }
 
 impl QueueRoles {
-    /// Examines the deletions in one change, and stores the conclusions in `lessons`. Takes logarithmic time for each difference.
+    /// Examines the deletions in one change, and stores the conclusions in `lessons`. Takes
+    /// logarithmic time for each difference.
     pub(super) fn update(&mut self, change: &Change<'_>, lessons: &mut Lessons) {
         if !change.is_complete {
             return;
@@ -166,7 +178,8 @@ impl QueueRoles {
                 .cloned(),
         );
 
-        // With this many equal names no pair could be unique, and comparing them all would take quadratic time.
+        // With this many equal names no pair could be unique, and comparing them all would take
+        // quadratic time.
         departures.truncate(2 * MAX_NAMESAKES);
 
         let (claims, items): (Vec<&Departure>, Vec<&Departure>) =
@@ -199,7 +212,8 @@ impl QueueRoles {
         }
     }
 
-    /// Counts a claim that has left together with an item. `item` is `None` if the claim could belong to several items.
+    /// Counts a claim that has left together with an item. `item` is `None` if the claim could
+    /// belong to several items.
     fn count_match(
         &mut self,
         claim: &Departure,
@@ -241,7 +255,8 @@ impl QueueRoles {
         self.places.insert(claim.directory.clone(), place);
     }
 
-    /// Counts a pair of a claim and an item. Returns how many pairs in a row the item's queue has had in this directory with this way of naming claims.
+    /// Counts a pair of a claim and an item. Returns how many pairs in a row the item's queue has
+    /// had in this directory with this way of naming claims.
     fn count_pair(&mut self, claim: &Departure, names: &ClaimNames, item: &Departure) -> u32 {
         let key = (claim.directory.clone(), names.clone());
         let earlier = self
@@ -254,7 +269,8 @@ impl QueueRoles {
         count
     }
 
-    /// Judges a hand-written queue by the order in which these items have left. Returns whether the queue is confirmed, which allows actions on it, or `None` if the verdict is unchanged.
+    /// Judges a hand-written queue by the order in which these items have left. Returns whether the
+    /// queue is confirmed, which allows actions on it, or `None` if the verdict is unchanged.
     fn judge_order(
         &mut self,
         path: &ZnodePath,
@@ -266,7 +282,8 @@ impl QueueRoles {
             return None;
         }
 
-        // A queue with claims beside its items is never confirmed. An action could not guard against such a claim, because the claim's name is unknown.
+        // A queue with claims beside its items is never confirmed. An action could not guard
+        // against such a claim, because the claim's name is unknown.
         if queue.has_claims_beside_items() {
             self.candidates.remove(path);
             return Some(false);
@@ -287,7 +304,8 @@ impl QueueRoles {
             .take_while(|item| item.sequence < last_gone)
             .count();
 
-        // A log also loses its oldest entries first, but is always trimmed to the same length. So an orderly deletion scores only if it leads to a new depth.
+        // A log also loses its oldest entries first, but is always trimmed to the same length. So
+        // an orderly deletion scores only if it leads to a new depth.
         let mut candidate = self.candidates.get(path).copied().unwrap_or_default();
         let is_new_depth = candidate
             .depths
@@ -314,7 +332,8 @@ impl QueueRoles {
 }
 
 impl Departure {
-    /// Returns the items to which this claim may belong. If an item has exactly the claim's name, or the claim names the item's queue, weaker matches are dropped.
+    /// Returns the items to which this claim may belong. If an item has exactly the claim's name,
+    /// or the claim names the item's queue, weaker matches are dropped.
     fn possible_items<'a>(&self, items: &[&'a Self]) -> Vec<&'a Self> {
         let mut items = items.to_vec();
         items.retain(|item| ClaimNames::between(&item.name, &self.name).is_some());
@@ -329,7 +348,8 @@ impl Departure {
         items
     }
 
-    /// Describes a deleted znode as a possible item or claim. Returns `None` if it is known to be something else, or is a claim whose queue is already known.
+    /// Describes a deleted znode as a possible item or claim. Returns `None` if it is known to be
+    /// something else, or is a claim whose queue is already known.
     fn of(path: &ZnodePath, change: &Change<'_>) -> Option<Self> {
         let catalog = change.old_catalog;
         let directory = path.parent()?;

@@ -2,14 +2,16 @@
 
 use zooscope_protocol::Timestamp;
 
-/// The interval at which a rate is updated. A rate that changes rarely is easier to read, and causes few updates.
+/// The interval at which a rate is updated. A rate that changes rarely is easier to read, and
+/// causes few updates.
 const STEP_MS: i64 = 5_000;
 const WINDOW_STEPS: usize = 6;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct RateMeter {
     since: Timestamp,
-    /// The number of the step that `counts[0]` covers. That is the newest step, and the rest of `counts` goes back in time.
+    /// The number of the step that `counts[0]` covers. That is the newest step, and the rest of
+    /// `counts` goes back in time.
     newest_step: i64,
     counts: [u32; WINDOW_STEPS + 1],
 }
@@ -34,7 +36,8 @@ impl RateMeter {
         self.counts[0] = self.counts[0].saturating_add(count);
     }
 
-    /// Events per second, with two decimals. `None` until a whole step has passed since the start and since `complete_since`.
+    /// Events per second, with two decimals. `None` until a whole step has passed since the start
+    /// and since `complete_since`.
     pub(crate) fn rate(&self, complete_since: Timestamp, now: Timestamp) -> Option<f64> {
         let end = step_of(now);
         let first_whole = step_of(self.since.max(complete_since)) + 1;
@@ -58,7 +61,8 @@ impl RateMeter {
         Some((count.abs() / seconds * 100.0).round() / 100.0)
     }
 
-    /// Whether a rate may differ between two times although nothing has been added or started since `last_change`.
+    /// Whether a rate may differ between two times although nothing has been added or started since
+    /// `last_change`.
     pub(crate) fn may_differ(last_change: Timestamp, before: Timestamp, after: Timestamp) -> bool {
         let is_in_window = step_of(before) <= step_of(last_change) + WINDOW_STEPS as i64;
         is_in_window && step_of(before) != step_of(after)

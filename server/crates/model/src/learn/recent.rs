@@ -4,7 +4,8 @@ use imbl::OrdMap;
 
 use crate::set_entry;
 
-/// Keeps the last `KEPT` keys that were written, and at most twice as many. A clone costs two pointers.
+/// Keeps the last `KEPT` keys that were written, and at most twice as many. A clone costs two
+/// pointers.
 #[derive(Debug, Clone)]
 pub(super) struct RecentMap<K: Ord, V, const KEPT: usize> {
     current: OrdMap<K, V>,
@@ -32,7 +33,8 @@ impl<K: Ord + Clone, V: Clone, const KEPT: usize> RecentMap<K, V, KEPT> {
         self.current.insert(key, value);
     }
 
-    /// Inserts an entry, unless the same entry was written recently. Skipping the write avoids copying a shared map.
+    /// Inserts an entry, unless the same entry was written recently. Skipping the write avoids
+    /// copying a shared map.
     pub(super) fn renew(&mut self, key: K, value: V)
     where
         V: PartialEq,

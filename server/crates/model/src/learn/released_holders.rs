@@ -1,4 +1,6 @@
-//! Follows the holders and leaders that the console has released. ZooKeeper does not notify them, so they may keep working until their sessions end. If they unlock late, that can do harm for even longer.
+//! Follows the holders and leaders that the console has released. ZooKeeper does not notify them,
+//! so they may keep working until their sessions end. If they unlock late, that can do harm for
+//! even longer.
 
 use serde::{Deserialize, Serialize};
 use zooscope_protocol::fact::NameSources;
@@ -30,16 +32,19 @@ pub struct ReleasedHolder {
     /// Whether the session has since asked for the lock again, and was seen to hold it.
     #[serde(default)]
     pub has_reacquired: bool,
-    /// Whether the holder's session has ended. After that, the holder is kept only as long as its `chain` may go on.
+    /// Whether the holder's session has ended. After that, the holder is kept only as long as its
+    /// `chain` may go on.
     #[serde(default)]
     pub has_ended: bool,
-    /// The chain of late unlocks that this holder may start. It is `None` if no other client can reuse the name of its znode, or once any chain must have ended.
+    /// The chain of late unlocks that this holder may start. It is `None` if no other client can
+    /// reuse the name of its znode, or once any chain must have ended.
     #[serde(default)]
     pub chain: Option<UnlockChain>,
 }
 
-/// A possible chain of late unlocks. A released holder that unlocks by name deletes the znode of its successor. The successor keeps
-/// working beside the next holder, and later deletes that holder's znode. The chain ends only when an unlock finds no znode.
+/// A possible chain of late unlocks. A released holder that unlocks by name deletes the znode of
+/// its successor. The successor keeps working beside the next holder, and later deletes that
+/// holder's znode. The chain ends only when an unlock finds no znode.
 ///
 /// The times are not saved, because a restarted console has missed some turns.
 #[derive(Debug, Clone, Eq, Serialize, Deserialize)]
@@ -49,18 +54,21 @@ pub struct UnlockChain {
     /// The czxid of the znode that now has the released holder's name, if there is one.
     #[serde(skip)]
     czxid: Option<Zxid>,
-    /// The time at which the present znode was created, or since which the name has been free. It is `None` until the console has looked.
+    /// The time at which the present znode was created, or since which the name has been free. It
+    /// is `None` until the console has looked.
     #[serde(skip)]
     since: Option<Timestamp>,
     /// The creation time of the previous znode with this name.
     #[serde(skip)]
     previous_since: Option<Timestamp>,
-    /// The recent number of clean turns minus the number of other turns, counted since the old session ended.
+    /// The recent number of clean turns minus the number of other turns, counted since the old
+    /// session ended.
     #[serde(skip)]
     clean_turns: u8,
 }
 
-/// Only the saved part is compared. Otherwise each turn at the lock would cause a write to the disk.
+/// Only the saved part is compared. Otherwise each turn at the lock would cause a write to the
+/// disk.
 impl PartialEq for UnlockChain {
     fn eq(&self, other: &Self) -> bool {
         self.hold_ms == other.hold_ms
@@ -78,12 +86,14 @@ impl UnlockChain {
         }
     }
 
-    /// Returns for how many seconds the lock must stay free before every client that was still working has finished.
+    /// Returns for how many seconds the lock must stay free before every client that was still
+    /// working has finished.
     pub(crate) fn pause_s(&self) -> u64 {
         self.hold_ms.saturating_mul(2).div_ceil(1_000).max(1)
     }
 
-    /// Whether the znode has stayed the same, or stayed absent, for so long that every client has finished. A hold must be very long to count like a free lock here.
+    /// Whether the znode has stayed the same, or stayed absent, for so long that every client has
+    /// finished. A hold must be very long to count like a free lock here.
     fn has_paused(&self, now: Timestamp) -> bool {
         const MIN_HOLD_S: u64 = 30;
 
@@ -92,7 +102,10 @@ impl UnlockChain {
             .is_some_and(|since| since.millis_until(now) / 1_000 >= min_s)
     }
 
-    /// Whether enough turns were clean to rule out a chain. A turn is *clean* if the previous holder had enough time to finish its work before this turn ended. Most turns of a healthy lock are clean, even if it is never free. Within a chain, only an unusually long hold gives a clean turn.
+    /// Whether enough turns were clean to rule out a chain. A turn is *clean* if the previous
+    /// holder had enough time to finish its work before this turn ended. Most turns of a healthy
+    /// lock are clean, even if it is never free. Within a chain, only an unusually long hold gives
+    /// a clean turn.
     fn has_clean_turns(&self) -> bool {
         const MIN_CLEAN_TURNS: u8 = 10;
 
@@ -122,13 +135,15 @@ impl ReleasedHolder {
     /// The maximum number of released holders that are remembered. The oldest are forgotten first.
     pub(crate) const MAX_KEPT: usize = 1_000;
 
-    /// Returns the holder after a change of the tree or a tick, or `None` if it is of no concern any more. `is_complete` tells whether
-    /// the console has seen every change since the last call.
+    /// Returns the holder after a change of the tree or a tick, or `None` if it is of no concern
+    /// any more. `is_complete` tells whether the console has seen every change since the last call.
     pub(crate) fn after_change(&self, scene: &Scene<'_>, is_complete: bool) -> Option<Self> {
         let mut next = self.clone();
         next.has_reacquired = self.has_reacquired || self.holds_again(scene.catalog, scene.tree);
 
-        // Clean turns end the chain only if the client has not taken another turn. A client that took one has certainly unlocked, whereas a client whose session merely ended was more likely stopped.
+        // Clean turns end the chain only if the client has not taken another turn. A client that
+        // took one has certainly unlocked, whereas a client whose session merely ended was more
+        // likely stopped.
         let is_over = self.possible_chain().is_some_and(|chain| {
             is_complete && chain.has_paused(scene.at)
                 || !self.has_reacquired && chain.has_clean_turns()
@@ -151,7 +166,8 @@ impl ReleasedHolder {
         (self.chain.as_ref()).filter(|_| self.has_reacquired || self.has_ended)
     }
 
-    /// Whether the session holds the lock again. A contender from before the release does not count, because it belongs to another thread.
+    /// Whether the session holds the lock again. A contender from before the release does not
+    /// count, because it belongs to another thread.
     fn holds_again(&self, catalog: &Catalog, tree: &Tree) -> bool {
         const MAX_HOLDERS: usize = 64;
 
@@ -165,9 +181,11 @@ impl ReleasedHolder {
             .any(|holder| holder.session == Some(self.session) && holder.czxid > self.newest_czxid)
     }
 
-    /// Updates the holder from a report of the servers. Returns `None` if its session has ended and it cannot have left a chain behind.
+    /// Updates the holder from a report of the servers. Returns `None` if its session has ended and
+    /// it cannot have left a chain behind.
     pub(crate) fn with_report(&self, report: &SessionReport) -> Option<Self> {
-        // A report from before the release is ignored. That includes the empty report, which only replaces one that has become too old.
+        // A report from before the release is ignored. That includes the empty report, which only
+        // replaces one that has become too old.
         if report.at <= self.released {
             return Some(self.clone());
         }

@@ -1,9 +1,11 @@
 //! Compares locks with the watches that the servers report.
 //!
-//! A report is some seconds older than the tree with which it is compared, so a waiter whose predecessor has just left seems to watch
-//! nothing. Therefore a problem counts only if two successive reports show it.
+//! A report is some seconds older than the tree with which it is compared, so a waiter whose
+//! predecessor has just left seems to watch nothing. Therefore a problem counts only if two
+//! successive reports show it.
 //!
-//! Watches exist only on the client's own server. A missing watch counts only if that server has reported, and already had the znode.
+//! Watches exist only on the client's own server. A missing watch counts only if that server has
+//! reported, and already had the znode.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -23,7 +25,8 @@ const MAX_SCANNED: usize = 1_000;
 /// How long a client may take to set its watch.
 const WATCH_DELAY_MS: u64 = 500;
 
-/// The result of comparing a lock's holder with the servers' watches. They can disprove a holder, never confirm one.
+/// The result of comparing a lock's holder with the servers' watches. They can disprove a holder,
+/// never confirm one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum HolderCheck {
     /// The holder's session does not wait for another contender.
@@ -32,7 +35,8 @@ pub(crate) enum HolderCheck {
     Failed,
     /// The result is not known until the next report.
     Pending,
-    /// No server reports the watches of the holder's session, or of a session that the holder waits for.
+    /// No server reports the watches of the holder's session, or of a session that the holder waits
+    /// for.
     Unavailable,
 }
 
@@ -52,7 +56,8 @@ struct LockReports {
 struct WatchProblems {
     /// Whether the first waiter had enough time to set its watch.
     settled: bool,
-    /// The watched znodes that were missing from the tree. If one of them appears later, the tree was lagging behind the report.
+    /// The watched znodes that were missing from the tree. If one of them appears later, the tree
+    /// was lagging behind the report.
     missing: Vec<ZnodePath>,
     silent_waiters: BTreeMap<ZnodePath, SilentWaiter>,
     /// The sessions that watch a contender although they have no znode at this lock.
@@ -60,22 +65,24 @@ struct WatchProblems {
     stuck_readers: BTreeSet<StuckReader>,
     /// Holders that wait for another contender.
     waiting_holders: BTreeSet<(ZnodePath, Zxid)>,
-    /// In a directory that several libraries share, the first contenders of each library that watch nothing, although they would if they were waiting.
+    /// In a directory that several libraries share, the first contenders of each library that watch
+    /// nothing, although they would if they were waiting.
     unblocked_heads: BTreeSet<(ZnodePath, Zxid)>,
     unblocked: BTreeSet<Unblocked>,
     /// The result of the check for each holder, according to this report alone.
     holder_checks: BTreeMap<(ZnodePath, Zxid), HolderCheck>,
 }
 
-/// A reader of kazoo before 2.9 that watches a later writer, both identified by path and czxid. The reader looks like a waiter or
-/// even a holder, but its client is blocked.
+/// A reader of kazoo before 2.9 that watches a later writer, both identified by path and czxid. The
+/// reader looks like a waiter or even a holder, but its client is blocked.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct StuckReader {
     reader: (ZnodePath, Zxid),
     writer: (ZnodePath, Zxid),
 }
 
-/// A contender of a read/write lock that should be blocked by an earlier contender, but does not watch it.
+/// A contender of a read/write lock that should be blocked by an earlier contender, but does not
+/// watch it.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Unblocked {
     pub(crate) contender: ZnodePath,
@@ -123,7 +130,8 @@ impl WatchAnalysis {
             let at = lock.watches.at;
             let mut latest = lock.problems(own_session);
 
-            // A holder that failed the check before stays failed if this report has no evidence either way.
+            // A holder that failed the check before stays failed if this report has no evidence
+            // either way.
             let is_open = |holder: &&(ZnodePath, Zxid)| {
                 matches!(
                     latest.holder_checks.get(holder),
@@ -253,7 +261,8 @@ impl WatchAnalysis {
         match reports.latest.holder_checks.get(&key) {
             Some(HolderCheck::Unavailable) => HolderCheck::Unavailable,
             Some(HolderCheck::Passed) if is_conclusive => HolderCheck::Passed,
-            // A single failed report may date from the moment at which the lock changed hands, and a new holder is in no report yet.
+            // A single failed report may date from the moment at which the lock changed hands, and
+            // a new holder is in no report yet.
             _ => HolderCheck::Pending,
         }
     }
@@ -285,7 +294,8 @@ impl<'a> WatchedLock<'a> {
         self.lock.rule.member(&self.directory, path)
     }
 
-    /// Classifies the first `limit` waiters by what their sessions watch, according to this report alone.
+    /// Classifies the first `limit` waiters by what their sessions watch, according to this report
+    /// alone.
     pub(super) fn waiter_watches(&self, limit: usize) -> WaiterWatches {
         let by_session = self.watches_by_session();
         let mut found = WaiterWatches::default();
@@ -371,7 +381,8 @@ impl<'a> WatchedLock<'a> {
         if rule.has_queue() && !self.has_unknown_owners() {
             problems.phantoms = self.find_phantoms(own_session);
         }
-        // Silent waiters are sought only for libraries that watch their predecessor. The waiters of other locks may poll, or watch the children, which no server reports.
+        // Silent waiters are sought only for libraries that watch their predecessor. The waiters of
+        // other locks may poll, or watch the children, which no server reports.
         if rule.watches_predecessor() && recipe.confidence == Confidence::Certain {
             problems.silent_waiters = self.find_silent_waiters();
         }
@@ -446,7 +457,8 @@ impl<'a> WatchedLock<'a> {
                     .is_some_and(|member| waiter.order(&member).is_lt())
             };
 
-            // A watch on any earlier znode also wakes the waiter, which then checks its position again.
+            // A watch on any earlier znode also wakes the waiter, which then checks its position
+            // again.
             let wakes = watched.contains(&predecessor)
                 || watched
                     .iter()
@@ -463,7 +475,8 @@ impl<'a> WatchedLock<'a> {
         waiters.into_iter().filter_map(silent).collect()
     }
 
-    /// Returns the only contender of a session. Returns `None` if the session has several at this lock, because its watches could belong to any of them.
+    /// Returns the only contender of a session. Returns `None` if the session has several at this
+    /// lock, because its watches could belong to any of them.
     fn only_member(&self, session: SessionId) -> Option<Member> {
         let own = self.ephemerals.owned_by(session).take(MAX_SCANNED);
         let mut own = own.filter_map(|(_, path)| self.member(path));
@@ -490,9 +503,11 @@ impl<'a> WatchedLock<'a> {
             .collect()
     }
 
-    /// Checks a supposed holder by following its watches from contender to contender. The check fails if they lead to a waiter that watches nothing, because that waiter is the real holder.
+    /// Checks a supposed holder by following its watches from contender to contender. The check
+    /// fails if they lead to a waiter that watches nothing, because that waiter is the real holder.
     ///
-    /// A single watch proves nothing, because a thread that timed out may have left it behind. Following such a watch leads back to the holder.
+    /// A single watch proves nothing, because a thread that timed out may have left it behind.
+    /// Following such a watch leads back to the holder.
     fn follow_watches(
         &self,
         holder: Member,
@@ -524,7 +539,8 @@ impl<'a> WatchedLock<'a> {
                 check = HolderCheck::Pending;
             }
 
-            // The first waiter of a semaphore watches the children of a directory, which no server reports.
+            // The first waiter of a semaphore watches the children of a directory, which no server
+            // reports.
             let expected = || member.waits_for.as_ref().and_then(|path| self.member(path));
             if others.is_empty() && member.state == MemberState::Waiting && expected().is_some() {
                 return HolderCheck::Failed;
@@ -555,7 +571,8 @@ impl<'a> WatchedLock<'a> {
             .collect()
     }
 
-    /// Finds the contenders of a read/write lock that should be blocked but watch no blocker. It checks Curator's readers behind a writer, and kazoo's first writer behind a reader.
+    /// Finds the contenders of a read/write lock that should be blocked but watch no blocker. It
+    /// checks Curator's readers behind a writer, and kazoo's first writer behind a reader.
     fn find_unblocked(&self) -> BTreeSet<Unblocked> {
         let (kind, mode) = match self.lock.rule {
             HolderRule::ReadWrite {
@@ -608,7 +625,8 @@ impl<'a> WatchedLock<'a> {
         pairs.into_iter().filter_map(unblocked).collect()
     }
 
-    /// Whether a contender of a read/write lock has a watch, through its session, on a contender that blocks it.
+    /// Whether a contender of a read/write lock has a watch, through its session, on a contender
+    /// that blocks it.
     pub(crate) fn watches_blocker(&self, member: &Member) -> bool {
         let Some(session) = member.session else {
             return false;
@@ -657,12 +675,14 @@ impl<'a> WatchedLock<'a> {
         );
 
         let is_queued = |path: &ZnodePath| {
-            // The leases of a semaphore are ignored, because clients watch them for other reasons too.
+            // The leases of a semaphore are ignored, because clients watch them for other reasons
+            // too.
             let member = self.member(path);
             member.is_some_and(|member| !is_semaphore || member.state == MemberState::Waiting)
         };
 
-        // A persistent znode has no owner, so any session that watches its predecessor may be its client.
+        // A persistent znode has no owner, so any session that watches its predecessor may be its
+        // client.
         let waiters = self.lock.rule.waiters(&self.directory, MAX_SCANNED);
         let persistent = waiters
             .into_iter()
@@ -686,7 +706,8 @@ impl<'a> WatchedLock<'a> {
             .collect()
     }
 
-    /// Whether the watched znode is deleted, and the session's server may not have seen that before it reported.
+    /// Whether the watched znode is deleted, and the session's server may not have seen that before
+    /// it reported.
     fn is_outdated(&self, session: SessionId, watched: &ZnodePath) -> bool {
         let tree = self.directory.tree;
         let parent = watched.parent().and_then(|parent| tree.get(&parent));

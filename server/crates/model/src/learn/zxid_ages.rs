@@ -1,4 +1,5 @@
-//! Tracks which transactions are older than the threshold for left-over directories. ZooKeeper stores the zxid of a directory's last use, but not its time.
+//! Tracks which transactions are older than the threshold for left-over directories. ZooKeeper
+//! stores the zxid of a directory's last use, but not its time.
 
 use imbl::OrdMap;
 use zooscope_protocol::{Timestamp, Zxid};
@@ -7,15 +8,18 @@ use super::Change;
 use crate::recognize::catalog::is_left_over;
 use crate::tree::{Difference, Tree};
 
-/// The threshold is divided into this many steps, and times are rounded up to a step. That limits the number of entries.
+/// The threshold is divided into this many steps, and times are rounded up to a step. That limits
+/// the number of entries.
 const STEPS: u64 = 32;
 
-/// Maps a time to a zxid: from that time on, all transactions up to that zxid count as old. A clone costs a pointer.
+/// Maps a time to a zxid: from that time on, all transactions up to that zxid count as old. A clone
+/// costs a pointer.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct ZxidAges(OrdMap<Timestamp, Zxid>);
 
 impl ZxidAges {
-    /// Estimates the age of the transactions from before the console started, using the times of later writes in the tree. Takes time linear in the size of the tree.
+    /// Estimates the age of the transactions from before the console started, using the times of
+    /// later writes in the tree. Takes time linear in the size of the tree.
     pub(crate) fn of(tree: &Tree, threshold_s: u64, now: Timestamp) -> Self {
         let mut ages = Self::default();
         for (zxid, time) in tree.transactions(now) {

@@ -1,4 +1,5 @@
-//! Several actions on items in one transaction. Each is planned separately, and their steps are combined.
+//! Several actions on items in one transaction. Each is planned separately, and their steps are
+//! combined.
 
 use std::collections::BTreeSet;
 
@@ -63,7 +64,8 @@ fn combine(
         }
 
         for mut effect in plan.effects {
-            // In a batch, the new positions of the items depend on each other, so they are not reported.
+            // In a batch, the new positions of the items depend on each other, so they are not
+            // reported.
             if let Effect::ItemMovedToTail {
                 position: TailPosition::NewPriority { ahead, others, .. },
             } = &mut effect

@@ -54,7 +54,8 @@ pub(super) fn check_unchanged(target: &Target, znode: &Znode) -> Result<(), Refu
     Err(ZnodeRefusal::TargetChanged { path, change }.into())
 }
 
-/// Refuses a znode that the console may not read, because the executor must read each znode to verify that it is still the planned one.
+/// Refuses a znode that the console may not read, because the executor must read each znode to
+/// verify that it is still the planned one.
 pub(super) fn check_readable(path: &ZnodePath, znode: &Znode) -> Result<(), Refusal> {
     if znode.readable() {
         return Ok(());
@@ -70,7 +71,8 @@ pub(super) fn check_unprotected(recipe: &DetectedRecipe) -> Result<(), Refusal> 
     }
 }
 
-/// Refuses a lock or queue whose actions a declaration has switched off. Also refuses one that may belong to an application whose identifying znodes the mirror leaves out.
+/// Refuses a lock or queue whose actions a declaration has switched off. Also refuses one that may
+/// belong to an application whose identifying znodes the mirror leaves out.
 pub(super) fn check_actions_on(state: &ClusterState, path: &ZnodePath) -> Result<(), Refusal> {
     if let Some(protection) = state.declarations().actions_off(path) {
         return Err(ZnodeRefusal::ActionsOff { protection }.into());

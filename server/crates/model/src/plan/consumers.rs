@@ -10,7 +10,8 @@ use crate::recognize::recipes::DetectedQueue;
 use crate::state::ClusterState;
 use crate::tree::Znode;
 
-/// Returns the library whose consumers read a queue. `None` if the reaction of the consumers is not described here, as for Curator's `SimpleDistributedQueue`, whose consumers keep no state.
+/// Returns the library whose consumers read a queue. `None` if the reaction of the consumers is not
+/// described here, as for Curator's `SimpleDistributedQueue`, whose consumers keep no state.
 pub(super) fn library(queue: &DetectedQueue) -> Option<ConsumerLibrary> {
     match queue.item_kind {
         MemberKind::KazooEntry => Some(ConsumerLibrary::Kazoo),
@@ -48,7 +49,8 @@ fn overtaking_warning(state: &ClusterState, prefix: &ZnodePath) -> Option<Warnin
     (may_miss_it && items.item(next).is_some()).then_some(Warning::TakenLate)
 }
 
-/// Returns one warning for each library whose queues would lose a directory if this subtree were deleted. The first entry of `znodes` must be the top of the subtree.
+/// Returns one warning for each library whose queues would lose a directory if this subtree were
+/// deleted. The first entry of `znodes` must be the top of the subtree.
 pub(super) fn deletion_warnings(
     state: &ClusterState,
     znodes: &[(ZnodePath, &Znode)],

@@ -1,4 +1,5 @@
-//! Moves items to a dead-letter directory and replays them. `DEAD_LETTERS` in `recipes.rs` documents the layout.
+//! Moves items to a dead-letter directory and replays them. `DEAD_LETTERS` in `recipes.rs`
+//! documents the layout.
 
 use sha2::{Digest as _, Sha256};
 use zooscope_protocol::action::refusal::DeadLetterRefusal;
@@ -45,7 +46,8 @@ pub(super) fn dead_letter(
     }
 
     let mut draft = item.draft(target)?;
-    // The dead-letter directory is created even if it exists now, because another client may delete it before the execution.
+    // The dead-letter directory is created even if it exists now, because another client may delete
+    // it before the execution.
     let missing = state
         .tree
         .missing_ancestors(&directory)
@@ -81,7 +83,8 @@ pub(super) fn dead_letter(
     Ok(draft)
 }
 
-/// Returns the default dead-letter directory, which is a sibling of the queue. For a shard it is a sibling of the parent, because Curator's `QueueSharder` treats every child as a shard.
+/// Returns the default dead-letter directory, which is a sibling of the queue. For a shard it is a
+/// sibling of the parent, because Curator's `QueueSharder` treats every child as a shard.
 fn default_directory(queue: &ZnodePath) -> Option<ZnodePath> {
     let is_shard = queue.name().strip_prefix("queue-").is_some_and(is_uuid);
     let queue = if is_shard {
@@ -120,7 +123,8 @@ fn check_directory(state: &ClusterState, directory: &ZnodePath) -> Result<(), Re
     }
 }
 
-/// Names the dead letter for an item. The czxid alone is not unique, because items that were created in one transaction share it, so the name also depends on the path.
+/// Names the dead letter for an item. The czxid alone is not unique, because items that were
+/// created in one transaction share it, so the name also depends on the path.
 fn letter_name(target: &Target) -> String {
     let hash = hex::encode(&Sha256::digest(target.path.as_str())[..4]);
     format!("{DEAD_LETTER_PREFIX}{hash}-{:019}", target.czxid.0)
@@ -178,7 +182,8 @@ pub(super) fn replay(state: &ClusterState, target: &Target) -> Result<Draft, Ref
     Ok(draft)
 }
 
-/// Refuses an origin to which the item cannot return. The origin is not trusted, because any client may have written it.
+/// Refuses an origin to which the item cannot return. The origin is not trusted, because any client
+/// may have written it.
 fn check_origin(state: &ClusterState, origin: &DeadLetterOrigin) -> Result<(), Refusal> {
     let DeadLetterOrigin {
         queue: queue_path,
@@ -202,7 +207,8 @@ fn check_origin(state: &ClusterState, origin: &DeadLetterOrigin) -> Result<(), R
     check_mirrored(state, origin)?;
 
     let Some(znode) = state.tree.get(&directory) else {
-        // The directories of a `SimpleDistributedQueue` are containers, which the server removes with the last item.
+        // The directories of a `SimpleDistributedQueue` are containers, which the server removes
+        // with the last item.
         if prefix.name() == "qn-" && directory == *queue_path && is_unused_place(state, &directory)
         {
             return Ok(());
@@ -218,7 +224,8 @@ fn check_origin(state: &ClusterState, origin: &DeadLetterOrigin) -> Result<(), R
         Some(queue) if queue.items == directory && queue.kind != QueueKind::DeadLetter => {
             check_allowed(state, queue_path, queue)
         }
-        // The item came from this empty directory, so treat the directory as a queue unless it is known to be a lock.
+        // The item came from this empty directory, so treat the directory as a queue unless it is
+        // known to be a lock.
         None if znode.child_count() == 0 && !znode.is_ephemeral() && !is_lock => {
             check_actions_on(state, queue_path)
         }
@@ -243,7 +250,8 @@ fn is_unused_place(state: &ClusterState, directory: &ZnodePath) -> bool {
         && check_new_child(state, &parent, directory).is_ok_and(|warnings| warnings.is_empty())
 }
 
-/// Returns the child of a dead letter that stores its origin. Refuses a dead letter that has any other znode below it.
+/// Returns the child of a dead letter that stores its origin. Refuses a dead letter that has any
+/// other znode below it.
 pub(super) fn origin_znode<'a>(item: &QueuedItem<'a>) -> Result<(ZnodePath, &'a Znode), Refusal> {
     let origin = item.znode.child(DeadLetterOrigin::ZNODE_NAME);
     let origin = origin.filter(|origin| origin.child_count() == 0 && item.is_dead_letter());

@@ -16,7 +16,8 @@ pub(super) fn delete(
     taken: TakenPolicy,
 ) -> Result<Draft, Refusal> {
     let item = match QueuedItem::of(state, target) {
-        // The znode is not an item, or the console does not act on its queue. Treat it as an ordinary znode.
+        // The znode is not an item, or the console does not act on its queue. Treat it as an
+        // ordinary znode.
         Err(Refusal {
             code: RefusalCode::NotItem | RefusalCode::NotAllowed,
             ..

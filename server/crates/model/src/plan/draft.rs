@@ -36,7 +36,8 @@ struct DigestInput<'a> {
     draft: &'a Draft,
 }
 
-/// The input of the digest for an action that follows a returning item. It omits the item's present znode, which may change before the execution.
+/// The input of the digest for an action that follows a returning item. It omits the item's present
+/// znode, which may change before the execution.
 #[derive(Serialize)]
 struct ItemDigestInput<'a> {
     salt: &'a str,
@@ -68,7 +69,8 @@ impl Draft {
         )
     }
 
-    /// Creates a draft that the operator confirms by typing the name of the queue. Unlike the name of an item, that name stays the same when the item gets a new znode.
+    /// Creates a draft that the operator confirms by typing the name of the queue. Unlike the name
+    /// of an item, that name stays the same when the item gets a new znode.
     pub(super) fn for_queue(queue: &ZnodePath) -> Self {
         let name = match queue.name() {
             "" => queue.as_str(),

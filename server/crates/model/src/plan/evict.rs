@@ -61,7 +61,8 @@ impl SessionHoldings<'_> {
         /// The maximum number of holders in one eviction. An operator cannot review more.
         const MAX_HOLDERS: usize = 1_000;
 
-        /// The maximum size of the transaction. ZooKeeper accepts 1 MiB, of which some is reserved for the framing.
+        /// The maximum size of the transaction. ZooKeeper accepts 1 MiB, of which some is reserved
+        /// for the framing.
         const MAX_BYTES: usize = 1024 * 1024 - 16 * 1024;
 
         let Some((_, first)) = self.releasable.first() else {
@@ -162,7 +163,8 @@ impl SessionHoldings<'_> {
     }
 }
 
-/// Orders the steps of an eviction. The steps that must run before the transaction come first, and each parent is pinned only once.
+/// Orders the steps of an eviction. The steps that must run before the transaction come first, and
+/// each parent is pinned only once.
 fn transaction<'a>(steps: impl Iterator<Item = &'a Step>) -> Vec<Step> {
     let mut pinned = BTreeSet::new();
     let steps = steps

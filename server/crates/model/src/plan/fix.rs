@@ -1,10 +1,13 @@
-//! Plans a fix: the deletion of a znode that blocks a lock for a known reason, although its owner does not hold the lock. There are four cases:
+//! Plans a fix: the deletion of a znode that blocks a lock for a known reason, although its owner
+//! does not hold the lock. There are four cases:
 //!
-//! - A wedged Curator semaphore has several pending leases that wait for each other. After one of them is deleted, the client of the other
-//!   one acquires, and the client of the deleted one tries again at the tail (observed).
-//! - A reader of kazoo before 2.9 that waits for a later writer continues when the writer's znode is deleted. The writer stays blocked until it
-//!   wakes.
-//! - A forgotten znode is first in the inner lock of a semaphore. The next waiter takes its turn when it is deleted.
+//! - A wedged Curator semaphore has several pending leases that wait for each other. After one of
+//!   them is deleted, the client of the other one acquires, and the client of the deleted one tries
+//!   again at the tail (observed).
+//! - A reader of kazoo before 2.9 that waits for a later writer continues when the writer's znode
+//!   is deleted. The writer stays blocked until it wakes.
+//! - A forgotten znode is first in the inner lock of a semaphore. The next waiter takes its turn
+//!   when it is deleted.
 //! - The znode of a holder has outlived its session.
 
 use zooscope_protocol::action::refusal::LockRefusal;
@@ -27,7 +30,8 @@ struct LockFix {
     effects: Vec<Effect>,
 }
 
-/// Returns the znodes whose deletion would fix a lock, each with the way in which it blocks the lock.
+/// Returns the znodes whose deletion would fix a lock, each with the way in which it blocks the
+/// lock.
 pub(crate) fn fixes(state: &ClusterState, lock: &ZnodePath) -> Vec<(Target, Blockage)> {
     let with_target = |fix: LockFix| {
         Some((

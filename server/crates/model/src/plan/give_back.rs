@@ -1,8 +1,11 @@
-//! Plans to give back an item that a consumer has taken: its claim is deleted, so that other consumers can take the item.
+//! Plans to give back an item that a consumer has taken: its claim is deleted, so that other
+//! consumers can take the item.
 //!
-//! The tree does not show whether the consumer is still processing the item. So this is allowed only if the servers report that its session has no connection, or if the operator forces it.
+//! The tree does not show whether the consumer is still processing the item. So this is allowed
+//! only if the servers report that its session has no connection, or if the operator forces it.
 //!
-//! Another consumer may create a claim with the same name in the meantime. To detect that, the plan first writes the claim's own data back to it. No client watches that data.
+//! Another consumer may create a claim with the same name in the meantime. To detect that, the plan
+//! first writes the claim's own data back to it. No client watches that data.
 
 use zooscope_protocol::action::refusal::ItemRefusal;
 use zooscope_protocol::action::{
@@ -101,7 +104,8 @@ pub(super) fn give_back(state: &ClusterState, action: &GiveBack) -> Result<Draft
         ..Draft::for_queue(&item.queue_path)
     };
 
-    // Curator's consumers watch the items but not the claims. Raising the sequence counter creates and deletes a child of the queue, which wakes them.
+    // Curator's consumers watch the items but not the claims. Raising the sequence counter creates
+    // and deletes a child of the queue, which wakes them.
     if action.to == ReturnPosition::Same && library(item.queue) == Some(ConsumerLibrary::Curator) {
         let path = item.queue.items.clone();
         draft.steps.push(Step::RaiseCounter { path, by: 1 });

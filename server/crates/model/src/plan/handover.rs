@@ -98,7 +98,8 @@ pub(super) fn lock_effects(
     effects
 }
 
-/// Describes the next holders and the remaining waiters. For a read/write lock, `remaining` lists the first few holders that are not released.
+/// Describes the next holders and the remaining waiters. For a read/write lock, `remaining` lists
+/// the first few holders that are not released.
 fn next_holders(
     state: &ClusterState,
     lock: &DetectedLock,
@@ -164,7 +165,8 @@ fn next_holders(
         });
     }
 
-    // A Curator writer ignores the readers that queued after it, so it may acquire while such a reader holds.
+    // A Curator writer ignores the readers that queued after it, so it may acquire while such a
+    // reader holds.
     if let Some(reader) = bystanders
         .first()
         .filter(|_| next_count > 0 && first.mode != LockMode::Read)

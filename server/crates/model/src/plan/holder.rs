@@ -1,6 +1,8 @@
 //! Decides whether a znode of a lock may be released. Only holders may be.
 //!
-//! Deleting a waiter resolves no deadlock, and its client may then believe that it holds the lock (go-zookeeper) or wait forever (Apache's WriteLock). Deleting a znode in the inner lock of a semaphore blocks Curator's semaphore forever, and lets too many clients into kazoo's.
+//! Deleting a waiter resolves no deadlock, and its client may then believe that it holds the lock
+//! (go-zookeeper) or wait forever (Apache's WriteLock). Deleting a znode in the inner lock of a
+//! semaphore blocks Curator's semaphore forever, and lets too many clients into kazoo's.
 
 use std::collections::BTreeSet;
 
@@ -31,7 +33,8 @@ pub(super) struct LockMember<'a> {
     pub(super) lock: &'a DetectedLock,
     pub(super) member: Member,
     pub(super) znode: &'a Znode,
-    /// The rule for releasing this member. It is the recipe's rule, unless a user [accepts the risk](Self::accept_uncertainty).
+    /// The rule for releasing this member. It is the recipe's rule, unless a user [accepts the
+    /// risk](Self::accept_uncertainty).
     pub(super) release: ReleaseRule,
 }
 
@@ -47,7 +50,8 @@ impl<'a> LockMember<'a> {
         })
     }
 
-    /// Returns the holder that owns this znode. Refuses if the znode holds no lock, or if the console does not act on its lock.
+    /// Returns the holder that owns this znode. Refuses if the znode holds no lock, or if the
+    /// console does not act on its lock.
     pub(super) fn holder(state: &'a ClusterState, path: &ZnodePath) -> Result<Self, Refusal> {
         let (lock_path, lock) = state
             .lock_of(path)
@@ -129,7 +133,8 @@ impl<'a> LockMember<'a> {
         refusal.into()
     }
 
-    /// Compares the holder with the servers' watches. `None` if there is no other contender, or if the znode is persistent.
+    /// Compares the holder with the servers' watches. `None` if there is no other contender, or if
+    /// the znode is persistent.
     pub(super) fn check_watches(&self, state: &ClusterState) -> Option<HolderCheck> {
         let may_have_owner = self.member.session.is_some() || !self.znode.readable();
         let is_comparable = self.lock.counts.waiter_count > 0 && may_have_owner;
@@ -153,7 +158,8 @@ impl<'a> LockMember<'a> {
         })
     }
 
-    /// Allows the release of one ephemeral holder although its recipe is a guess or a release was never tried with it. If more than that is in doubt, a guessed recipe is still refused.
+    /// Allows the release of one ephemeral holder although its recipe is a guess or a release was
+    /// never tried with it. If more than that is in doubt, a guessed recipe is still refused.
     pub(super) fn accept_uncertainty(&mut self, state: &ClusterState) -> Result<(), Refusal> {
         let is_uncertain = match self.release.pin {
             IdentityPin::Never => self.release.old_holder == OldHolder::Unknown,
@@ -192,12 +198,15 @@ impl<'a> LockMember<'a> {
                 .any(|(path, czxid)| (path, *czxid) == (&self.member.path, self.member.czxid))
     }
 
-    /// Whether a later holder can get the same path. Sequence numbers start again when an empty directory is removed.
+    /// Whether a later holder can get the same path. Sequence numbers start again when an empty
+    /// directory is removed.
     pub(super) fn has_reusable_name(&self) -> bool {
-        /// The minimum length of an id in a name. A session id has at least 14 hexadecimal digits, and a UUID has 32.
+        /// The minimum length of an id in a name. A session id has at least 14 hexadecimal digits,
+        /// and a UUID has 32.
         const MIN_ID_DIGITS: usize = 14;
 
-        // If the lock is a single znode, every holder uses the same name, even if it contains an id. kazoo's leases also have a fixed name, but their holders never unlock them.
+        // If the lock is a single znode, every holder uses the same name, even if it contains an
+        // id. kazoo's leases also have a fixed name, but their holders never unlock them.
         if !self.lock.rule.shows_waiters() {
             return self.lock.kind != LockKind::Lease
                 || matches!(self.lock.rule, HolderRule::Znode { .. });
@@ -214,7 +223,8 @@ impl<'a> LockMember<'a> {
         self.release.pin != IdentityPin::UniqueName && !has_id
     }
 
-    /// Creates the draft of an action on this znode. The operator confirms it by typing the name of the lock.
+    /// Creates the draft of an action on this znode. The operator confirms it by typing the name of
+    /// the lock.
     pub(super) fn draft(&self) -> Draft {
         let name = if self.lock_path.is_root() {
             "/"
@@ -282,7 +292,8 @@ impl<'a> LockMember<'a> {
     }
 }
 
-/// Returns the locks of an action whose watches must be requested again, because the last report is inconclusive or older than `oldest`.
+/// Returns the locks of an action whose watches must be requested again, because the last report is
+/// inconclusive or older than `oldest`.
 pub fn unchecked_locks(
     state: &ClusterState,
     action: &Action,
@@ -338,7 +349,8 @@ fn not_contender(state: &ClusterState, path: &ZnodePath) -> Refusal {
     no_lock(path)
 }
 
-/// Whether a znode belongs to the inner lock of a semaphore, in which the semaphore's waiters queue.
+/// Whether a znode belongs to the inner lock of a semaphore, in which the semaphore's waiters
+/// queue.
 pub(super) fn is_in_inner_lock(
     lock: &DetectedLock,
     lock_path: &ZnodePath,

@@ -47,7 +47,8 @@ pub(super) fn new_item_prefix(
     })
 }
 
-/// Returns the name prefix that puts an item last among the items with the same priority or due time.
+/// Returns the name prefix that puts an item last among the items with the same priority or due
+/// time.
 pub(super) fn tail_prefix(
     item: &QueuedItem<'_>,
     priority: Option<i32>,
@@ -67,7 +68,8 @@ pub(super) fn tail_prefix(
     item.sibling_path(&name)
 }
 
-/// The name that puts an item of kazoo's `LockingQueue` first, and a warning if that changes its priority.
+/// The name that puts an item of kazoo's `LockingQueue` first, and a warning if that changes its
+/// priority.
 pub(super) fn head_name(item: &QueuedItem<'_>) -> Result<(NewName, Option<Warning>), Refusal> {
     if !item.queue.recipe.names.contains(&"kazoo.LockingQueue") {
         return Err(ItemRefusal::HeadUnsupported.into());
@@ -131,7 +133,8 @@ fn kazoo_prefix(priority: i32) -> Result<String, Refusal> {
     Err(ItemRefusal::BadKazooPriority.into())
 }
 
-/// Encodes a priority so that it sorts correctly as text, which is how consumers compare names. Source: `DistributedPriorityQueue.priorityToString` in Curator 5.7.
+/// Encodes a priority so that it sorts correctly as text, which is how consumers compare names.
+/// Source: `DistributedPriorityQueue.priorityToString` in Curator 5.7.
 fn priority_prefix(priority: i32) -> String {
     format!(
         "queue-{}{priority:08X}",
@@ -139,7 +142,8 @@ fn priority_prefix(priority: i32) -> String {
     )
 }
 
-/// Encodes a due time as Curator does. Source: `DistributedDelayQueue.epochToString` in Curator 5.7.
+/// Encodes a due time as Curator does. Source: `DistributedDelayQueue.epochToString` in Curator
+/// 5.7.
 fn delay_prefix(due: Due, now: Timestamp) -> Result<String, Refusal> {
     let time = due.time().unwrap_or(now);
     if DELAY_QUEUE_TIMES.contains(&time.0) {

@@ -28,12 +28,14 @@ pub(super) struct QueuedItem<'a> {
     pub(super) items: QueueItems<'a>,
     pub(super) item: Item,
     pub(super) znode: &'a Znode,
-    /// The directories on the path to the claims that do not exist now. The server removes them when they are empty containers.
+    /// The directories on the path to the claims that do not exist now. The server removes them
+    /// when they are empty containers.
     missing_directories: Vec<ZnodePath>,
 }
 
 impl<'a> QueuedItem<'a> {
-    /// Returns the item that a target names. Refuses if the znode has changed, is not an item, or belongs to a queue on which the console does not act.
+    /// Returns the item that a target names. Refuses if the znode has changed, is not an item, or
+    /// belongs to a queue on which the console does not act.
     pub(super) fn of(state: &'a ClusterState, target: &Target) -> Result<Self, Refusal> {
         let znode = current_znode(state, target)?;
         let not_item = || not_item(&target.path);
@@ -62,7 +64,8 @@ impl<'a> QueuedItem<'a> {
         })
     }
 
-    /// Creates the draft of an action on the item. The planned transaction fails if a consumer has taken the item.
+    /// Creates the draft of an action on the item. The planned transaction fails if a consumer has
+    /// taken the item.
     pub(super) fn draft(&self, target: &Target) -> Result<Draft, Refusal> {
         let mut guards = identity_guards(target);
         if let Some(claims) = &self.queue.claims {
@@ -175,7 +178,8 @@ impl<'a> QueuedItem<'a> {
         }
     }
 
-    /// Returns the warning that the console does not know how the application's consumers will react.
+    /// Returns the warning that the console does not know how the application's consumers will
+    /// react.
     pub(super) fn unknown_consumers(&self) -> Warning {
         match self.queue.recipe.confidence {
             Confidence::Observed => Warning::ObservedQueue {
@@ -188,7 +192,8 @@ impl<'a> QueuedItem<'a> {
 
 /// Refuses data that does not fit into one transaction.
 pub(super) fn check_size(znode: &Znode) -> Result<(), Refusal> {
-    /// The maximum size of an item's data. ZooKeeper accepts 1 MiB, of which some is reserved for the rest of the transaction.
+    /// The maximum size of an item's data. ZooKeeper accepts 1 MiB, of which some is reserved for
+    /// the rest of the transaction.
     const MAX_DATA_BYTES: i32 = 1024 * 1024 - 4 * 1024;
     if znode.stat().data_length <= MAX_DATA_BYTES {
         return Ok(());
@@ -196,7 +201,8 @@ pub(super) fn check_size(znode: &Znode) -> Result<(), Refusal> {
     Err(ItemRefusal::ItemTooLarge.into())
 }
 
-/// Refuses queues of other applications, queues whose actions are switched off, and directories that only look like a queue.
+/// Refuses queues of other applications, queues whose actions are switched off, and directories
+/// that only look like a queue.
 pub(super) fn check_allowed(
     state: &ClusterState,
     path: &ZnodePath,

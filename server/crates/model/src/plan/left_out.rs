@@ -10,13 +10,15 @@ use crate::recognize::recipes::{PARTS, counterparts};
 use crate::state::ClusterState;
 use crate::tree::Znode;
 
-/// The number of children that are sampled to decide whether a directory may contain members of a lock or queue.
+/// The number of children that are sampled to decide whether a directory may contain members of a
+/// lock or queue.
 const MAX_SAMPLED: usize = 16;
 
 /// Refuses a path inside a left-out subtree, even if the top of that subtree does not exist yet.
 ///
 /// # Errors
-/// If the path is inside such a subtree. The mirror cannot tell whether its znode exists, or what it belongs to.
+/// If the path is inside such a subtree. The mirror cannot tell whether its znode exists, or what
+/// it belongs to.
 pub fn check_mirrored(state: &ClusterState, path: &ZnodePath) -> Result<(), Refusal> {
     let Some(top) = state.leave_out.top_above(path) else {
         return Ok(());
@@ -29,7 +31,8 @@ pub fn check_mirrored(state: &ClusterState, path: &ZnodePath) -> Result<(), Refu
     Err(refusal.into())
 }
 
-/// Refuses a subtree that contains a left-out subtree. This applies even if the left-out subtree seems empty, because its child count can be out of date.
+/// Refuses a subtree that contains a left-out subtree. This applies even if the left-out subtree
+/// seems empty, because its child count can be out of date.
 pub(super) fn check_whole(state: &ClusterState, path: &ZnodePath) -> Result<(), Refusal> {
     match state.tree.left_out_in(path).next() {
         Some(first) => {
@@ -40,7 +43,8 @@ pub(super) fn check_whole(state: &ClusterState, path: &ZnodePath) -> Result<(), 
     }
 }
 
-/// Refuses a znode that may belong to a partly left-out lock or queue. The console may fail to recognise such a recipe, or may miss the claims on its items.
+/// Refuses a znode that may belong to a partly left-out lock or queue. The console may fail to
+/// recognise such a recipe, or may miss the claims on its items.
 pub(super) fn check_parts(state: &ClusterState, path: &ZnodePath) -> Result<(), Refusal> {
     if !state.tree.root().is_partial() {
         return Ok(());
@@ -67,7 +71,8 @@ pub(super) fn check_parts(state: &ClusterState, path: &ZnodePath) -> Result<(), 
     Err(refusal.into())
 }
 
-/// Checks every znode that the steps create or delete. This runs last for each plan, and covers the znodes that the action does not name itself.
+/// Checks every znode that the steps create or delete. This runs last for each plan, and covers the
+/// znodes that the action does not name itself.
 pub(super) fn check_steps(state: &ClusterState, steps: &[Step]) -> Result<(), Refusal> {
     for step in steps {
         if let Some(created) = step.creates() {
@@ -91,14 +96,16 @@ fn left_out_sibling(state: &ClusterState, directory: &ZnodePath) -> Option<Znode
         return Some(top);
     }
 
-    // Salt's leases do not look like members, because they are persistent and have no numbers. But only a semaphore has an inner lock with this name.
+    // Salt's leases do not look like members, because they are persistent and have no numbers. But
+    // only a semaphore has an inner lock with this name.
     let mut siblings = counterparts(directory).into_iter();
     siblings.find(|sibling| {
         is_left_out(state, sibling) && (has_members || sibling.name().ends_with(INNER_LOCK_SUFFIX))
     })
 }
 
-/// Returns the left-out inner directory of a semaphore or a locking queue at this path, if there is one.
+/// Returns the left-out inner directory of a semaphore or a locking queue at this path, if there is
+/// one.
 fn left_out_child(state: &ClusterState, outer: &ZnodePath) -> Option<ZnodePath> {
     let mut parts = PARTS.iter().filter_map(|(name, _)| outer.child(name).ok());
     parts.find_map(|part| {
@@ -111,7 +118,8 @@ fn is_left_out(state: &ClusterState, path: &ZnodePath) -> bool {
     state.tree.get(path).is_some_and(Znode::is_left_out)
 }
 
-/// Whether a directory may belong to a lock or queue. An empty directory may, because an idle recipe has no members.
+/// Whether a directory may belong to a lock or queue. An empty directory may, because an idle
+/// recipe has no members.
 fn may_hold_members(directory: &Znode) -> bool {
     let mut sampled = directory.children().take(MAX_SAMPLED);
     directory.child_count() == 0

@@ -12,7 +12,8 @@ use crate::state::ClusterState;
 
 const MAX_NAMED: usize = 5;
 
-/// Returns one warning that covers all znodes that a plan changes. `None` if none of them is an item with several messages.
+/// Returns one warning that covers all znodes that a plan changes. `None` if none of them is an
+/// item with several messages.
 pub fn messages_warning<'a>(
     state: &ClusterState,
     paths: impl Iterator<Item = &'a ZnodePath>,

@@ -29,7 +29,8 @@ pub struct NewChildren {
     part_left_out: Option<Refusal>,
 }
 
-/// Describes the risks of creating children in a directory. This costs only a few lookups. A directory that does not exist in `state` has no risks.
+/// Describes the risks of creating children in a directory. This costs only a few lookups. A
+/// directory that does not exist in `state` has no risks.
 pub fn new_children(state: &ClusterState, directory: &ZnodePath) -> NewChildren {
     let lock = enclosing_lock(state, directory);
     let recipe = lock.as_ref().and_then(|lock| LockOrQueue::at(state, lock));
@@ -58,7 +59,8 @@ pub fn new_children(state: &ClusterState, directory: &ZnodePath) -> NewChildren 
     children
 }
 
-/// Returns the path at which a consumer would claim an item. `None` if the znode is not an item, or if the name of the claim cannot be derived from the item's name.
+/// Returns the path at which a consumer would claim an item. `None` if the znode is not an item, or
+/// if the name of the claim cannot be derived from the item's name.
 pub fn item_claim(state: &ClusterState, item: &ZnodePath) -> Option<ZnodePath> {
     let (_, queue) = queue_with_items(state, &item.parent()?)?;
     let has_same_names = !queue.has_claims_beside_items() && queue.item_kind.item_locks().is_none();
@@ -66,17 +68,20 @@ pub fn item_claim(state: &ClusterState, item: &ZnodePath) -> Option<ZnodePath> {
         return None;
     }
 
-    // The server removes the directory of the claims when it is an empty container. Without that directory, no claim can be created.
+    // The server removes the directory of the claims when it is an empty container. Without that
+    // directory, no claim can be created.
     let claims = queue.claims.as_ref();
     claims.filter(|claims| !state.tree.lacks(claims))?;
     queue.claim_path(item.name())
 }
 
 impl NewChildren {
-    /// Checks that a child of this name may be created. Returns the path at which a consumer would claim that child.
+    /// Checks that a child of this name may be created. Returns the path at which a consumer would
+    /// claim that child.
     ///
     /// # Errors
-    /// If the directory is a lock, and the lock is in use or the name ends with a sequence number. Also if a part of the lock or queue is left out.
+    /// If the directory is a lock, and the lock is in use or the name ends with a sequence number.
+    /// Also if a part of the lock or queue is left out.
     pub fn check(&self, name: &str) -> Result<Option<ZnodePath>, Refusal> {
         if let Some(refusal) = &self.part_left_out {
             return Err(refusal.clone());
@@ -95,7 +100,8 @@ impl NewChildren {
             .and_then(|claims| claims.child(&self.claim_names.claim_of(name)).ok()))
     }
 
-    /// Whether the directory's sequence counter may be raised even if no children are created in it.
+    /// Whether the directory's sequence counter may be raised even if no children are created in
+    /// it.
     pub fn is_idle(&self) -> bool {
         !self.is_lock_in_use && self.protection.is_none() && self.part_left_out.is_none()
     }

@@ -1,5 +1,5 @@
-//! Protects znodes from direct edits. Members of locks and queues have their own actions, and znodes of other applications need a policy
-//! rule.
+//! Protects znodes from direct edits. Members of locks and queues have their own actions, and
+//! znodes of other applications need a policy rule.
 
 use std::iter::successors;
 
@@ -26,20 +26,24 @@ pub(super) enum LockOrQueue<'a> {
 struct Owner<'a> {
     path: ZnodePath,
     lock_or_queue: LockOrQueue<'a>,
-    /// Whether the znode is a member, or lies below one. If not, the znode is the directory that contains the members.
+    /// Whether the znode is a member, or lies below one. If not, the znode is the directory that
+    /// contains the members.
     is_member: bool,
 }
 
-/// Checks that the data of a znode may be replaced, or that the znode may be deleted. Returns warnings for the operator.
+/// Checks that the data of a znode may be replaced, or that the znode may be deleted. Returns
+/// warnings for the operator.
 ///
 /// # Errors
-/// If the znode is reserved, or is a member of a lock or queue that has actions of its own. Also if the znode is left out, or may belong to a partly left-out lock or queue.
+/// If the znode is reserved, or is a member of a lock or queue that has actions of its own. Also if
+/// the znode is left out, or may belong to a partly left-out lock or queue.
 pub fn check_change(state: &ClusterState, znode: &ZnodePath) -> Result<Vec<Warning>, Refusal> {
     check_reserved(znode)?;
     check_mirrored(state, znode)?;
     check_parts(state, znode)?;
 
-    // While a recipe's actions are on, no policy rule allows editing its members directly. Switching the actions off must not open that way.
+    // While a recipe's actions are on, no policy rule allows editing its members directly.
+    // Switching the actions off must not open that way.
     let owner = owner(state, znode);
     if owner.as_ref().is_some_and(Owner::has_own_actions) {
         check_actions_on(state, znode)?;
@@ -107,7 +111,8 @@ pub fn check_reserved(path: &ZnodePath) -> Result<(), Refusal> {
     }
 }
 
-/// Returns the lock whose path is this directory or its parent. Deleted children of such a directory are never restored.
+/// Returns the lock whose path is this directory or its parent. Deleted children of such a
+/// directory are never restored.
 pub fn enclosing_lock(state: &ClusterState, directory: &ZnodePath) -> Option<ZnodePath> {
     [Some(directory.clone()), directory.parent()]
         .into_iter()
@@ -121,7 +126,8 @@ pub fn lock_of_member(state: &ClusterState, znode: &ZnodePath) -> Option<ZnodePa
     (owner.lock_or_queue.kind() != DirectoryKind::Queue).then_some(owner.path)
 }
 
-/// Returns the lock or queue of which an unreadable znode may be a member. Its data and owner are unknown, so any child of a lock counts as a possible member.
+/// Returns the lock or queue of which an unreadable znode may be a member. Its data and owner are
+/// unknown, so any child of a lock counts as a possible member.
 pub(super) fn possible_owner(state: &ClusterState, znode: &ZnodePath) -> Option<RecipeDirectory> {
     let own =
         owner(state, znode).filter(|owner| owner.is_member || owner.lock_or_queue.is_in_use());
@@ -152,7 +158,9 @@ pub(super) fn other_application(state: &ClusterState, znode: &ZnodePath) -> Opti
     }
 }
 
-/// Returns the warning for a path that belongs to a known application, or whose actions are switched off. For an application, the warning includes the recommended fix. The znode need not exist.
+/// Returns the warning for a path that belongs to a known application, or whose actions are
+/// switched off. For an application, the warning includes the recommended fix. The znode need not
+/// exist.
 pub fn application_warning(state: &ClusterState, path: &ZnodePath) -> Option<Warning> {
     let of_application = state
         .catalog
@@ -292,7 +300,8 @@ impl Owner<'_> {
         self.lock_or_queue.is_certain() && self.protection().is_none()
     }
 
-    /// Returns the reason why a change needs a policy rule that allows it, or `None` if no rule is needed.
+    /// Returns the reason why a change needs a policy rule that allows it, or `None` if no rule is
+    /// needed.
     fn protection(&self) -> Option<Protection> {
         if let Some(protection) = self.lock_or_queue.recipe().protection() {
             return Some(protection);

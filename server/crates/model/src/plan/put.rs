@@ -1,4 +1,5 @@
-//! Plans to add an item to a queue. The item gets the same name format and framing as those from the recipe's own producers.
+//! Plans to add an item to a queue. The item gets the same name format and framing as those from
+//! the recipe's own producers.
 
 use zooscope_protocol::action::refusal::ItemRefusal;
 use zooscope_protocol::action::{CreateMode, Effect, Guard, Put, Warning};

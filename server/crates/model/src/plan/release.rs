@@ -1,4 +1,5 @@
-//! Plans the release of a lock: the holder's znode is deleted, provided that it has not changed since the operator reviewed the plan.
+//! Plans the release of a lock: the holder's znode is deleted, provided that it has not changed
+//! since the operator reviewed the plan.
 
 use std::collections::BTreeSet;
 
@@ -19,12 +20,15 @@ use crate::state::ClusterState;
 
 /// Plans the release of one holder.
 ///
-/// The checks come first, and each can refuse: the znode must be unchanged, must hold its lock, and must be safe to delete. The draft then gets its steps, the guards that must still hold at execution, and the warnings and effects that the operator reviews.
+/// The checks come first, and each can refuse: the znode must be unchanged, must hold its lock, and
+/// must be safe to delete. The draft then gets its steps, the guards that must still hold at
+/// execution, and the warnings and effects that the operator reviews.
 pub(super) fn release(state: &ClusterState, target: &Target) -> Result<Draft, Refusal> {
     current_znode(state, target)?;
     let mut holder = LockMember::holder(state, &target.path)?;
 
-    // If the recipe is only a guess or was never tried, a single holder may still be released at the risk of the operator. This changes the release rule, so it must precede the next check.
+    // If the recipe is only a guess or was never tried, a single holder may still be released at
+    // the risk of the operator. This changes the release rule, so it must precede the next check.
     holder.accept_uncertainty(state)?;
     holder.check_deletable(state)?;
 
@@ -67,7 +71,8 @@ pub(super) fn warnings(state: &ClusterState, holder: &LockMember<'_>) -> Vec<War
     // The servers' watches may contradict the holder, or may not have been checked.
     let is_declared = holder.lock.recipe.declared.is_some();
     let doubt = match holder.check_watches(state) {
-        // Only a declared recipe gets here. For any other recipe, `check_deletable` has already refused.
+        // Only a declared recipe gets here. For any other recipe, `check_deletable` has already
+        // refused.
         Some(HolderCheck::Failed) => Some(Warning::HolderWaits),
         _ if is_declared => None,
         Some(HolderCheck::Unavailable) => Some(Warning::HolderUnchecked { pending: false }),
@@ -99,7 +104,9 @@ pub(super) fn warnings(state: &ClusterState, holder: &LockMember<'_>) -> Vec<War
         .collect()
 }
 
-/// Warns that the console cannot know what the application does when it finds a lock free, because it recognises only the library. That applies to every release, since locks of known applications are never released.
+/// Warns that the console cannot know what the application does when it finds a lock free, because
+/// it recognises only the library. That applies to every release, since locks of known applications
+/// are never released.
 pub(super) fn application_warnings<'a>(
     holders: impl IntoIterator<Item = &'a LockMember<'a>>,
 ) -> Vec<Warning> {

@@ -8,7 +8,8 @@ use crate::learn::released_holders::{ReleasedHolder, UnlockChain};
 use crate::state::ClusterState;
 
 impl ReleasedHolder {
-    /// Returns the first 20 holders that a plan deletes. `state` must be from before the execution. A fix releases no holder, because it deletes only znodes that no client uses.
+    /// Returns the first 20 holders that a plan deletes. `state` must be from before the execution.
+    /// A fix releases no holder, because it deletes only znodes that no client uses.
     pub fn of_plan(state: &ClusterState, plan: &Plan, released: Timestamp) -> Vec<Self> {
         const MAX_HOLDERS: usize = 20;
 
@@ -52,7 +53,8 @@ impl ReleasedHolder {
     }
 }
 
-/// Returns the length up to which a hold of this lock is ordinary. If no holds are known, that is the lowest warning time.
+/// Returns the length up to which a hold of this lock is ordinary. If no holds are known, that is
+/// the lowest warning time.
 fn long_hold_ms(state: &ClusterState, lock: &ZnodePath) -> u64 {
     let holds = state.lessons().holds(lock);
     let long_ms = holds.and_then(Baseline::second_longest_ms);

@@ -1,6 +1,8 @@
 //! Requeues an item: one transaction replaces it with a copy at the tail or the head.
 //!
-//! If the queue's consumers use claims, the transaction creates and deletes the claim, so it fails if a consumer has the item. The new name keeps the item's priority, due time or id unless the operator requests another one. The name never grows longer (CURATOR-56).
+//! If the queue's consumers use claims, the transaction creates and deletes the claim, so it fails
+//! if a consumer has the item. The new name keeps the item's priority, due time or id unless the
+//! operator requests another one. The name never grows longer (CURATOR-56).
 
 use zooscope_protocol::action::refusal::ItemRefusal;
 use zooscope_protocol::action::{Due, Effect, Guard, QueueEnd, Requeue, TailPosition, Warning};

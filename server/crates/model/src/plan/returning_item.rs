@@ -1,5 +1,6 @@
-//! Actions on an item that keeps coming back. Its znode changes every few seconds, so the action recognises the item by its data. It may be
-//! planned while a consumer has the item, and is then executed as soon as the item is free.
+//! Actions on an item that keeps coming back. Its znode changes every few seconds, so the action
+//! recognises the item by its data. It may be planned while a consumer has the item, and is then
+//! executed as soon as the item is free.
 
 use zooscope_protocol::action::refusal::ItemRefusal;
 use zooscope_protocol::action::{DeadLetter, Requeue};
@@ -16,7 +17,8 @@ pub(super) struct FollowedAction {
     pub(super) by_data: bool,
 }
 
-/// If an action is about an item that keeps coming back, retargets it at the item's present znode. Refuses while the item has no znode.
+/// If an action is about an item that keeps coming back, retargets it at the item's present znode.
+/// Refuses while the item has no znode.
 pub(super) fn follow(
     state: &ClusterState,
     action: &Action,
@@ -75,7 +77,8 @@ pub fn is_item_away(state: &ClusterState, action: &Action) -> bool {
     item.is_some_and(|item| item.away_since.is_some())
 }
 
-/// Whether no consumer has claimed the returning item that an action is about. `None` if the action is not about such an item.
+/// Whether no consumer has claimed the returning item that an action is about. `None` if the action
+/// is not about such an item.
 pub fn is_item_free(state: &ClusterState, action: &Action) -> Option<bool> {
     let target = followed_target(action)?;
     let item = state.returning_item(&target.path, target.czxid)?;

@@ -1,6 +1,9 @@
-//! Plans to ask the holder of a Curator lock to release it, by writing `__REVOKE__` into its znode (`Revoker.attemptRevoke`).
+//! Plans to ask the holder of a Curator lock to release it, by writing `__REVOKE__` into its znode
+//! (`Revoker.attemptRevoke`).
 //!
-//! Only a lock with a listener (`makeRevocable`) reacts: its znode has no data, and its session watches its own znode. Any other client would only lose its data, and the candidates of a LeaderLatch would never lead again.
+//! Only a lock with a listener (`makeRevocable`) reacts: its znode has no data, and its session
+//! watches its own znode. Any other client would only lose its data, and the candidates of a
+//! LeaderLatch would never lead again.
 
 use zooscope_protocol::action::refusal::LockRefusal;
 use zooscope_protocol::action::{Effect, MissingWatches, Warning};
@@ -48,7 +51,8 @@ pub(super) fn revoke(state: &ClusterState, target: &Target) -> Result<Draft, Ref
     Ok(draft)
 }
 
-/// Rewords the refusal for a waiter. The usual text is about deleting the waiter's znode, but a revocation request deletes nothing.
+/// Rewords the refusal for a waiter. The usual text is about deleting the waiter's znode, but a
+/// revocation request deletes nothing.
 fn explain_for_waiter(state: &ClusterState, target: &Target, refusal: Refusal) -> Refusal {
     const REACTION: Guidance = Guidance::Tried(
         "A waiter of a revocable mutex gets the request at once, and not again when it holds the lock.",
@@ -64,7 +68,8 @@ fn explain_for_waiter(state: &ClusterState, target: &Target, refusal: Refusal) -
     LockRefusal::IsWaiter { reaction }.into()
 }
 
-/// Checks in the last report of the servers that the owner watches its own znode. Returns a warning if that is unknown.
+/// Checks in the last report of the servers that the owner watches its own znode. Returns a warning
+/// if that is unknown.
 fn check_listener(
     state: &ClusterState,
     holder: &LockMember<'_>,

@@ -20,7 +20,8 @@ const ADMIN: u32 = 16;
 
 /// The length of a SHA-1 hash in Base64. Servers can be configured to use longer hashes.
 const MIN_HASH_LENGTH: usize = 28;
-/// The maximum size, as JSON, of an ACL that is set on a whole subtree. A job stores the ACL once for each znode.
+/// The maximum size, as JSON, of an ACL that is set on a whole subtree. A job stores the ACL once
+/// for each znode.
 const MAX_TREE_ACL_BYTES: usize = 4 * 1024;
 
 pub(super) fn set_acl(state: &ClusterState, action: &SetAcl) -> Result<Draft, Refusal> {
@@ -52,7 +53,8 @@ pub(super) fn set_acl(state: &ClusterState, action: &SetAcl) -> Result<Draft, Re
     })
 }
 
-/// Creates a draft with only the step that sets the ACL. That step does not depend on the data of the znode.
+/// Creates a draft with only the step that sets the ACL. That step does not depend on the data of
+/// the znode.
 fn set_acl_part(state: &ClusterState, action: &SetAcl) -> Result<Draft, Refusal> {
     let SetAcl {
         target: Target { path, czxid, .. },
@@ -78,11 +80,13 @@ fn set_acl_part(state: &ClusterState, action: &SetAcl) -> Result<Draft, Refusal>
     })
 }
 
-/// Checks that the ACL of a znode can be set for everything below it, too, and describes the subtree.
+/// Checks that the ACL of a znode can be set for everything below it, too, and describes the
+/// subtree.
 ///
 /// # Errors
-/// If the top znode is missing, changed, reserved or a member of a lock or queue. Also if the ACL is invalid or too large, or the
-/// subtree has more than [`SetAcl::MAX_ZNODES`] znodes or a left-out part.
+/// If the top znode is missing, changed, reserved or a member of a lock or queue. Also if the ACL
+/// is invalid or too large, or the subtree has more than [`SetAcl::MAX_ZNODES`] znodes or a
+/// left-out part.
 pub fn acl_tree<'a>(state: &'a ClusterState, action: &SetAcl) -> Result<CheckedTree<'a>, Refusal> {
     let SetAcl {
         target,

@@ -40,14 +40,16 @@ pub struct TreeLimit {
 }
 
 impl TreeLimit {
-    /// The largest subtree that one transaction deletes. The server also checks the size of the request.
+    /// The largest subtree that one transaction deletes. The server also checks the size of the
+    /// request.
     pub const TRANSACTION: Self = Self { znodes: 1_000 };
     /// The largest subtree that a job deletes.
     pub const JOB: Self = Self { znodes: 2_000_000 };
 }
 
 impl CheckedTree<'_> {
-    /// Joins several results of [`deletable_tree`], which must not overlap. The counts in the joined warnings and effects cover all subtrees.
+    /// Joins several results of [`deletable_tree`], which must not overlap. The counts in the
+    /// joined warnings and effects cover all subtrees.
     pub fn join(state: &ClusterState, trees: Vec<Self>) -> Self {
         let mut znodes = Vec::new();
         let mut warnings = Vec::<Warning>::new();
@@ -131,11 +133,12 @@ pub(super) fn delete_tree(state: &ClusterState, target: &Target) -> Result<Draft
     })
 }
 
-/// Checks that a subtree can be deleted, and describes its content. Linear in its size, up to the limit.
+/// Checks that a subtree can be deleted, and describes its content. Linear in its size, up to the
+/// limit.
 ///
 /// # Errors
-/// If the top znode is missing, changed, reserved or a member of a lock or queue. Also if the subtree exceeds `limit`, has an
-/// unreadable znode or a left-out part, or is in use.
+/// If the top znode is missing, changed, reserved or a member of a lock or queue. Also if the
+/// subtree exceeds `limit`, has an unreadable znode or a left-out part, or is in use.
 pub fn deletable_tree<'a>(
     state: &'a ClusterState,
     target: &Target,
@@ -154,7 +157,8 @@ pub fn deletable_tree<'a>(
     Ok(tree)
 }
 
-/// Like [`deletable_tree`], but locks and queues in use cause only a warning, because a move leaves their ephemeral znodes alone.
+/// Like [`deletable_tree`], but locks and queues in use cause only a warning, because a move leaves
+/// their ephemeral znodes alone.
 ///
 /// # Errors
 /// The same as for [`deletable_tree`], except that a subtree in use is not refused.
@@ -194,7 +198,8 @@ pub fn movable_tree<'a>(
     Ok(tree)
 }
 
-/// Runs the checks for a deletion that do not depend on the locks and queues in the subtree, and describes the subtree.
+/// Runs the checks for a deletion that do not depend on the locks and queues in the subtree, and
+/// describes the subtree.
 fn readable_tree<'a>(
     state: &'a ClusterState,
     target: &Target,
@@ -243,7 +248,8 @@ fn readable_tree<'a>(
     })
 }
 
-/// Refuses a subtree that contains a lock or queue in use. If the console is not sure about the recipe, this only warns.
+/// Refuses a subtree that contains a lock or queue in use. If the console is not sure about the
+/// recipe, this only warns.
 fn check_unused(
     state: &ClusterState,
     znodes: &[(ZnodePath, &Znode)],
@@ -291,7 +297,8 @@ pub(super) fn recipe_warnings(
         }
     }
 
-    // If a declaration switches actions off at the top of the subtree, `check_change` has already reported it.
+    // If a declaration switches actions off at the top of the subtree, `check_change` has already
+    // reported it.
     let actions_off = |path| state.declarations().actions_off(path);
     if top.and_then(actions_off).is_none() {
         protection.extend(znodes.iter().find_map(|(path, _)| actions_off(path)));
@@ -309,7 +316,8 @@ pub(super) fn recipe_warnings(
     warnings
 }
 
-/// Returns the protections of the applications inside a subtree, except for the application that owns the top of the subtree.
+/// Returns the protections of the applications inside a subtree, except for the application that
+/// owns the top of the subtree.
 fn contained_applications(state: &ClusterState, top: &ZnodePath) -> Vec<Protection> {
     let applications = &state.catalog.applications;
     let owner = applications.owner(top).map(|owner| owner.name);

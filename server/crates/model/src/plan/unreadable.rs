@@ -1,4 +1,5 @@
-//! Deleting a znode that the console may not read. ZooKeeper allows that, because only the parent's ACL decides a deletion.
+//! Deleting a znode that the console may not read. ZooKeeper allows that, because only the parent's
+//! ACL decides a deletion.
 
 use zooscope_protocol::action::refusal::ZnodeRefusal;
 use zooscope_protocol::action::{Effect, Guard, IrreversibleChange, Warning};

@@ -26,7 +26,8 @@ pub(super) fn set_data(state: &ClusterState, action: &SetData) -> Result<Draft, 
     let mut warnings = check_change(state, path)?;
     warnings.extend(checked_data_warning(state, path));
 
-    // The mirror truncates long data, so for such data only the executor can tell whether it is unchanged.
+    // The mirror truncates long data, so for such data only the executor can tell whether it is
+    // unchanged.
     if znode.data() == data && znode.has_whole_data() {
         return Err(ZnodeRefusal::DataUnchanged { path: path.into() }.into());
     }
@@ -50,7 +51,8 @@ pub(super) fn set_data(state: &ClusterState, action: &SetData) -> Result<Draft, 
     })
 }
 
-/// Creates the draft that writes data with this hash and size, provided that the znode has not changed by then.
+/// Creates the draft that writes data with this hash and size, provided that the znode has not
+/// changed by then.
 fn replace_data(path: &ZnodePath, znode: &Znode, sha256: String, size: u32) -> Draft {
     Draft {
         steps: vec![Step::SetData {
@@ -153,7 +155,8 @@ fn check_ttl(mode: CreateMode) -> Result<(), Refusal> {
     }
 }
 
-/// Returns the warning for replacing data that a client library checks. The data of lock and queue members is protected separately.
+/// Returns the warning for replacing data that a client library checks. The data of lock and queue
+/// members is protected separately.
 pub fn checked_data_warning(state: &ClusterState, path: &ZnodePath) -> Option<Warning> {
     let has_limit = state.lock(path)?.rule == HolderRule::KazooSemaphore;
     has_limit.then(|| Warning::SemaphoreLimit {
@@ -180,7 +183,8 @@ fn check_size(data: &[u8]) -> Result<(), Refusal> {
     .into())
 }
 
-/// Whether data is a JSON object or array. If the data is truncated, only the known part is checked.
+/// Whether data is a JSON object or array. If the data is truncated, only the known part is
+/// checked.
 fn is_json(data: &[u8], is_whole: bool) -> bool {
     let is_container = matches!(data.trim_ascii_start().first(), Some(b'{' | b'['));
     is_container

@@ -1,4 +1,5 @@
-//! The catalogue: the locks and queues of a tree. The cost of an update is proportional to the change.
+//! The catalogue: the locks and queues of a tree. The cost of an update is proportional to the
+//! change.
 //!
 //! Invariant: an updated catalogue equals one that is built from scratch.
 
@@ -40,7 +41,8 @@ use sizes::Sizes;
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Catalog {
     pub(crate) declarations: Arc<Declarations>,
-    /// What the watches have shown about each directory, with the directory's czxid. The member index has a copy, but this entry survives when that index is removed.
+    /// What the watches have shown about each directory, with the directory's czxid. The member
+    /// index has a copy, but this entry survives when that index is removed.
     pub(crate) evidence: OrdMap<ZnodePath, (Zxid, WatchEvidence)>,
     pub(crate) roles: Roles,
     pub(crate) claim_places: ClaimPlaces,
@@ -64,7 +66,9 @@ impl Catalog {
         catalog
     }
 
-    /// Builds the catalogue of a recorded tree, which contains only the znodes of locks and sessions. `locks` lists the recorded locks with the names of their recipes. `has_held` tells whether a znode was recorded as a holder, even if its position would make it a waiter.
+    /// Builds the catalogue of a recorded tree, which contains only the znodes of locks and
+    /// sessions. `locks` lists the recorded locks with the names of their recipes. `has_held` tells
+    /// whether a znode was recorded as a holder, even if its position would make it a waiter.
     pub(crate) fn recorded<'a>(
         tree: &Tree,
         declarations: Arc<Declarations>,
@@ -82,7 +86,8 @@ impl Catalog {
             };
             let mut lock = detect(&catalog);
 
-            // A recorded holder of a read/write lock may be a waiter by its position. Mark it as holding out of turn, and detect the lock again.
+            // A recorded holder of a read/write lock may be a waiter by its position. Mark it as
+            // holding out of turn, and detect the lock again.
             let waiters = match (&lock, catalog.directory(tree, path)) {
                 (Some(lock), Some(directory)) if lock.kind == LockKind::ReadWrite => {
                     lock.rule.waiters(&directory, MAX_WAITERS)
@@ -105,7 +110,8 @@ impl Catalog {
         catalog
     }
 
-    /// Scans the tree and builds all indexes, but detects no locks or queues yet. Also returns the directories that must be examined for them.
+    /// Scans the tree and builds all indexes, but detects no locks or queues yet. Also returns the
+    /// directories that must be examined for them.
     fn indexed(tree: &Tree, declarations: Arc<Declarations>) -> (Self, BTreeSet<ZnodePath>) {
         let mut catalog = Self {
             declarations,
@@ -163,14 +169,18 @@ impl Catalog {
             || Sizes::includes(znode)
     }
 
-    /// Whether building a new catalogue is faster than an update. In the first scan everything is new.
+    /// Whether building a new catalogue is faster than an update. In the first scan everything is
+    /// new.
     pub(crate) fn is_first_scan(before: &Tree, after: &Tree) -> bool {
         before.len() == 1 && after.len() > 1_000
     }
 
-    /// Updates the catalogue from the tree `before` to the tree `after`. Returns the directories that were examined again.
+    /// Updates the catalogue from the tree `before` to the tree `after`. Returns the directories
+    /// that were examined again.
     ///
-    /// The indexes of sessions, members and applications are updated first, and each step collects the directories that it affects. Locks and queues are detected last, because a recipe may read the indexes of other directories than its own.
+    /// The indexes of sessions, members and applications are updated first, and each step collects
+    /// the directories that it affects. Locks and queues are detected last, because a recipe may
+    /// read the indexes of other directories than its own.
     pub(crate) fn update(
         &mut self,
         before: &Tree,
@@ -181,7 +191,8 @@ impl Catalog {
             return self.rebuild(after);
         }
 
-        // Collect the directories that each difference can affect, and update the ephemeral znodes of the sessions.
+        // Collect the directories that each difference can affect, and update the ephemeral znodes
+        // of the sessions.
         let mut changed = BTreeSet::new();
         let mut children = names_by_parent(differences);
         for Difference { path, .. } in differences {
@@ -202,7 +213,8 @@ impl Catalog {
 
         // Update the member index of each directory whose children have changed.
         for (directory, names) in &children {
-            // In a typical small change, the directory is itself the first difference, so the loop above has already added its dependents.
+            // In a typical small change, the directory is itself the first difference, so the loop
+            // above has already added its dependents.
             if differences
                 .first()
                 .is_none_or(|first| first.path != *directory)
@@ -217,7 +229,8 @@ impl Catalog {
             );
         }
 
-        // When an application appears or disappears, all locks and queues in its subtree must be recognised again.
+        // When an application appears or disappears, all locks and queues in its subtree must be
+        // recognised again.
         for root in self.applications.update(after, differences) {
             changed.extend(within(&self.locks, &root).map(|(path, _)| path.clone()));
             changed.extend(within(&self.queues, &root).map(|(path, _)| path.clone()));
@@ -230,7 +243,8 @@ impl Catalog {
         changed
     }
 
-    /// Builds the catalogue from scratch, but keeps the learned roles. Returns all locks, queues and declared directories.
+    /// Builds the catalogue from scratch, but keeps the learned roles. Returns all locks, queues
+    /// and declared directories.
     fn rebuild(&mut self, tree: &Tree) -> BTreeSet<ZnodePath> {
         let roles = self.roles.clone();
         *self = Self::of(tree, self.declarations.clone());
@@ -244,7 +258,8 @@ impl Catalog {
             .collect()
     }
 
-    /// Replaces the declarations, and examines the directories that the old or the new ones match. Returns the directories that may have changed.
+    /// Replaces the declarations, and examines the directories that the old or the new ones match.
+    /// Returns the directories that may have changed.
     pub(crate) fn set_declarations(
         &mut self,
         tree: &Tree,
@@ -285,7 +300,8 @@ impl Catalog {
         changed
     }
 
-    /// Replaces the learned roles, and examines the families whose role has changed and their parents. Returns the examined paths.
+    /// Replaces the learned roles, and examines the families whose role has changed and their
+    /// parents. Returns the examined paths.
     pub(crate) fn set_roles(&mut self, tree: &Tree, roles: &Roles) -> BTreeSet<ZnodePath> {
         let earlier = std::mem::replace(&mut self.roles, roles.clone());
         let patterns = earlier.diff(roles).map(|change| match change {
@@ -330,7 +346,8 @@ impl Catalog {
                 .is_some_and(|declared| declared.is_single_znode())
     }
 
-    /// Stores what the servers' watches have shown about directories. Returns the paths that were examined again.
+    /// Stores what the servers' watches have shown about directories. Returns the paths that were
+    /// examined again.
     pub(crate) fn set_evidence(
         &mut self,
         tree: &Tree,
@@ -356,7 +373,8 @@ impl Catalog {
         changed
     }
 
-    /// Returns the directories for which one report has shown a new pattern of watches that a second report has yet to confirm.
+    /// Returns the directories for which one report has shown a new pattern of watches that a
+    /// second report has yet to confirm.
     pub(crate) fn unconfirmed_patterns(&self) -> impl Iterator<Item = &ZnodePath> {
         self.evidence.keys().filter(|path| {
             let index = self.member_indexes.get(*path);
@@ -364,7 +382,8 @@ impl Catalog {
         })
     }
 
-    /// Returns the stored evidence about a directory, unless the directory has since been deleted or created again.
+    /// Returns the stored evidence about a directory, unless the directory has since been deleted
+    /// or created again.
     fn evidence_at(&self, path: &ZnodePath, znode: Option<&Znode>) -> Option<&WatchEvidence> {
         let (czxid, evidence) = self.evidence.get(path)?;
         (*czxid == znode?.stat().czxid).then_some(evidence)
@@ -403,7 +422,8 @@ impl Catalog {
         let known = self.member_indexes.get(path);
         let mut index = known.map_or_else(MemberIndex::default, |index| MemberIndex::clone(index));
 
-        // The index has copies of the declaration and of the evidence, so bring those up to date first.
+        // The index has copies of the declaration and of the evidence, so bring those up to date
+        // first.
         let declared = self.declarations.of(path).cloned();
         let is_declared = declared.is_some() && after.is_some();
         let evidence = self.evidence_at(path, after).cloned().unwrap_or_default();
@@ -411,7 +431,8 @@ impl Catalog {
         index.declared = if is_declared { declared.clone() } else { None };
         index.evidence = evidence;
 
-        // Classify each changed child in both trees, and move it in the index if the results differ.
+        // Classify each changed child in both trees, and move it in the index if the results
+        // differ.
         for name in names {
             let classify = |directory: Option<&Znode>| {
                 let (name, znode) = directory?.named_child(name)?;
@@ -446,7 +467,8 @@ impl Catalog {
         self.claim_places.contains(path) || self.roles.get(path) == Some(&Role::Claims)
     }
 
-    /// Returns the directory in which consumers claim the items of a queue. A declared directory takes precedence over a learned one. Returns `None` if the queue has never had children.
+    /// Returns the directory in which consumers claim the items of a queue. A declared directory
+    /// takes precedence over a learned one. Returns `None` if the queue has never had children.
     fn claim_place(&self, tree: &Tree, queue: &ZnodePath) -> Option<ZnodePath> {
         let place =
             self.declarations
@@ -460,7 +482,8 @@ impl Catalog {
         (znode.child_count() > 0 || znode.stat().children_created() > 0).then_some(place)
     }
 
-    /// Updates the links between queues and their directories of claims. Adds to `changed` the queues and directories that are affected through these links.
+    /// Updates the links between queues and their directories of claims. Adds to `changed` the
+    /// queues and directories that are affected through these links.
     fn update_claim_places(&mut self, tree: &Tree, changed: &mut BTreeSet<ZnodePath>) {
         let mut places = BTreeSet::new();
         for path in changed.iter() {
@@ -478,14 +501,16 @@ impl Catalog {
         changed.extend(queues);
     }
 
-    /// Adds the facts that the queue's own directory does not show: the claims that are kept elsewhere, and whether its items were seen to leave in order.
+    /// Adds the facts that the queue's own directory does not show: the claims that are kept
+    /// elsewhere, and whether its items were seen to leave in order.
     fn complete_queue(&self, mut queue: DetectedQueue, directory: &Directory<'_>) -> DetectedQueue {
         if !queue.item_kind.may_be_claimed_anywhere() || queue.has_claims_beside_items() {
             return queue;
         }
 
         if let Some(claims) = self.claim_places.of(directory.path) {
-            // The directory of claims is detected again here, because its entry in `locks` may not be up to date yet.
+            // The directory of claims is detected again here, because its entry in `locks` may not
+            // be up to date yet.
             let place = Directory::at(directory.tree, &self.member_indexes, claims);
             let detected = place.and_then(|place| {
                 detect(&place, &self.applications, &self.roles, &self.declarations)
@@ -514,7 +539,8 @@ impl Catalog {
         queue
     }
 
-    /// Detects the lock or queue at each directory, and stores the result. It first extends `directories` by the paths that are linked to them through claims.
+    /// Detects the lock or queue at each directory, and stores the result. It first extends
+    /// `directories` by the paths that are linked to them through claims.
     fn detect_at(&mut self, tree: &Tree, directories: &mut BTreeSet<ZnodePath>) {
         self.update_claim_places(tree, directories);
 
@@ -533,7 +559,8 @@ impl Catalog {
                     &self.roles,
                     &self.declarations,
                 )?;
-                // A directory of claims can look like a lock. It counts as one only if its members cannot be claims.
+                // A directory of claims can look like a lock. It counts as one only if its members
+                // cannot be claims.
                 let is_real_lock =
                     matches!(&detection, Detection::Lock(lock) if !lock.may_be_claims());
                 (is_real_lock || !self.holds_claims(path)).then_some((detection, directory))
@@ -554,7 +581,8 @@ impl Catalog {
     }
 }
 
-/// Stores or removes a value. An equal value keeps its old allocation, so that callers can detect changes by comparing pointers.
+/// Stores or removes a value. An equal value keeps its old allocation, so that callers can detect
+/// changes by comparing pointers.
 fn store<T: PartialEq>(map: &mut OrdMap<ZnodePath, Arc<T>>, path: &ZnodePath, value: Option<T>) {
     if map.get(path).map(Arc::as_ref) != value.as_ref() {
         set_entry(map, path, value.map(Arc::new));

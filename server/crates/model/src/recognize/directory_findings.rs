@@ -1,5 +1,5 @@
-//! Findings that depend only on one directory. They are updated when the directory changes. Findings that depend on the time or on the
-//! servers are in `findings`.
+//! Findings that depend only on one directory. They are updated when the directory changes.
+//! Findings that depend on the time or on the servers are in `findings`.
 
 use zooscope_protocol::finding::directories::{
     Creator, ForeignChild, ForeignChildEffect, SequenceEnd,
@@ -62,7 +62,8 @@ pub(crate) fn foreign_item(
     let directory = queue.other(items)?;
     let (count, first) = directory.foreign_children(&kinds)?;
 
-    // The number of children is taken from the child's stat, because a change further down would not update this finding.
+    // The number of children is taken from the child's stat, because a change further down would
+    // not update this finding.
     let has_children = |name: &str| {
         let child = directory.znode.child(name);
         child.is_some_and(|child| child.stat().num_children > 0)
@@ -72,7 +73,8 @@ pub(crate) fn foreign_item(
         let has_item_prefix = name.is_some_and(|name| name.starts_with("queue-"));
 
         match kind {
-            // Observed with kazoo 2.11. `LockingQueue`, whose items are in `entries`, continues with the next item.
+            // Observed with kazoo 2.11. `LockingQueue`, whose items are in `entries`, continues
+            // with the next item.
             MemberKind::KazooEntry if is_parent && items == queue.path => {
                 (Severity::Warn, ForeignChildEffect::StopsKazooQueue)
             }

@@ -6,7 +6,8 @@ use zooscope_protocol::ZnodePath;
 
 use crate::recognize::members::is_uuid;
 
-/// The key of a lock's family: its path with `*` in place of each number or id in its name, such as `/locks/order-*`.
+/// The key of a lock's family: its path with `*` in place of each number or id in its name, such as
+/// `/locks/order-*`.
 pub fn family_pattern(lock: &ZnodePath) -> ZnodePath {
     let name = lock.name();
     if !name.bytes().any(|byte| byte.is_ascii_digit()) {
@@ -19,7 +20,8 @@ pub fn family_pattern(lock: &ZnodePath) -> ZnodePath {
     family.unwrap_or_else(|| lock.clone())
 }
 
-/// Groups paths into *crowds*, which differ only in their ids or share a parent, and counts each crowd. Short-lived paths usually come in large crowds.
+/// Groups paths into *crowds*, which differ only in their ids or share a parent, and counts each
+/// crowd. Short-lived paths usually come in large crowds.
 #[derive(Debug, Default)]
 pub(crate) struct Crowds(BTreeMap<String, usize>);
 
@@ -65,7 +67,8 @@ pub(crate) fn without_ids(name: &str) -> String {
     result
 }
 
-/// Whether a word is a hash or a random id. Names such as `s3sync` or `oauth2token` have only one number.
+/// Whether a word is a hash or a random id. Names such as `s3sync` or `oauth2token` have only one
+/// number.
 fn is_id(word: &str) -> bool {
     const MIN_HEX_LENGTH: usize = 6;
     const MIN_LENGTH: usize = 8;

@@ -1,4 +1,5 @@
-//! Estimates the memory of mirrored znodes. The factors were measured with a release build on x86-64.
+//! Estimates the memory of mirrored znodes. The factors were measured with a release build on
+//! x86-64.
 
 use zooscope_protocol::Stat;
 
@@ -17,7 +18,8 @@ const RECIPE_BYTES: u64 = 3_300;
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Footprint {
     pub tree: u64,
-    /// The memory in the catalogue and the recorder, which is allocated only when the tree is published.
+    /// The memory in the catalogue and the recorder, which is allocated only when the tree is
+    /// published.
     pub indexes: u64,
 }
 
@@ -25,7 +27,8 @@ impl Footprint {
     /// The memory of a leaf that has a short name and no data.
     pub const MIN_ZNODE_BYTES: u64 = 140;
 
-    /// Estimates the memory of one znode without its children. The count of `siblings` includes the znode itself.
+    /// Estimates the memory of one znode without its children. The count of `siblings` includes the
+    /// znode itself.
     pub fn of(name: &str, stat: &Stat, data: &[u8], siblings: usize) -> Self {
         let is_directory = u64::from(stat.num_children > 0);
         let is_member = u64::from(sequence::split(name).is_some());

@@ -33,9 +33,11 @@ pub(crate) use semaphore::kazoo_limit;
 pub(crate) enum HolderRule {
     /// The first member holds. Each other one waits for its predecessor.
     First { members: MemberKind, mode: LockMode },
-    /// The first member with each [label](label_of) holds. Every other member waits for its predecessor with the same label.
+    /// The first member with each [label](label_of) holds. Every other member waits for its
+    /// predecessor with the same label.
     FirstOfLabel,
-    /// Several libraries share the directory. The first contender of each library holds, unless it is known to wait for another library.
+    /// Several libraries share the directory. The first contender of each library holds, unless it
+    /// is known to wait for another library.
     SeveralLibraries,
     /// The readers before the first writer hold. If there are none, that writer holds alone.
     ReadWrite {
@@ -48,15 +50,18 @@ pub(crate) enum HolderRule {
     All(MemberKind),
     /// The members form a group, so there is no lock to hold.
     Group(MemberKind),
-    /// Like `Group`, but the members may have any of the [kinds of names that a process may choose](MemberKind::REGISTRATIONS).
+    /// Like `Group`, but the members may have any of the [kinds of names that a process may
+    /// choose](MemberKind::REGISTRATIONS).
     Registrations,
     /// The members wait until their [companion](MemberKind::companion_name) exists, then all hold.
     Barrier(MemberKind),
     /// kazoo's semaphore: leases in the directory, waiters in a lock beside it.
     KazooSemaphore,
-    /// Curator's semaphore: leases and waiters in two subdirectories. One of the leases may be pending.
+    /// Curator's semaphore: leases and waiters in two subdirectories. One of the leases may be
+    /// pending.
     CuratorSemaphore,
-    /// Zuul's semaphore: the data of the znode lists the holders. They have no znodes, and waiters are not stored.
+    /// Zuul's semaphore: the data of the znode lists the holders. They have no znodes, and waiters
+    /// are not stored.
     Listed,
     /// The znode itself is the lock: its creator holds. Waiters create no znodes, only watches.
     Znode { mode: LockMode },
@@ -69,7 +74,8 @@ pub(crate) enum HolderRule {
 pub(crate) enum ReaderRule {
     /// The reader watches the nearest writer before it.
     Nearest,
-    /// The reader watches the first writer in the directory. A reader in the same session as the holding writer holds too.
+    /// The reader watches the first writer in the directory. A reader in the same session as the
+    /// holding writer holds too.
     Curator,
 }
 
@@ -89,7 +95,8 @@ trait Contenders {
 }
 
 impl HolderRule {
-    /// Whether the directory has members for this rule. The two semaphores are recognised by their recipes.
+    /// Whether the directory has members for this rule. The two semaphores are recognised by their
+    /// recipes.
     pub(crate) fn applies_to(&self, directory: &Directory<'_>) -> bool {
         match *self {
             Self::First { members, .. }
@@ -140,7 +147,8 @@ impl HolderRule {
             .unwrap_or_default()
     }
 
-    /// Returns the waiters at the front of the line that have since stopped waiting. The list ends before the first waiter for which `still_waits` is true.
+    /// Returns the waiters at the front of the line that have since stopped waiting. The list ends
+    /// before the first waiter for which `still_waits` is true.
     pub(crate) fn served_waiters(
         &self,
         directory: &Directory<'_>,
@@ -162,7 +170,8 @@ impl HolderRule {
         self.contenders(directory)?.member(path)
     }
 
-    /// Returns a function that works like [`Self::member`], for looking up many znodes. Some rules must scan the directory first, and this way they do so only once.
+    /// Returns a function that works like [`Self::member`], for looking up many znodes. Some rules
+    /// must scan the directory first, and this way they do so only once.
     pub(crate) fn member_finder<'a>(
         &self,
         directory: &Directory<'a>,
@@ -180,7 +189,8 @@ impl HolderRule {
             | Self::Child { .. } => Some(1),
             Self::FirstFew { capacity, .. } => Some(*capacity),
             Self::KazooSemaphore => kazoo_limit(directory.znode),
-            // Curator does not store the capacity. A pending lease reveals it, because all other leases are then held.
+            // Curator does not store the capacity. A pending lease reveals it, because all other
+            // leases are then held.
             Self::CuratorSemaphore => {
                 let first = self.waiters(directory, 1).pop()?;
                 let held_by = self.counts(directory).held_by;
@@ -204,7 +214,8 @@ impl HolderRule {
         }
     }
 
-    /// The kind of the contenders in the lock's own directory. `None` if there are several kinds, or if any name counts.
+    /// The kind of the contenders in the lock's own directory. `None` if there are several kinds,
+    /// or if any name counts.
     pub(crate) fn member_kind(&self) -> Option<MemberKind> {
         match *self {
             Self::First { members, .. }
@@ -233,7 +244,8 @@ impl HolderRule {
         }
     }
 
-    /// Returns the first znode in the semaphore's [inner lock](Self::request_directory), even if its client already has a pending lease.
+    /// Returns the first znode in the semaphore's [inner lock](Self::request_directory), even if
+    /// its client already has a pending lease.
     pub(crate) fn first_request(&self, directory: &Directory<'_>) -> Option<Member> {
         match self {
             Self::KazooSemaphore => Semaphore::kazoo(directory).first_request(),
@@ -242,7 +254,8 @@ impl HolderRule {
         }
     }
 
-    /// The directories in which the lock at `path` has its contenders: its own, and the parts of a semaphore.
+    /// The directories in which the lock at `path` has its contenders: its own, and the parts of a
+    /// semaphore.
     pub(crate) fn directories(&self, path: &ZnodePath) -> Vec<ZnodePath> {
         let parts = match self {
             Self::CuratorSemaphore => [path.child("leases").ok(), path.child("locks").ok()],
@@ -258,7 +271,8 @@ impl HolderRule {
         self.member_kind()?.companion_name()
     }
 
-    /// Returns the time at which a lease ended according to its holder's clock, if it has ended although its znode still exists.
+    /// Returns the time at which a lease ended according to its holder's clock, if it has ended
+    /// although its znode still exists.
     pub(crate) fn lease_ended_at(
         &self,
         directory: &Directory<'_>,
@@ -280,7 +294,8 @@ impl HolderRule {
         Some((path, lease_end(znode.data())?))
     }
 
-    /// Returns the resource for which a znode contends. The result is empty unless several resources share the directory.
+    /// Returns the resource for which a znode contends. The result is empty unless several
+    /// resources share the directory.
     pub(crate) fn resource<'a>(&self, contender: &'a ZnodePath) -> &'a str {
         if *self == Self::FirstOfLabel {
             label_of(contender.name())
@@ -330,7 +345,8 @@ impl HolderRule {
             )?)),
             Self::SeveralLibraries => Box::new(SeveralLibraries::new(directory)),
             Self::FirstFew { members, capacity } => {
-                // A waiter waits for the directory as a whole, because any holder that leaves makes room.
+                // A waiter waits for the directory as a whole, because any holder that leaves makes
+                // room.
                 let waits_for = WaitsFor::Znode(Some(directory.path.clone()));
                 Box::new(OrderedLock {
                     waits_for,
@@ -383,8 +399,9 @@ impl HolderRule {
     }
 }
 
-/// Whether all contenders have the last sequence number, at which ZooKeeper's counter stays. A contender of kazoo 2.11 or go-zookeeper
-/// 1.0.4 waits only for a lower number, so each of them then holds.
+/// Whether all contenders have the last sequence number, at which ZooKeeper's counter stays. A
+/// contender of kazoo 2.11 or go-zookeeper 1.0.4 waits only for a lower number, so each of them
+/// then holds.
 fn all_hold_at_last_number(directory: &Directory<'_>, members: MemberKind) -> bool {
     let first = || directory.members(members)?.first();
 
@@ -392,7 +409,8 @@ fn all_hold_at_last_number(directory: &Directory<'_>, members: MemberKind) -> bo
         && first().is_some_and(|first| first.sequence == i32::MAX)
 }
 
-/// A Curator mutex and a Curator semaphore at the same path. The two ignore each other (observed with 5.9.0).
+/// A Curator mutex and a Curator semaphore at the same path. The two ignore each other (observed
+/// with 5.9.0).
 struct SideBySide<'a>([Box<dyn Contenders + 'a>; 2]);
 
 impl Contenders for SideBySide<'_> {

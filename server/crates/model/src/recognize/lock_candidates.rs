@@ -1,4 +1,5 @@
-//! Finds what only the servers' watches can reveal: the locks of unknown applications, barriers, and contenders that wait for another library.
+//! Finds what only the servers' watches can reveal: the locks of unknown applications, barriers,
+//! and contenders that wait for another library.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,7 +21,8 @@ const MAX_SCANNED: usize = 100;
 /// Beyond this number, the names of deleted single-znode locks are forgotten.
 const MAX_REMEMBERED: usize = 1_000;
 
-/// Returns the paths that can only be classified by their watches. These are single znodes, and directories of ephemeral children whose names are inconclusive.
+/// Returns the paths that can only be classified by their watches. These are single znodes, and
+/// directories of ephemeral children whose names are inconclusive.
 pub(crate) fn lock_candidates(tree: &Tree, catalog: &Catalog) -> Vec<ZnodePath> {
     let candidates = catalog.undecided.keys().filter_map(|path| {
         let directory = catalog.directory(tree, path)?;
@@ -87,7 +89,8 @@ fn single_candidates<'a>(
 }
 
 fn is_single_candidate(catalog: &Catalog, directory: &Directory<'_>, path: &ZnodePath) -> bool {
-    // A directory that is only likely a group is still examined, because the locks of several sessions in one directory look like a group.
+    // A directory that is only likely a group is still examined, because the locks of several
+    // sessions in one directory look like a group.
     let is_unknown = catalog.locks.get(directory.path).is_none_or(|lock| {
         lock.kind == LockKind::Group && lock.recipe.confidence == Confidence::Likely
     });
@@ -109,7 +112,8 @@ fn is_single_candidate(catalog: &Catalog, directory: &Directory<'_>, path: &Znod
     })
 }
 
-/// Updates the set of children that are watched like single-znode locks. A session that watches several children, or also their directory, is keeping a cache and does not count as a waiter.
+/// Updates the set of children that are watched like single-znode locks. A session that watches
+/// several children, or also their directory, is keeping a cache and does not count as a waiter.
 fn follow_watched_znodes(
     evidence: &mut WatchEvidence,
     catalog: &Catalog,
@@ -145,7 +149,9 @@ fn follow_watched_znodes(
                 evidence.watched_znodes.insert(Name::from(path.name()));
             }
         } else if !others.is_empty() && !has_lock_word(directory.path) {
-            // The name is dropped only if it has watchers that do not wait, and the directory is not named like a lock. A lock need not have a waiter, and the threads of one session may wait for several locks.
+            // The name is dropped only if it has watchers that do not wait, and the directory is
+            // not named like a lock. A lock need not have a waiter, and the threads of one session
+            // may wait for several locks.
             evidence.watched_znodes.remove(path.name());
         }
     }

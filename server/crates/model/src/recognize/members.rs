@@ -1,4 +1,5 @@
-//! The members of a directory: its children, classified by name. Adding or removing one costs O(log n).
+//! The members of a directory: its children, classified by name. Adding or removing one costs O(log
+//! n).
 
 use std::ops::Bound::{Excluded, Included, Unbounded};
 use std::sync::Arc;
@@ -36,13 +37,15 @@ pub(crate) struct MemberIndex {
     pub(crate) members: Vec<(MemberKind, Members)>,
 }
 
-/// What the servers' watches have shown about the children of a directory. The evidence is kept until the watches show something else, or the directory is deleted.
+/// What the servers' watches have shown about the children of a directory. The evidence is kept
+/// until the watches show something else, or the directory is deleted.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct WatchEvidence {
     pub(crate) pattern: WatchPattern,
     /// A different pattern that only one report has shown so far, with the time of that report.
     pub(crate) unconfirmed: Option<(WatchPattern, Timestamp)>,
-    /// The children that other sessions have watched as if each were a single-znode lock. A name stays here after its znode is deleted, because the next holder uses the same name.
+    /// The children that other sessions have watched as if each were a single-znode lock. A name
+    /// stays here after its znode is deleted, because the next holder uses the same name.
     pub(crate) watched_znodes: OrdSet<Name>,
     /// The contenders that watched an earlier contender of another library.
     pub(crate) waiters_across_libraries: OrdSet<Name>,
@@ -68,7 +71,8 @@ pub(crate) enum WatchPattern {
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct Members {
     pub(crate) ordered: SmallSet<Position>,
-    /// The members in the order of their creation. This set is filled only for kinds with priorities, because `ordered` already has that order for all other kinds.
+    /// The members in the order of their creation. This set is filled only for kinds with
+    /// priorities, because `ordered` already has that order for all other kinds.
     by_sequence: SmallSet<(i32, Name)>,
     /// The members sorted by their owning session. This set is filled only for kinds that contend.
     pub(crate) by_session: SmallSet<(SessionId, Position)>,
@@ -81,7 +85,8 @@ pub(crate) struct Members {
 }
 
 impl MemberIndex {
-    /// Builds the index of a directory. Returns `None` if the directory has no members and is not declared.
+    /// Builds the index of a directory. Returns `None` if the directory has no members and is not
+    /// declared.
     pub(crate) fn of(
         path: &ZnodePath,
         directory: &Znode,
@@ -122,7 +127,8 @@ impl MemberIndex {
         self.members.is_empty() && self.declared.is_none()
     }
 
-    /// Whether the directory has members whose names do not tell if they contend for a lock, or are locks themselves.
+    /// Whether the directory has members whose names do not tell if they contend for a lock, or are
+    /// locks themselves.
     pub(crate) fn has_undecided_members(&self) -> bool {
         self.members.iter().any(|(kind, _)| {
             MemberKind::REGISTRATIONS.contains(kind) || *kind == MemberKind::LockZnode
@@ -171,14 +177,16 @@ pub(crate) fn classify_child(
     };
 
     declared.classify(name, znode).or_else(|| {
-        // The child matches no declared name. It is an item if the directory is declared as a queue without names. Otherwise its name decides.
+        // The child matches no declared name. It is an item if the directory is declared as a queue
+        // without names. Otherwise its name decides.
         let by_name = names::classify(directory, name, znode);
         let kind = by_name.as_ref().map(|child| child.kind);
         declared.classify_any_item(name, znode, kind).or(by_name)
     })
 }
 
-/// Whether a child is unrelated to a recipe whose members have the `own` kinds. The recipe's companion and its claims are not foreign.
+/// Whether a child is unrelated to a recipe whose members have the `own` kinds. The recipe's
+/// companion and its claims are not foreign.
 fn is_foreign_child(
     declared: Option<&DeclaredRecipe>,
     directory: &ZnodePath,
@@ -195,7 +203,8 @@ fn is_foreign_child(
 }
 
 impl Members {
-    /// Builds each set in one step, which takes half as much memory as appending the members one by one.
+    /// Builds each set in one step, which takes half as much memory as appending the members one by
+    /// one.
     fn of(children: &[ClassifiedChild]) -> Self {
         let all = || children.iter();
         let mut members = Self {
@@ -234,7 +243,8 @@ impl Members {
         &self,
         session: SessionId,
     ) -> impl DoubleEndedIterator<Item = &Position> {
-        // The set is sorted by session first, so the range runs from the lowest possible position of this session to that of the next session.
+        // The set is sorted by session first, so the range runs from the lowest possible position
+        // of this session to that of the next session.
         let lower_bound = Position {
             primary: i64::MIN,
             sequence: i32::MIN,
@@ -277,7 +287,8 @@ impl Members {
     }
 
     fn add(&mut self, child: &ClassifiedChild) {
-        // Adjust `leading_readers` first, while the sets still have the old first writer. A new first writer blocks the readers between itself and the old one.
+        // Adjust `leading_readers` first, while the sets still have the old first writer. A new
+        // first writer blocks the readers between itself and the old one.
         let first = self.first_writer();
         let is_leading = first.is_none_or(|first| child.position < *first);
         match child.position.mode {
@@ -296,7 +307,8 @@ impl Members {
         let first = self.first_writer().cloned();
         self.update(child, false);
 
-        // When the first writer leaves, the readers between it and the next writer become leading readers.
+        // When the first writer leaves, the readers between it and the next writer become leading
+        // readers.
         if position.mode == LockMode::Read && first.as_ref().is_none_or(|first| position < first) {
             self.leading_readers = self.leading_readers.saturating_sub(1);
         } else if first.as_ref() == Some(position) {
@@ -331,7 +343,8 @@ impl Members {
         }
     }
 
-    /// Counts the readers between two positions. The cost is amortized: a reader is counted once, when the writer before it leaves.
+    /// Counts the readers between two positions. The cost is amortized: a reader is counted once,
+    /// when the writer before it leaves.
     fn count_readers(&self, from: Option<&Position>, to: Option<&Position>) -> usize {
         let positions: Box<dyn Iterator<Item = &Position>> = match (from, to) {
             // With no bounds there is no writer, so either all members are readers or none is.
@@ -376,7 +389,8 @@ fn writer_key(child: &ClassifiedChild) -> Option<Position> {
 /// The member indexes of all directories that have one.
 pub(crate) type MemberIndexes = OrdMap<ZnodePath, Arc<MemberIndex>>;
 
-/// A kazoo semaphore keeps its waiters in a sibling directory, which has the semaphore's name plus this suffix.
+/// A kazoo semaphore keeps its waiters in a sibling directory, which has the semaphore's name plus
+/// this suffix.
 pub(crate) const INNER_LOCK_SUFFIX: &str = "-__lock__";
 
 pub(crate) fn inner_lock_path(semaphore: &ZnodePath) -> Option<ZnodePath> {
@@ -386,12 +400,14 @@ pub(crate) fn inner_lock_path(semaphore: &ZnodePath) -> Option<ZnodePath> {
         .ok()
 }
 
-/// The suffixes that applications commonly append to the name of a Curator queue to name its lock path.
+/// The suffixes that applications commonly append to the name of a Curator queue to name its lock
+/// path.
 pub(crate) const LOCK_PATH_SUFFIXES: [&str; 8] = [
     "-locks", "-lock", "_locks", "_lock", ".locks", ".lock", "Locks", "Lock",
 ];
 
-/// Whether a directory is named like one in which consumers claim items. A claim has the name of its item.
+/// Whether a directory is named like one in which consumers claim items. A claim has the name of
+/// its item.
 pub(crate) fn is_claim_directory(path: &ZnodePath) -> bool {
     let name = path.name();
     name == "taken"
@@ -400,7 +416,8 @@ pub(crate) fn is_claim_directory(path: &ZnodePath) -> bool {
             .any(|suffix| name.ends_with(suffix))
 }
 
-/// A borrowed view of one znode with its member index. Recipes use it to examine a directory and the znodes around it.
+/// A borrowed view of one znode with its member index. Recipes use it to examine a directory and
+/// the znodes around it.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Directory<'a> {
     pub(crate) tree: &'a Tree,
@@ -475,7 +492,8 @@ impl<'a> Directory<'a> {
         self.tree.get(&path).map(|znode| (path, znode))
     }
 
-    /// Counts the members and the other children in a subdirectory of a recipe. `None` if it is missing or has only foreign children.
+    /// Counts the members and the other children in a subdirectory of a recipe. `None` if it is
+    /// missing or has only foreign children.
     pub(crate) fn part(&self, name: &str, kind: MemberKind) -> Option<(usize, usize)> {
         let (path, part) = self.child(name)?;
         let members = self.other(&path)?.member_count(kind);
@@ -483,7 +501,8 @@ impl<'a> Directory<'a> {
         (members > 0 || others == 0).then_some((members, others))
     }
 
-    /// Counts the children of both [parts](Self::part) of a recipe. Returns `None` if either part is missing or foreign, or if both are empty and the directory has other children too.
+    /// Counts the children of both [parts](Self::part) of a recipe. Returns `None` if either part
+    /// is missing or foreign, or if both are empty and the directory has other children too.
     pub(crate) fn parts(&self, parts: [(&str, MemberKind); 2]) -> Option<[(usize, usize); 2]> {
         let [first, second] = parts.map(|(name, kind)| self.part(name, kind));
 
@@ -505,7 +524,8 @@ impl<'a> Directory<'a> {
             .any(|segment| segment == name)
     }
 
-    /// Whether all children are members of this kind, apart from the companion and the claims that the recipe creates beside them.
+    /// Whether all children are members of this kind, apart from the companion and the claims that
+    /// the recipe creates beside them.
     pub(crate) fn all_are(&self, kind: MemberKind) -> bool {
         let members = self.member_count(kind);
         members > 0 && members + self.companions(kind) == self.znode.child_count()
@@ -522,7 +542,8 @@ impl<'a> Directory<'a> {
         claims + usize::from(companion.is_some_and(|znode| kind.is_companion(znode)))
     }
 
-    /// Counts the children that belong to none of these kinds. Also returns the name of one such child, if [`Self::foreign_names`] finds one.
+    /// Counts the children that belong to none of these kinds. Also returns the name of one such
+    /// child, if [`Self::foreign_names`] finds one.
     pub(crate) fn foreign_children(
         &self,
         kinds: &[MemberKind],
@@ -540,7 +561,8 @@ impl<'a> Directory<'a> {
         (foreign > 0).then(|| (foreign, self.foreign_names(kinds).next()))
     }
 
-    /// Returns the names of some children that belong to none of these kinds. To bound the cost, it looks only at both ends of the directory and at the first contender of each other kind.
+    /// Returns the names of some children that belong to none of these kinds. To bound the cost, it
+    /// looks only at both ends of the directory and at the first contender of each other kind.
     pub(crate) fn foreign_names(&self, kinds: &[MemberKind]) -> impl Iterator<Item = &'a str> {
         const MAX_SCANNED: usize = 256;
 
@@ -573,7 +595,8 @@ impl<'a> Directory<'a> {
             .map(|(_, members)| members)
     }
 
-    /// Finds Curator's `lockPath` of a queue: a sibling with the queue's name plus a common suffix, which contains only item locks.
+    /// Finds Curator's `lockPath` of a queue: a sibling with the queue's name plus a common suffix,
+    /// which contains only item locks.
     pub(crate) fn lock_path(&self) -> Option<ZnodePath> {
         LOCK_PATH_SUFFIXES.iter().find_map(|suffix| {
             let (path, znode) = self.sibling(&format!("{}{suffix}", self.path.name()))?;

@@ -1,4 +1,5 @@
-//! Summarises a tree that is too large to keep in memory. The outline has the large directories and those with locks, each with the totals of its subtree.
+//! Summarises a tree that is too large to keep in memory. The outline has the large directories and
+//! those with locks, each with the totals of its subtree.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -19,10 +20,12 @@ mod tests;
 const MAX_SAMPLED_MEMBERS: usize = 4;
 /// The weight of a lock when directories are pruned: one lock counts as much as this many bytes.
 const LOCK_WEIGHT: u64 = 1024 * 1024;
-/// The assumed memory for each child of a directory that cannot be listed. It includes the memory for the listing, which a scan would need.
+/// The assumed memory for each child of a directory that cannot be listed. It includes the memory
+/// for the listing, which a scan would need.
 const UNLISTED_ZNODE_BYTES: u64 = 600;
 const MAX_LARGEST: usize = 10;
-/// The maximum number of siblings among the largest subtrees. Otherwise a hundred tables of the same size would fill the list.
+/// The maximum number of siblings among the largest subtrees. Otherwise a hundred tables of the
+/// same size would fill the list.
 const MAX_LARGEST_SIBLINGS: usize = 3;
 
 /// The result of an [`OutlineBuilder`].
@@ -34,10 +37,12 @@ pub struct Outline {
 #[derive(Debug, Default)]
 struct Directory {
     name: Box<str>,
-    /// The size of everything below the directory. `locks` also counts the directory itself, because its members are below it.
+    /// The size of everything below the directory. `locks` also counts the directory itself,
+    /// because its members are below it.
     size: SubtreeSize,
     children: Vec<Self>,
-    /// Whether subdirectories were dropped because they were too small. `has_dropped_locks` tells whether any of them had locks.
+    /// Whether subdirectories were dropped because they were too small. `has_dropped_locks` tells
+    /// whether any of them had locks.
     has_dropped: bool,
     has_dropped_locks: bool,
 }
@@ -52,7 +57,8 @@ pub struct OutlineBuilder {
     znodes: u64,
     kept: usize,
     max_kept: usize,
-    /// The weight below which a directory is dropped. It doubles whenever too many directories are kept.
+    /// The weight below which a directory is dropped. It doubles whenever too many directories are
+    /// kept.
     min_weight: u64,
 }
 
@@ -76,7 +82,8 @@ impl Outline {
         self.root.size
     }
 
-    /// Returns the largest subtrees, the largest first. If a directory consists of little more than one subdirectory, only that subdirectory is listed.
+    /// Returns the largest subtrees, the largest first. If a directory consists of little more than
+    /// one subdirectory, only that subdirectory is listed.
     pub fn largest(&self) -> Vec<LargeSubtree> {
         let mut largest = Vec::new();
         let mut candidates = self.root.largest_children(&ZnodePath::root(), MAX_LARGEST);
@@ -120,7 +127,8 @@ impl Directory {
             .collect()
     }
 
-    /// Drops the directories below this one that weigh less than `min_weight`, and returns how many remain. Recurses at most [`Tree::MAX_DEPTH`] deep.
+    /// Drops the directories below this one that weigh less than `min_weight`, and returns how many
+    /// remain. Recurses at most [`Tree::MAX_DEPTH`] deep.
     fn prune(&mut self, min_weight: u64) -> usize {
         let light = self
             .children
@@ -137,7 +145,8 @@ impl Directory {
 }
 
 impl OutlineBuilder {
-    /// Creates a builder that keeps at most `max_directories` complete directories, of about 150 bytes each.
+    /// Creates a builder that keeps at most `max_directories` complete directories, of about 150
+    /// bytes each.
     pub fn new(declarations: Arc<Declarations>, max_directories: usize) -> Self {
         Self {
             declarations,
@@ -160,8 +169,8 @@ impl OutlineBuilder {
         Some(&self.open.get(&directory)?.path)
     }
 
-    /// Adds a znode; `parent` is `None` for the root. If it has children and `descends` is set, it is returned as a directory, and
-    /// [`Self::list`] or [`Self::skip_listing`] must follow.
+    /// Adds a znode; `parent` is `None` for the root. If it has children and `descends` is set, it
+    /// is returned as a directory, and [`Self::list`] or [`Self::skip_listing`] must follow.
     pub fn add(
         &mut self,
         parent: Option<PendingDirectory>,
@@ -196,7 +205,8 @@ impl OutlineBuilder {
         Some(id)
     }
 
-    /// Announces how many children a directory has. Each of them must then be passed to [`Self::add`] or [`Self::missing`].
+    /// Announces how many children a directory has. Each of them must then be passed to
+    /// [`Self::add`] or [`Self::missing`].
     pub fn list(&mut self, directory: PendingDirectory, children: usize) {
         if let Some(partial) = self.open.get_mut(&directory) {
             partial.unread = children + 1;
@@ -204,7 +214,8 @@ impl OutlineBuilder {
         self.finish_child(Some(directory));
     }
 
-    /// Finishes a directory that is too large to list. The size of its children is estimated from their number.
+    /// Finishes a directory that is too large to list. The size of its children is estimated from
+    /// their number.
     pub fn skip_listing(&mut self, directory: PendingDirectory) {
         if let Some(partial) = self.open.get_mut(&directory) {
             let children = u64::from(partial.record.stat.num_children.unsigned_abs());
@@ -227,7 +238,8 @@ impl OutlineBuilder {
         Outline { root: self.root }
     }
 
-    /// Counts one child as read. After its last child a directory is complete, which may in turn complete its ancestors.
+    /// Counts one child as read. After its last child a directory is complete, which may in turn
+    /// complete its ancestors.
     fn finish_child(&mut self, mut parent: Option<PendingDirectory>) {
         while let Some(id) = parent
             && let Some(partial) = self.open.get_mut(&id)
@@ -267,7 +279,8 @@ impl OutlineBuilder {
         }
     }
 
-    /// Drops the lightest directories until a quarter of the capacity is free, so that pruning is rarely needed.
+    /// Drops the lightest directories until a quarter of the capacity is free, so that pruning is
+    /// rarely needed.
     fn prune(&mut self) {
         while self.kept > self.max_kept / 4 * 3 {
             self.min_weight = self.min_weight.saturating_mul(2);
@@ -296,7 +309,8 @@ impl PartialDirectory {
         }
     }
 
-    /// Finishes a directory and checks whether it is a lock or a queue. The check runs on a small tree with only this directory and the sample of its members.
+    /// Finishes a directory and checks whether it is a lock or a queue. The check runs on a small
+    /// tree with only this directory and the sample of its members.
     fn complete(mut self, declarations: &Arc<Declarations>) -> Directory {
         if self.members.is_empty() {
             return self.directory;

@@ -1,4 +1,5 @@
-//! Znodes whose stat ZooKeeper withholds. Only their names are known, from the listing of their parent.
+//! Znodes whose stat ZooKeeper withholds. Only their names are known, from the listing of their
+//! parent.
 
 use std::sync::Arc;
 
@@ -8,9 +9,11 @@ use crate::recognize::members::{is_claim_directory, sequence};
 use crate::tree::{Coverage, Record};
 
 impl Record {
-    /// Creates the record of a znode that the console may not read. `earlier` is the stat that this path had until now.
+    /// Creates the record of a znode that the console may not read. `earlier` is the stat that this
+    /// path had until now.
     ///
-    /// If the name shows that it is still the same znode, the record keeps the fields that never change: `czxid`, `ctime` and the owner. Otherwise `ctime` is `now`.
+    /// If the name shows that it is still the same znode, the record keeps the fields that never
+    /// change: `czxid`, `ctime` and the owner. Otherwise `ctime` is `now`.
     pub fn private(path: &ZnodePath, earlier: Option<Stat>, now: Timestamp) -> Self {
         let mut stat = Stat {
             ctime: now,
@@ -45,7 +48,8 @@ impl Record {
     }
 }
 
-/// Whether a name ends with a sequence number, so that its directory never has a second znode of that name. Claims are an exception, because they repeat the name of their item.
+/// Whether a name ends with a sequence number, so that its directory never has a second znode of
+/// that name. Claims are an exception, because they repeat the name of their item.
 pub fn has_unique_name(path: &ZnodePath) -> bool {
     let is_item = ["entry-", "queue-"]
         .iter()

@@ -72,14 +72,16 @@ impl<'a> QueueItems<'a> {
         }
     }
 
-    /// Returns the name of the first item without a claim, even if that item is hidden. Returns `None` if all scanned items are taken.
+    /// Returns the name of the first item without a claim, even if that item is hidden. Returns
+    /// `None` if all scanned items are taken.
     pub(crate) fn first_untaken(&self) -> Option<&'a str> {
         let mut names = self.names().take(TakenItems::MAX_SCANNED);
         let name = names.find(|name| self.claim(name).is_none())?;
         Some(name)
     }
 
-    /// Counts the items, other than `own`, that consumers would take before a new item with this priority. Returns `None` if there are too many to count.
+    /// Counts the items, other than `own`, that consumers would take before a new item with this
+    /// priority. Returns `None` if there are too many to count.
     pub(crate) fn count_up_to_priority(&self, priority: i32, own: &str) -> Option<usize> {
         const MAX_SCANNED: usize = 10_000;
 
@@ -99,7 +101,8 @@ impl<'a> QueueItems<'a> {
         self.window(0, 1).pop()
     }
 
-    /// The item that has waited longest for a consumer, and since when it is due. `None` if very many older ones are taken.
+    /// The item that has waited longest for a consumer, and since when it is due. `None` if very
+    /// many older ones are taken.
     pub(crate) fn longest_waiting(&self) -> Option<(ZnodePath, Timestamp)> {
         let mut names = match self.queue.kind {
             QueueKind::Delay => {
@@ -116,8 +119,8 @@ impl<'a> QueueItems<'a> {
         ))
     }
 
-    /// The items after the one with this name, which may no longer exist. Starts with the first item if the position of the name is
-    /// unknown.
+    /// The items after the one with this name, which may no longer exist. Starts with the first
+    /// item if the position of the name is unknown.
     pub(crate) fn after(&self, name: Option<&str>, limit: usize) -> Vec<Item> {
         let Some(position) = name.and_then(|name| self.position_of(name)) else {
             return self.window(0, limit);
@@ -230,9 +233,11 @@ impl<'a> QueueItems<'a> {
             })
     }
 
-    /// Returns the position that an item with this name has in the queue, even if its znode is gone.
+    /// Returns the position that an item with this name has in the queue, even if its znode is
+    /// gone.
     fn position_of(&self, name: &str) -> Option<Position> {
-        // Some kinds are recognised by the start of their data. All items of a queue share that start, so the first item can stand in for a deleted one.
+        // Some kinds are recognised by the start of their data. All items of a queue share that
+        // start, so the first item can stand in for a deleted one.
         let deleted = self
             .directory
             .child(&self.members.first()?.name)?
@@ -276,7 +281,8 @@ impl<'a> QueueItems<'a> {
             (MemberKind::ZuulRequest | MemberKind::NodepoolRequest, _) => {
                 Some(request_priority(&child.position))
             }
-            // The first of the nine digits is the sign. It can be dropped, because the other eight digits contain the sign too.
+            // The first of the nine digits is the sign. It can be dropped, because the other eight
+            // digits contain the sign too.
             (MemberKind::CuratorItem, ItemNameShape::Priority) => {
                 Some(i64::from(child.position.primary as u32 as i32))
             }
@@ -300,7 +306,8 @@ pub(crate) fn message_count(znode: &Znode) -> Option<MessageCount> {
     MessageCount::of(znode.data(), size)
 }
 
-/// Returns the data of an item without Curator's framing. If several messages share a znode, it returns the first one.
+/// Returns the data of an item without Curator's framing. If several messages share a znode, it
+/// returns the first one.
 pub(crate) fn item_data(kind: MemberKind, data: &[u8]) -> &[u8] {
     match kind {
         MemberKind::CuratorItem | MemberKind::DeadLetter => {

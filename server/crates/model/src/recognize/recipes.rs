@@ -65,7 +65,9 @@ impl Evidence {
     }
 }
 
-/// The recipes that may occur at any path, in the order in which they are tried. Recipes that check subdirectories or siblings come before those that only check the names of the children. Uncertain recipes come last.
+/// The recipes that may occur at any path, in the order in which they are tried. Recipes that check
+/// subdirectories or siblings come before those that only check the names of the children.
+/// Uncertain recipes come last.
 static RECIPES: &[&Recipe] = &[
     &kazoo::SEMAPHORE,
     &kazoo::SALT_SEMAPHORE,
@@ -131,7 +133,8 @@ static RECIPES: &[&Recipe] = &[
     &curator::GROUP_MEMBER,
 ];
 
-/// The recipes that guess from the shape of a directory. They are tried last, and never inside an application, because its description says which of its directories are locks and queues.
+/// The recipes that guess from the shape of a directory. They are tried last, and never inside an
+/// application, because its description says which of its directories are locks and queues.
 static SHAPES: &[&Recipe] = &[
     &shapes::PERSISTENT_LOCK,
     &shapes::QUEUE,
@@ -148,17 +151,20 @@ struct Recipe {
     names: &'static [&'static str],
     /// How the layout is known.
     evidence: Evidence,
-    /// The application that this recipe reveals, if that application has no [`KnownApplication`] of its own.
+    /// The application that this recipe reveals, if that application has no [`KnownApplication`] of
+    /// its own.
     used_by: Option<&'static str>,
     structure: Structure,
-    /// How sure a match is. It is `Likely` if other applications may create the same layout, and actions are then disabled.
+    /// How sure a match is. It is `Likely` if other applications may create the same layout, and
+    /// actions are then disabled.
     confidence: Confidence,
     /// The layout, as a sentence.
     layout: &'static str,
     /// The reason why the console never acts on this recipe, if there is one.
     protection: Option<Guidance>,
     release: ReleaseRule,
-    /// Whether the application periodically tries the held lock to see if the holder is alive. Failed attempts are then not a fault.
+    /// Whether the application periodically tries the held lock to see if the holder is alive.
+    /// Failed attempts are then not a fault.
     is_probed: bool,
     /// The possible names of the directory. Empty for any name.
     directory: &'static [&'static str],
@@ -168,7 +174,8 @@ struct Recipe {
     matches: fn(&Directory<'_>) -> bool,
     /// A further test of the directory. If it fails, the confidence is lowered to `Likely`.
     is_certain: fn(&Directory<'_>) -> bool,
-    /// Whether both locks and elections create these znodes. A mutex whose confidence is only `Likely` is always treated this way.
+    /// Whether both locks and elections create these znodes. A mutex whose confidence is only
+    /// `Likely` is always treated this way.
     is_shared: fn(&Directory<'_>) -> bool,
 }
 
@@ -185,11 +192,14 @@ enum QueueLayout {
     Children(MemberKind),
     /// Like `Children`, but consumers may create claims beside the items.
     WithClaims(MemberKind),
-    /// Like `Children`, but each taken item has a lock in [a sibling directory](MemberKind::item_locks).
+    /// Like `Children`, but each taken item has a lock in [a sibling
+    /// directory](MemberKind::item_locks).
     Locked(MemberKind),
-    /// Like `Children`, but if the Curator queue was built with a lock path, the claims are in that sibling directory.
+    /// Like `Children`, but if the Curator queue was built with a lock path, the claims are in that
+    /// sibling directory.
     Curator,
-    /// kazoo's `LockingQueue`, which keeps its items in the subdirectory `entries` and its claims in `taken`.
+    /// kazoo's `LockingQueue`, which keeps its items in the subdirectory `entries` and its claims
+    /// in `taken`.
     Kazoo,
     /// TaskFlow's job board: jobs and claims are both children.
     TaskFlow,
@@ -206,7 +216,8 @@ const DOUBLE_BARRIER: Recipe = Recipe {
     ..Recipe::DEFAULT
 };
 
-/// Whether a directory is a double barrier. The members of a group have the same names as participants, so either the signal znode or a watch on it must exist.
+/// Whether a directory is a double barrier. The members of a group have the same names as
+/// participants, so either the signal znode or a watch on it must exist.
 fn is_barrier(directory: &Directory<'_>) -> bool {
     is_open_barrier(directory) || directory.watch_pattern() == WatchPattern::Barrier
 }
@@ -229,7 +240,8 @@ const LEADER_ZNODE: Recipe = Recipe {
     ..Recipe::DEFAULT
 };
 
-/// The default values for registries, in which each running member has an ephemeral znode with a name of its own.
+/// The default values for registries, in which each running member has an ephemeral znode with a
+/// name of its own.
 const REGISTRY: Recipe = Recipe {
     structure: Structure::group(MemberKind::Ephemeral),
     ..Recipe::DEFAULT
@@ -237,7 +249,11 @@ const REGISTRY: Recipe = Recipe {
 
 /// The directories to which the console moves dead letters.
 ///
-/// A dead letter is a persistent znode with the item's data and ACL, named `letter-<8 digits of a hash of the item's path>-<its czxid, 19 digits>`. Path and czxid identify an item as long as the ensemble exists, so a name is never used twice. The child `origin` contains a `DeadLetterOrigin` as JSON. It is a separate znode so that the item's data stays unchanged.
+/// A dead letter is a persistent znode with the item's data and ACL, named
+/// `letter-<8 digits of a hash of the item's path>-<its czxid, 19 digits>`. Path and czxid identify
+/// an item as long as the ensemble exists, so a name is never used twice. The child `origin`
+/// contains a `DeadLetterOrigin` as JSON. It is a separate znode so that the item's data stays
+/// unchanged.
 const DEAD_LETTERS: Recipe = Recipe {
     names: &["zooscope.DeadLetters"],
     evidence: Evidence::Run,
@@ -363,7 +379,8 @@ fn names_of(names: &[&str]) -> RecipeNames {
     RecipeNames(names.iter().map(|name| (*name).to_owned()).collect())
 }
 
-/// Builds the lock at a directory when the names of its recipe are already known. The znodes that once identified the recipe are not examined again.
+/// Builds the lock at a directory when the names of its recipe are already known. The znodes that
+/// once identified the recipe are not examined again.
 pub(crate) fn lock_by_recipe(
     directory: &Directory<'_>,
     names: &RecipeNames,
@@ -390,7 +407,8 @@ pub(crate) fn lock_by_recipe(
         _ => None,
     });
 
-    // The variants of a recipe have the same names, so choose the one that best fits the directory and the confidence.
+    // The variants of a recipe have the same names, so choose the one that best fits the directory
+    // and the confidence.
     let (application, recipe, kind, rule) = named.min_by_key(|(_, recipe, _, rule)| {
         (!rule.applies_to(directory), recipe.confidence != confidence)
     })?;
@@ -432,7 +450,8 @@ pub(crate) fn detect(
     Some(detected)
 }
 
-/// Detects a lock or a queue with the built-in recipes. If the recipe belongs to an application, that application is returned too.
+/// Detects a lock or a queue with the built-in recipes. If the recipe belongs to an application,
+/// that application is returned too.
 fn detect_built_in(
     directory: &Directory<'_>,
     applications: &ApplicationRoots,
@@ -473,7 +492,8 @@ fn detect_built_in(
         .filter(|(_, detected)| detected.is_visible(directory))
 }
 
-/// Whether a directory is an inner part of a lock or a queue, which is recognised at the outer directory.
+/// Whether a directory is an inner part of a lock or a queue, which is recognised at the outer
+/// directory.
 fn is_part(directory: &Directory<'_>) -> bool {
     let outer = outer_directory(directory.path);
     let outer = outer.as_ref().and_then(|path| directory.other(path));
@@ -575,7 +595,8 @@ pub(crate) fn dependent_directories(
     };
 
     found.insert(directory.clone());
-    // The parts of a recipe are recognised by their siblings, and Flink's `locks` also by the data of its parent. So they depend on this directory.
+    // The parts of a recipe are recognised by their siblings, and Flink's `locks` also by the data
+    // of its parent. So they depend on this directory.
     found.extend(
         PARTS
             .iter()

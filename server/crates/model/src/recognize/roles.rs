@@ -1,4 +1,5 @@
-//! Roles: facts about a path that only the behaviour of its clients can show. `learn` collects the evidence, and `recognize` applies the roles.
+//! Roles: facts about a path that only the behaviour of its clients can show. `learn` collects the
+//! evidence, and `recognize` applies the roles.
 
 use std::borrow::Cow;
 
@@ -8,7 +9,8 @@ use zooscope_protocol::ZnodePath;
 
 use super::members::sequence;
 
-/// The role of each path. Locks are keyed by the pattern of their family. Queues and directories of claims are keyed by their own path, because sibling queues have different directories of claims.
+/// The role of each path. Locks are keyed by the pattern of their family. Queues and directories of
+/// claims are keyed by their own path, because sibling queues have different directories of claims.
 pub(crate) type Roles = OrdMap<ZnodePath, Role>;
 
 /// What the clients use a path for, as their behaviour has shown.
@@ -17,7 +19,8 @@ pub(crate) type Roles = OrdMap<ZnodePath, Role>;
 pub enum Role {
     /// A directory in which the child with the lowest number holds the lock.
     NumberedLock,
-    /// A directory with one lock for each label. The child with the lowest number of each label holds.
+    /// A directory with one lock for each label. The child with the lowest number of each label
+    /// holds.
     ResourceLocks,
     /// An ephemeral znode whose creator holds the lock.
     EphemeralLock,
@@ -30,14 +33,16 @@ pub enum Role {
         /// How the claims in that directory are named.
         #[serde(default)]
         claim_names: ClaimNames,
-        /// Whether the items were seen to leave in order. Only a hand-written queue needs that evidence.
+        /// Whether the items were seen to leave in order. Only a hand-written queue needs that
+        /// evidence.
         is_confirmed: bool,
     },
     /// A directory of claims, even if it is unclear to which queue they belong.
     Claims,
 }
 
-/// How the name of a claim follows from the name of its item. One name always ends with the other. For example, Indoqa's queue claims `item-7` of `queue-1` as `queue-1|item-7`.
+/// How the name of a claim follows from the name of its item. One name always ends with the other.
+/// For example, Indoqa's queue claims `item-7` of `queue-1` as `queue-1|item-7`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ClaimNames {
@@ -50,7 +55,9 @@ pub enum ClaimNames {
 }
 
 impl ClaimNames {
-    /// Works out how the names of an item and a claim are related. Returns `None` unless one name ends with the other. Sharing only the number is not enough, because a lock that is taken once for each item has the same numbers.
+    /// Works out how the names of an item and a claim are related. Returns `None` unless one name
+    /// ends with the other. Sharing only the number is not enough, because a lock that is taken
+    /// once for each item has the same numbers.
     pub(crate) fn between(item: &str, claim: &str) -> Option<Self> {
         let prefix = |long: &str, short: &str| {
             let has_label = sequence::split(short).is_some_and(|(label, _)| !label.is_empty());
@@ -66,7 +73,8 @@ impl ClaimNames {
         of_claim.or_else(|| prefix(item, claim).map(Self::ItemPrefix))
     }
 
-    /// Returns the name of the item to which a claim belongs, or `None` if the claim belongs to another queue.
+    /// Returns the name of the item to which a claim belongs, or `None` if the claim belongs to
+    /// another queue.
     pub(crate) fn item_of<'a>(&self, claim: &'a str) -> Option<Cow<'a, str>> {
         match self {
             Self::Same => Some(claim.into()),

@@ -1,4 +1,5 @@
-//! Makes the next revision from the present one and an [`Input`]. Every change of the state goes through [`Revision::apply`].
+//! Makes the next revision from the present one and an [`Input`]. Every change of the state goes
+//! through [`Revision::apply`].
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -27,29 +28,39 @@ use crate::tree::{Difference, Tree, diff};
 /// An event from which [`Revision::apply`] makes the next revision.
 #[derive(Debug)]
 pub enum Input<'a> {
-    /// The mirror has a new tree or status. Only the differences from the previous tree are processed.
+    /// The mirror has a new tree or status. Only the differences from the previous tree are
+    /// processed.
     Tree(Tree, Box<ClusterInfo>),
-    /// The mirror has dropped its tree. This is cheaper than passing an empty tree, which would need memory to list every deleted znode. The settings, the lessons and the released holders are kept.
+    /// The mirror has dropped its tree. This is cheaper than passing an empty tree, which would
+    /// need memory to list every deleted znode. The settings, the lessons and the released holders
+    /// are kept.
     NoTree(Box<ClusterInfo>),
     /// A second has passed. Queues are sampled, and old observations expire.
     Tick,
-    /// The servers have reported their sessions. The watches in the report may show that a directory is a lock.
+    /// The servers have reported their sessions. The watches in the report may show that a
+    /// directory is a lock.
     Sessions(Arc<SessionReport>),
     /// The declared recipes and their settings have changed.
     Declarations(Arc<Declarations>),
     /// The lessons that an earlier run of the console has saved. They replace the present lessons.
     Lessons(Lessons),
-    /// An action or a session expiry has ended the holds, claims or items with these czxids, so their durations must not be learned as ordinary. This input may arrive before or after the tree that shows their end.
+    /// An action or a session expiry has ended the holds, claims or items with these czxids, so
+    /// their durations must not be learned as ordinary. This input may arrive before or after the
+    /// tree that shows their end.
     ForcedEnds(Vec<Zxid>),
-    /// These znodes, each with its czxid, were deleted because their sessions expired. Each counts as a forced end, and may have left an election without a leader.
+    /// These znodes, each with its czxid, were deleted because their sessions expired. Each counts
+    /// as a forced end, and may have left an election without a leader.
     Expiries(Vec<(ZnodePath, Zxid)>),
-    /// An operator has marked an incident as a fault, so its durations are no longer examples of what is ordinary. If the incident had raised a limit, the later durations that only the raised limit excused are forgotten too.
+    /// An operator has marked an incident as a fault, so its durations are no longer examples of
+    /// what is ordinary. If the incident had raised a limit, the later durations that only the
+    /// raised limit excused are forgotten too.
     Fault(&'a StallPeriod<'a>, Option<Lesson>),
     /// The complete list of released holders, the oldest first. The newest 1,000 are kept.
     ReleasedHolders(Vec<ReleasedHolder>),
     /// The locations of these sessions have changed. `None` removes a location.
     Locations(Vec<(SessionId, Option<Location>)>),
-    /// The main cause of the waiting at each [overloaded lock](ClusterState::overloaded_locks). These causes replace the earlier ones.
+    /// The main cause of the waiting at each [overloaded lock](ClusterState::overloaded_locks).
+    /// These causes replace the earlier ones.
     WaitCauses(BTreeMap<ZnodePath, WaitCause>),
 }
 
@@ -60,9 +71,11 @@ impl Revision {
     /// Makes the next revision, in four steps:
     ///
     /// 1. Copy this revision, and apply the input to the copy.
-    /// 2. Update the locks that depend on the time or on a lesson. The input may have taught the role of a path or the kind of a lock.
+    /// 2. Update the locks that depend on the time or on a lesson. The input may have taught the
+    ///    role of a path or the kind of a lock.
     /// 3. Forget surplus free locks. Only now is it known which locks are free.
-    /// 4. Reuse the wait analysis if nothing that it depends on has changed. Findings are never reused.
+    /// 4. Reuse the wait analysis if nothing that it depends on has changed. Findings are never
+    ///    reused.
     pub fn apply(&self, input: Input<'_>, at: Timestamp) -> Self {
         let is_routine = matches!(input, Input::Tree(..) | Input::Tick);
         let mut next = self.successor(at);
@@ -80,7 +93,8 @@ impl Revision {
         next
     }
 
-    /// Whether this revision has computed its wait analysis, and `next` can reuse it. Unless there is a deadlock, the analysis depends only on the locks with waiters.
+    /// Whether this revision has computed its wait analysis, and `next` can reuse it. Unless there
+    /// is a deadlock, the analysis depends only on the locks with waiters.
     fn is_wait_analysis_valid_for(&self, next: &Self, changed: &Changed) -> bool {
         let has_waiters = |revision: &Self, path: &ZnodePath| {
             let record = revision.observations.locks.get(path);
@@ -99,7 +113,8 @@ impl Revision {
         self.apply(Input::Tree(tree, Box::new(info)), at)
     }
 
-    /// Applies [`Input::Tick`]. Returns `None` if the mirror is not live, or if no lock, queue or application needs an update at this time.
+    /// Applies [`Input::Tick`]. Returns `None` if the mirror is not live, or if no lock, queue or
+    /// application needs an update at this time.
     pub fn tick(&self, at: Timestamp) -> Option<Self> {
         let is_due = self.info.status == ClusterStatus::Live
             && (self.observations.is_due(self.at, at)
@@ -181,7 +196,8 @@ impl Revision {
 
     /// Applies the mirror's new tree and status.
     ///
-    /// The catalogue is updated first, because the observations compare the old catalogue with the new one and visit only the paths that it reports as changed.
+    /// The catalogue is updated first, because the observations compare the old catalogue with the
+    /// new one and visit only the paths that it reports as changed.
     fn take_tree(&mut self, old: &Self, tree: Tree, mut info: ClusterInfo) -> Changed {
         let at = self.at;
         let is_live = info.status == ClusterStatus::Live;
@@ -217,7 +233,8 @@ impl Revision {
         });
 
         let (observations, scene) = self.state.observations_in_scene();
-        // After a disconnection, the server may come back with other settings for reporting watches.
+        // After a disconnection, the server may come back with other settings for reporting
+        // watches.
         observations.are_watches_hidden.take_if(|_| !is_live);
         if is_live && observations.first_live.is_none() {
             observations.observe_first_scan(&scene);
@@ -254,7 +271,9 @@ impl Revision {
 
     /// Applies the servers' report about sessions and watches.
     ///
-    /// The watches may show that a directory is a lock, so that evidence is added first and the analysis of the watches includes the new locks. The evidence about holders is added last, because it is derived from the updated state.
+    /// The watches may show that a directory is a lock, so that evidence is added first and the
+    /// analysis of the watches includes the new locks. The evidence about holders is added last,
+    /// because it is derived from the updated state.
     fn take_report(&mut self, old: &Self, report: Arc<SessionReport>) {
         let own_session = old.info.session;
         self.add_evidence(
@@ -315,7 +334,8 @@ impl Revision {
         self.observe_recognition(&old, changed)
     }
 
-    /// Updates the observations after the catalogue has changed while the tree has not. A free single-znode lock has no znode in the tree, so all such locks are checked too.
+    /// Updates the observations after the catalogue has changed while the tree has not. A free
+    /// single-znode lock has no znode in the tree, so all such locks are checked too.
     fn observe_recognition(&mut self, old: &ClusterState, mut changed: Changed) -> Changed {
         let root = ZnodePath::root();
         let idle = old.observations.locks.idle_within(&root);

@@ -1,4 +1,5 @@
-//! Decides which holders are to blame for the findings of a lock. Problems, lists and the lock's page all take their blockers from here.
+//! Decides which holders are to blame for the findings of a lock. Problems, lists and the lock's
+//! page all take their blockers from here.
 
 use zooscope_protocol::finding::FindingRole;
 use zooscope_protocol::finding::holds::HoldDoubt;
@@ -10,7 +11,8 @@ use crate::judge::holds::JudgedLock;
 use crate::learn::Tenure;
 
 impl Revision {
-    /// Returns the visible holders that cause the problem of a lock, the worst first. Each has the highest severity of the findings that accuse it.
+    /// Returns the visible holders that cause the problem of a lock, the worst first. Each has the
+    /// highest severity of the findings that accuse it.
     pub(crate) fn blockers(&self, lock: &ZnodePath) -> Vec<(&Tenure, Severity)> {
         // A deadlock is a finding about sessions, so it is not among the lock's own findings.
         let findings = self.findings().about(lock);
@@ -48,13 +50,15 @@ impl Revision {
                 .is_some_and(|session| cycle.contains(&session));
         }
 
-        // Some findings of a busy lock name whichever client holds it at the moment. They blame that client only if it has held the lock for a while.
+        // Some findings of a busy lock name whichever client holds it at the moment. They blame
+        // that client only if it has held the lock for a while.
         let has_stayed = self.seconds_since(tenure.since) >= self.thresholds.waiting.info;
         finding.members.contains(&tenure.holder)
             && (has_stayed || finding.profile().role == FindingRole::Hold)
     }
 
-    /// Returns the holders that are to blame for a warning or worse, and whether the waiters are certainly blocked by them.
+    /// Returns the holders that are to blame for a warning or worse, and whether the waiters are
+    /// certainly blocked by them.
     pub(crate) fn blame(&self, lock: &ZnodePath) -> Blame {
         let mut blockers = self.blockers(lock);
         blockers.retain(|(_, severity)| *severity >= Severity::Warn);

@@ -1,8 +1,11 @@
-//! Groups the findings of a revision by their cause, and ranks the causes by harm. Each group is one problem.
+//! Groups the findings of a revision by their cause, and ranks the causes by harm. Each group is
+//! one problem.
 //!
 //! - All findings of one lock or queue have one cause.
-//! - If the holder of a lock is itself waiting, the waits at that lock belong to the problem at the end of the chain.
-//! - The faults that one process causes in the tables, topics or jobs of an application are one problem.
+//! - If the holder of a lock is itself waiting, the waits at that lock belong to the problem at the
+//!   end of the chain.
+//! - The faults that one process causes in the tables, topics or jobs of an application are one
+//!   problem.
 //! - The locks of one family that one session holds for too long are one problem.
 
 use std::cmp::Reverse;
@@ -40,23 +43,29 @@ pub(crate) struct Group {
     pub(crate) harm: Harm,
 }
 
-/// The visible findings, sorted by what they are about, before any are attributed to another problem.
+/// The visible findings, sorted by what they are about, before any are attributed to another
+/// problem.
 struct Subjects<'a> {
     revision: &'a Revision,
     findings: &'a [Finding],
-    /// The indexes of the findings of each problem key. The first one is the main finding; see [`precedence`].
+    /// The indexes of the findings of each problem key. The first one is the main finding; see
+    /// [`precedence`].
     by_key: BTreeMap<ProblemKey, Vec<usize>>,
     deadlocks: BTreeMap<&'a ZnodePath, ProblemKey>,
-    /// The problem that explains each dependent problem of an application; see [`application_causes`].
+    /// The problem that explains each dependent problem of an application; see
+    /// [`application_causes`].
     application_causes: BTreeMap<ProblemKey, ProblemKey>,
 }
 
 impl Causes {
     /// Groups the findings of a revision.
     ///
-    /// First, each subject is either absorbed by the problem that explains it, dropped as harmless, or kept as a root. Groups are built only afterwards, when all symptoms of each root are known. Finally, leaked locks are merged and the groups are ranked.
+    /// First, each subject is either absorbed by the problem that explains it, dropped as harmless,
+    /// or kept as a root. Groups are built only afterwards, when all symptoms of each root are
+    /// known. Finally, leaked locks are merged and the groups are ranked.
     ///
-    /// A restricted revision groups only its visible findings, so a wait behind a hidden lock is a problem of its own.
+    /// A restricted revision groups only its visible findings, so a wait behind a hidden lock is a
+    /// problem of its own.
     pub(crate) fn of(revision: &Revision) -> Self {
         let subjects = Subjects::of(revision);
         let findings = subjects.findings;
@@ -121,7 +130,8 @@ impl Group {
     fn new(revision: &Revision, cause: usize, mut symptoms: Vec<usize>) -> Self {
         let findings = &revision.findings().all;
         let finding = &findings[cause];
-        // The revision's findings are sorted worst first, so sorting the indexes sorts the symptoms by severity.
+        // The revision's findings are sorted worst first, so sorting the indexes sorts the symptoms
+        // by severity.
         symptoms.sort_unstable();
 
         let worst = symptoms.first().map(|index| findings[*index].severity);
@@ -148,7 +158,8 @@ impl<'a> Subjects<'a> {
         let mut by_key: BTreeMap<ProblemKey, Vec<usize>> = BTreeMap::new();
         let mut deadlocks = BTreeMap::new();
         for (index, finding) in findings.iter().enumerate() {
-            // A missing znode is not always hidden: a returning item has no znode while a consumer has it.
+            // A missing znode is not always hidden: a returning item has no znode while a consumer
+            // has it.
             let is_visible = finding.paths().all(|path: &ZnodePath| {
                 revision.shows(path) || revision.full().tree.get(path).is_none()
             });
@@ -176,7 +187,8 @@ impl<'a> Subjects<'a> {
         }
     }
 
-    /// Whether a finding is too minor to be a problem by itself, such as an info at an election that has a leader.
+    /// Whether a finding is too minor to be a problem by itself, such as an info at an election
+    /// that has a leader.
     fn is_harmless(&self, index: usize) -> bool {
         let finding = &self.findings[index];
 
@@ -206,9 +218,13 @@ impl<'a> Subjects<'a> {
 
     /// Returns the other problem that explains a main finding, if there is one.
     ///
-    /// A fault of an application is explained by the fault behind it, and any finding of a lock by the deadlock that the lock is part of. For a wait, this follows the chain of holders that are themselves waiting. It stops at a deadlock or at a problem that is more than a wait. Otherwise the last serious wait in the chain is the root.
+    /// A fault of an application is explained by the fault behind it, and any finding of a lock by
+    /// the deadlock that the lock is part of. For a wait, this follows the chain of holders that
+    /// are themselves waiting. It stops at a deadlock or at a problem that is more than a wait.
+    /// Otherwise the last serious wait in the chain is the root.
     fn root_of(&self, finding: &Finding) -> Option<ProblemKey> {
-        /// The maximum number of locks to follow. A longer chain may be a cycle that does not count as a deadlock, or not yet.
+        /// The maximum number of locks to follow. A longer chain may be a cycle that does not count
+        /// as a deadlock, or not yet.
         const MAX_CHAIN: usize = 64;
 
         if let Some(cause) = self.application_causes.get(&ProblemKey::of(finding)) {
@@ -245,7 +261,8 @@ impl<'a> Subjects<'a> {
                 // The next iteration returns the deadlock.
                 _ if self.deadlocks.contains_key(lock) => {}
                 Some(main) if HarmLevel::at_severity(main, severity) < HarmLevel::Warn => {}
-                // The holder of `start` may be only a standby in this possible election, and hang for a reason of its own.
+                // The holder of `start` may be only a standby in this possible election, and hang
+                // for a reason of its own.
                 Some(main) if is_wait(main) && is_unsure(lock) && !is_unsure(start) => {}
                 Some(main) if is_wait(main) => root = Some(key),
                 Some(_) => return Some(self.application_causes.get(&key).cloned().unwrap_or(key)),
@@ -256,7 +273,8 @@ impl<'a> Subjects<'a> {
         None
     }
 
-    /// Returns another lock for which the holders of `lock` are waiting. Elections do not count, because a candidate is not blocked.
+    /// Returns another lock for which the holders of `lock` are waiting. Elections do not count,
+    /// because a candidate is not blocked.
     fn awaited_lock(&self, lock: &ZnodePath) -> Option<&'a ZnodePath> {
         let revision = self.revision;
         let waits = revision.waits();
@@ -267,7 +285,8 @@ impl<'a> Subjects<'a> {
     }
 }
 
-/// Merges the problems of leaked locks: locks of one family that the same session holds alone and for too long.
+/// Merges the problems of leaked locks: locks of one family that the same session holds alone and
+/// for too long.
 ///
 /// The groups keep their order. A merged group takes the position of its oldest hold.
 fn merge_leaked_locks(revision: &Revision, groups: impl Iterator<Item = Group>) -> Vec<Group> {
@@ -304,7 +323,8 @@ fn merge_leaked_locks(revision: &Revision, groups: impl Iterator<Item = Group>) 
         };
 
         for (.., other) in locks {
-            // A client may wait behind several of these locks, so cap the sum at the number of clients that the session blocks.
+            // A client may wait behind several of these locks, so cap the sum at the number of
+            // clients that the session blocks.
             let sum = first.harm.blocked.saturating_add(other.harm.blocked);
             let in_line = sum.min(revision.waits().blocked_by_session(session));
             first.harm.blocked = in_line.max(first.harm.blocked).max(other.harm.blocked);
@@ -321,7 +341,8 @@ fn merge_leaked_locks(revision: &Revision, groups: impl Iterator<Item = Group>) 
     merged.into_iter().map(|(_, group)| group).collect()
 }
 
-/// Groups the findings about the ensemble. All findings of one server have one cause, and a lost server explains a risk to the quorum.
+/// Groups the findings about the ensemble. All findings of one server have one cause, and a lost
+/// server explains a risk to the quorum.
 pub fn ensemble_causes(mut findings: Vec<Finding>) -> Vec<Cause> {
     let is_lost = |finding: &Finding| finding.profile().role == FindingRole::LostServer;
 
@@ -352,7 +373,9 @@ pub fn ensemble_causes(mut findings: Vec<Finding>) -> Vec<Cause> {
 
 /// Maps each problem of an application to the problem that explains it.
 ///
-/// A queue is explained by the fault that has stalled it. Any other problem is explained by the oldest problem of the same process. Queues are resolved last, so that they point at the end of such a chain: no value of the map is also a key.
+/// A queue is explained by the fault that has stalled it. Any other problem is explained by the
+/// oldest problem of the same process. Queues are resolved last, so that they point at the end of
+/// such a chain: no value of the map is also a key.
 fn application_causes(
     revision: &Revision,
     findings: &[Finding],
@@ -399,7 +422,8 @@ fn application_causes(
         } else if let Some(observed) = symptom_of(finding)
             && let Some(process) = &observed.symptom.process
         {
-            // The oldest problem becomes the cause, so that the group keeps its key while other problems join it.
+            // The oldest problem becomes the cause, so that the group keeps its key while other
+            // problems join it.
             let rank = (is_routine(finding), observed.first_seen, key);
             let process = (observed.symptom.application, process);
             by_process.entry(process).or_default().push(rank);
@@ -429,7 +453,8 @@ fn subject_paths(finding: &Finding) -> Vec<&ZnodePath> {
     }
 }
 
-/// Returns the sort key for the findings of one lock or queue. The finding that sorts first is the cause.
+/// Returns the sort key for the findings of one lock or queue. The finding that sorts first is the
+/// cause.
 fn precedence(finding: &Finding) -> impl Ord + use<> {
     let role = finding.profile().role;
     let is_serious = finding.severity >= Severity::Warn;
@@ -451,7 +476,8 @@ fn precedence(finding: &Finding) -> impl Ord + use<> {
         !is_explanation,
         is_routine(finding),
         Reverse(severity),
-        // The depth of a queue and the waits of its items sort late, because any other fault of the queue explains them.
+        // The depth of a queue and the waits of its items sort late, because any other fault of the
+        // queue explains them.
         matches!(
             finding.code(),
             FindingCode::QueueTooDeep | FindingCode::ItemWaitsLong
@@ -463,7 +489,8 @@ fn precedence(finding: &Finding) -> impl Ord + use<> {
     )
 }
 
-/// If the holder of a lock is stuck or gone, moves the oddities to the end so that none of them becomes the cause. An oddity is a finding that a working lock can have too.
+/// If the holder of a lock is stuck or gone, moves the oddities to the end so that none of them
+/// becomes the cause. An oddity is a finding that a working lock can have too.
 fn put_oddities_last(revision: &Revision, indexes: &mut [usize]) {
     let findings = &revision.findings().all;
     let has = |test: fn(&Finding) -> bool| indexes.iter().any(|index| test(&findings[*index]));
@@ -495,7 +522,8 @@ fn is_holder_gone(finding: &Finding) -> bool {
     )
 }
 
-/// Whether a finding warns about a hold that is too long. The holder is then the finding's first member.
+/// Whether a finding warns about a hold that is too long. The holder is then the finding's first
+/// member.
 fn is_holder_stuck(finding: &Finding) -> bool {
     finding.profile().role == FindingRole::Hold && finding.severity >= Severity::Warn
 }
@@ -508,7 +536,8 @@ fn is_wait(finding: &Finding) -> bool {
     )
 }
 
-/// Whether a finding is one that every busy lock has now and then. Such a finding is not a problem by itself.
+/// Whether a finding is one that every busy lock has now and then. Such a finding is not a problem
+/// by itself.
 fn is_routine(finding: &Finding) -> bool {
     let is_common = is_wait(finding) || finding.profile().role == FindingRole::Routine;
     is_common && finding.severity == Severity::Info

@@ -1,4 +1,5 @@
-//! Finds the items that leave their queues from one revision to the next, each with the claims that it has had.
+//! Finds the items that leave their queues from one revision to the next, each with the claims that
+//! it has had.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -13,7 +14,8 @@ use crate::tree::{Znode, diff, names_by_parent};
 const MAX_CLAIMS_PER_ITEM: usize = 10;
 const MAX_RETURNED_ITEMS: usize = 10_000;
 
-/// Collects the items that leave their queues, by comparing consecutive live revisions. The queues of known applications are ignored.
+/// Collects the items that leave their queues, by comparing consecutive live revisions. The queues
+/// of known applications are ignored.
 #[derive(Debug, Default)]
 pub struct Departures {
     /// The ended claims of each item that is still in its queue, keyed by the item's path.
@@ -34,11 +36,14 @@ pub struct Departure {
     pub left: Timestamp,
     /// False if the item left while the console was not watching.
     pub is_observed: bool,
-    /// The time from when the item was due until its first claim. Without a claim, the time until it left.
+    /// The time from when the item was due until its first claim. Without a claim, the time until
+    /// it left.
     pub wait_ms: u64,
-    /// The claims on the item, the oldest first. If there were more than ten, only the first and the last nine are kept.
+    /// The claims on the item, the oldest first. If there were more than ten, only the first and
+    /// the last nine are kept.
     pub claims: Vec<PastClaim>,
-    /// The number of returns that `claims` does not show: returns under other names, and claims that were not kept.
+    /// The number of returns that `claims` does not show: returns under other names, and claims
+    /// that were not kept.
     pub other_returns: u32,
     /// An id that all znodes of one item share, if the item came back under new names.
     pub chain: Option<u64>,
@@ -58,7 +63,8 @@ struct EndedClaims {
     left_out: u32,
 }
 
-/// Compares the number of deletions in the stat of a directory with the number of deletions that the mirror has seen.
+/// Compares the number of deletions in the stat of a directory with the number of deletions that
+/// the mirror has seen.
 #[derive(Debug)]
 struct DeletionCounter {
     czxid: Zxid,
@@ -69,7 +75,8 @@ struct DeletionCounter {
 }
 
 impl Departures {
-    /// Notes the items that left between two revisions. `is_observed` must be false if there is a gap between them. Linear in the size of their difference.
+    /// Notes the items that left between two revisions. `is_observed` must be false if there is a
+    /// gap between them. Linear in the size of their difference.
     pub fn update(
         &mut self,
         before: &Revision,
@@ -122,9 +129,11 @@ impl Departures {
         }
     }
 
-    /// Removes and returns the items that had left by `until`, the oldest first. The revision `newest` shows which of them have come back since.
+    /// Removes and returns the items that had left by `until`, the oldest first. The revision
+    /// `newest` shows which of them have come back since.
     pub fn take(&mut self, newest: &Revision, until: Timestamp) -> Vec<Departure> {
-        // An item can leave unnoticed while its directory is not recognised as a queue, so stale entries must be cleared now and then.
+        // An item can leave unnoticed while its directory is not recognised as a queue, so stale
+        // entries must be cleared now and then.
         if self.returned.len() >= MAX_RETURNED_ITEMS {
             self.returned
                 .retain(|item, _| newest.tree.get(item).is_some());
@@ -140,9 +149,11 @@ impl Departures {
         items
     }
 
-    /// Returns, for each queue, how many more items came and went without appearing in any revision.
+    /// Returns, for each queue, how many more items came and went without appearing in any
+    /// revision.
     ///
-    /// Call this once a second. The mirror may show the stat of a directory before its children, so an item counts only if the previous call missed it too.
+    /// Call this once a second. The mirror may show the stat of a directory before its children, so
+    /// an item counts only if the previous call missed it too.
     pub fn take_missed(&mut self, newest: &Revision) -> Vec<(ZnodePath, u32)> {
         let mut counts = Vec::new();
         self.counters.retain(|directory, counter| {
@@ -257,7 +268,8 @@ impl DeletionCounter {
         }
     }
 
-    /// Returns the number of deletions that the mirror has certainly missed, because they were already unexplained at the previous call.
+    /// Returns the number of deletions that the mirror has certainly missed, because they were
+    /// already unexplained at the previous call.
     fn settle(&mut self, directory: &Znode) -> u32 {
         // The mirror may still have children whose deletion the stat counts.
         let deleted = directory
@@ -288,7 +300,8 @@ fn recorded_queue<'a>(
     queue.filter(|(_, queue)| queue.recipe.application.is_none())
 }
 
-/// Whether a znode was deleted between two revisions. A znode that the console merely may no longer read or list does not count.
+/// Whether a znode was deleted between two revisions. A znode that the console merely may no longer
+/// read or list does not count.
 fn was_deleted(path: &ZnodePath, before: &Revision, after: &Revision) -> bool {
     let Some(old) = before.tree.get(path).map(Znode::stat) else {
         return false;

@@ -1,4 +1,5 @@
-//! Selects the holds for which it is worth asking the servers how they end: long holds, holds with waiters, and the terms of leaders.
+//! Selects the holds for which it is worth asking the servers how they end: long holds, holds with
+//! waiters, and the terms of leaders.
 
 use zooscope_protocol::{MemberState, SessionId, Timestamp, ZnodePath};
 
@@ -6,9 +7,11 @@ use super::Revision;
 use crate::learn::LockRecord;
 
 impl Revision {
-    /// Returns the sessions of the first holder of each followed lock, and of each long claim. Linear in the number of holding sessions and claims.
+    /// Returns the sessions of the first holder of each followed lock, and of each long claim.
+    /// Linear in the number of holding sessions and claims.
     ///
-    /// `now` may be later than the time of this revision, because no new revision is made while the tree is unchanged.
+    /// `now` may be later than the time of this revision, because no new revision is made while the
+    /// tree is unchanged.
     pub fn followed_sessions(&self, now: Timestamp) -> impl Iterator<Item = SessionId> {
         let holders = self.observations.locks.followed_sessions(now);
         holders.chain(self.slow_consumers(now))

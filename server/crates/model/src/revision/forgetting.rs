@@ -1,6 +1,9 @@
-//! Bounds the number of free locks and empty queues that the console follows. This is needed because kazoo never deletes their directories.
+//! Bounds the number of free locks and empty queues that the console follows. This is needed
+//! because kazoo never deletes their directories.
 //!
-//! A forgotten path is treated as it would be after a restart: it is just an empty directory until its next contender or item appears. Its lessons and its history are stored elsewhere, and are kept.
+//! A forgotten path is treated as it would be after a restart: it is just an empty directory until
+//! its next contender or item appears. Its lessons and its history are stored elsewhere, and are
+//! kept.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -12,19 +15,22 @@ use crate::recognize::family_patterns::Crowds;
 
 /// The number of free locks that are kept. The same number of empty queues is kept.
 const KEPT: usize = 1_000;
-/// The number of extra paths that may accumulate before any is forgotten. Forgetting needs a sort, and batches keep its cost logarithmic for each path.
+/// The number of extra paths that may accumulate before any is forgotten. Forgetting needs a sort,
+/// and batches keep its cost logarithmic for each path.
 const SLACK: usize = 250;
 
 /// A free lock or an empty queue.
 struct Unused<'a> {
     path: &'a ZnodePath,
-    /// The directory whose last created or deleted child shows when the lock or queue was last used.
+    /// The directory whose last created or deleted child shows when the lock or queue was last
+    /// used.
     directory: &'a ZnodePath,
     has_had_private_members: bool,
 }
 
 impl Revision {
-    /// Forgets surplus free locks. `earlier` is the previous revision: locks that have a finding there are kept.
+    /// Forgets surplus free locks. `earlier` is the previous revision: locks that have a finding
+    /// there are kept.
     pub(super) fn forget_unused_locks(&mut self, earlier: &Self) {
         let locks = &self.observations.locks;
         let count = locks.unused().len();
@@ -70,7 +76,8 @@ impl Revision {
         }
     }
 
-    /// Returns the paths to forget. They are taken from the largest group of similar paths first, and within a group the least recently used path goes first.
+    /// Returns the paths to forget. They are taken from the largest group of similar paths first,
+    /// and within a group the least recently used path goes first.
     fn surplus<'a>(
         &self,
         unused: impl Iterator<Item = Unused<'a>>,
@@ -83,7 +90,8 @@ impl Revision {
         let mut unused: Vec<_> = unused.filter(|it| !spared.contains(it.path)).collect();
         unused.sort_by_cached_key(|it| Reverse(self.last_use(it.directory)));
 
-        // Locks with unreadable members are forgotten last. No event reports such a member, so the console would be slow to find the lock again.
+        // Locks with unreadable members are forgotten last. No event reports such a member, so the
+        // console would be slow to find the lock again.
         let mut crowds = Crowds::default();
         let mut ranked: Vec<_> = unused
             .into_iter()
@@ -95,7 +103,8 @@ impl Revision {
         surplus.map(|(.., path)| path.clone()).collect()
     }
 
-    /// Returns the last transaction that created or deleted a member. A free single-znode lock does not exist, so its parent is used instead.
+    /// Returns the last transaction that created or deleted a member. A free single-znode lock does
+    /// not exist, so its parent is used instead.
     fn last_use(&self, directory: &ZnodePath) -> Option<Zxid> {
         /// Curator's semaphore has its members in two inner directories.
         const MAX_PARTS: usize = 2;
@@ -109,7 +118,8 @@ impl Revision {
     }
 }
 
-/// Whether it is time to forget some paths. The paths that had to be kept last time do not count, because many of them would otherwise cause a sort at every change.
+/// Whether it is time to forget some paths. The paths that had to be kept last time do not count,
+/// because many of them would otherwise cause a sort at every change.
 fn is_crowded(count: usize, spared: usize) -> bool {
     count > KEPT + SLACK + spared
 }

@@ -1,4 +1,5 @@
-//! Describes each recorded change of a contender's znode as a step of its client, such as queueing or acquiring.
+//! Describes each recorded change of a contender's znode as a step of its client, such as queueing
+//! or acquiring.
 
 use zooscope_protocol::history::event::{ContenderStep, EventNote};
 use zooscope_protocol::{LockKind, MemberState, ZnodePath};
@@ -6,9 +7,11 @@ use zooscope_protocol::{LockKind, MemberState, ZnodePath};
 use super::Revision;
 
 impl Revision {
-    /// Returns the lock for which a znode contends, and a note that describes a step of its client. `None` if the znode is not a contender.
+    /// Returns the lock for which a znode contends, and a note that describes a step of its client.
+    /// `None` if the znode is not a contender.
     ///
-    /// A client of a semaphore waits with one znode and holds with another. It is reported as one contender.
+    /// A client of a semaphore waits with one znode and holds with another. It is reported as one
+    /// contender.
     pub fn lock_note(
         &self,
         contender: &ZnodePath,
@@ -28,7 +31,8 @@ impl Revision {
                 return None;
             }
 
-            // The waiting time is unknown, because the client may have begun to wait with its other znode.
+            // The waiting time is unknown, because the client may have begun to wait with its other
+            // znode.
             if let ContenderStep::Acquired { waited_ms } = &mut step {
                 *waited_ms = None;
             }

@@ -1,6 +1,8 @@
-//! Works out what watch events mean, by comparing the revisions before and after the mirror read their changes.
+//! Works out what watch events mean, by comparing the revisions before and after the mirror read
+//! their changes.
 //!
-//! An event has only a kind and a path, and one revision can contain many changes. So a meaning states only the facts that are true whatever the unread states in between looked like.
+//! An event has only a kind and a path, and one revision can contain many changes. So a meaning
+//! states only the facts that are true whatever the unread states in between looked like.
 
 mod line;
 mod value;
@@ -14,15 +16,19 @@ use self::line::Line;
 use super::Revision;
 use crate::tree::{Difference, Znode};
 
-/// If a revision has more changes than this, none gets a meaning. The changes would push each other out of the event list anyway, and would use much memory until then.
+/// If a revision has more changes than this, none gets a meaning. The changes would push each other
+/// out of the event list anyway, and would use much memory until then.
 const MAX_DIFFERENCES: usize = 10_000;
 
 /// The meanings and the extra entries that a revision adds to the list of events.
 #[derive(Debug, Default)]
 pub struct Meanings {
-    /// The meanings of events, each with its event number. An event is missing here if the mirror has not read its change yet.
+    /// The meanings of events, each with its event number. An event is missing here if the mirror
+    /// has not read its change yet.
     pub of_events: Vec<(u64, Meaning)>,
-    /// The changes for which ZooKeeper sends no event. These are the changes of unreadable znodes, or all changes if there is no recursive watch. Their real order is unknown, so deletions come first.
+    /// The changes for which ZooKeeper sends no event. These are the changes of unreadable znodes,
+    /// or all changes if there is no recursive watch. Their real order is unknown, so deletions
+    /// come first.
     pub unannounced: Vec<(EventKind, ZnodePath, Meaning)>,
     /// Whether `unannounced` may be incomplete, because there were too many changes.
     pub has_skipped: bool,
@@ -50,7 +56,9 @@ struct Versions<'a> {
 impl Meanings {
     /// Finds the meanings of the changes between two revisions.
     ///
-    /// `events` are the znode events in their order, starting with the oldest one that has no meaning yet. `differences` are the differences between the two trees. Linear in the length of both.
+    /// `events` are the znode events in their order, starting with the oldest one that has no
+    /// meaning yet. `differences` are the differences between the two trees. Linear in the length
+    /// of both.
     pub fn between(
         before: &Revision,
         after: &Revision,
@@ -130,7 +138,8 @@ impl Meanings {
             if let Some(seq) = change.seq {
                 meanings.of_events.push((seq, meaning));
             } else if after.info.fallback.is_some() || change.is_private() {
-                // Changes of other znodes have events that are already listed, because those events could not wait for a meaning any longer.
+                // Changes of other znodes have events that are already listed, because those events
+                // could not wait for a meaning any longer.
                 let path = change.path.clone();
                 meanings.unannounced.push((change.kind, path, meaning));
             }
@@ -139,7 +148,8 @@ impl Meanings {
     }
 }
 
-/// Returns the directories whose changes the mirror has applied out of order: the new revision lacks an earlier change, or the previous revision already had a later one.
+/// Returns the directories whose changes the mirror has applied out of order: the new revision
+/// lacks an earlier change, or the previous revision already had a later one.
 ///
 /// This is common, because the mirror applies a deletion at once, but must first read a new znode.
 fn directories_out_of_turn(
@@ -166,7 +176,8 @@ fn directories_out_of_turn(
 }
 
 impl Change<'_> {
-    /// Returns the time of the change. `None` if there was no event, because the mirror may have found the change much later.
+    /// Returns the time of the change. `None` if there was no event, because the mirror may have
+    /// found the change much later.
     fn time(&self) -> Option<Timestamp> {
         self.seq.map(|_| self.at)
     }
@@ -193,7 +204,8 @@ impl<'a> Versions<'a> {
         }
     }
 
-    /// Whether the old and the new version are the same znode. If the znode has become unreadable or readable again, there is no creation zxid to compare, and it is assumed to be the same.
+    /// Whether the old and the new version are the same znode. If the znode has become unreadable
+    /// or readable again, there is no creation zxid to compare, and it is assumed to be the same.
     fn is_same_znode(self) -> bool {
         self.old.zip(self.new).is_some_and(|(old, new)| {
             let (old, new) = (old.stat(), new.stat());
@@ -257,7 +269,8 @@ impl<'a> Versions<'a> {
         count
     }
 
-    /// Derives the changes of a path that has no events. A znode that enters or leaves the mirror only because the ACL of an ancestor changed has no change.
+    /// Derives the changes of a path that has no events. A znode that enters or leaves the mirror
+    /// only because the ACL of an ancestor changed has no change.
     fn changes(self, path: &'a ZnodePath, before: &Revision, after: &Revision) -> Vec<Change<'a>> {
         let change = |kind, old, new| Change {
             seq: None,

@@ -1,6 +1,8 @@
-//! Extracts records of locks and sessions from revisions, and rebuilds a revision from such records.
+//! Extracts records of locks and sessions from revisions, and rebuilds a revision from such
+//! records.
 //!
-//! The surrounding znodes by which a lock was first recognised are not recorded. So the names of its recipe are recorded, and the lock is recognised again from those.
+//! The surrounding znodes by which a lock was first recognised are not recorded. So the names of
+//! its recipe are recorded, and the lock is recognised again from those.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -29,20 +31,24 @@ use crate::tree::session_report::SessionReport;
 use crate::tree::thresholds::Thresholds;
 use crate::tree::{Record, Tree, Znode, diff};
 
-/// A znode that is recorded: the directory of a lock, a child of such a directory, a claim, or any ephemeral znode.
+/// A znode that is recorded: the directory of a lock, a child of such a directory, a claim, or any
+/// ephemeral znode.
 #[derive(Debug, Clone, PartialEq)]
 pub struct RecordedZnode {
     /// The znode, reduced to the fields that views of locks and sessions need.
     pub record: Record,
     /// How the lock at this path was recognised.
     pub recipe: Option<LockRecipe>,
-    /// The lock for which the znode contends. `None` for a member of a group, which has nothing to hold.
+    /// The lock for which the znode contends. `None` for a member of a group, which has nothing to
+    /// hold.
     pub lock: Option<ZnodePath>,
     /// The queue whose item the znode claims. If this is set, `lock` is `None`.
     pub queue: Option<ZnodePath>,
-    /// The time at which the znode acquired its lock, if the console saw that. For a holder that is ahead of its turn, this is its creation time.
+    /// The time at which the znode acquired its lock, if the console saw that. For a holder that is
+    /// ahead of its turn, this is its creation time.
     pub held_since: Option<Timestamp>,
-    /// For a waiter of a semaphore, the time at which it should have got a lease. For a holder, the time since which other clients have been trying and giving up.
+    /// For a waiter of a semaphore, the time at which it should have got a lease. For a holder, the
+    /// time since which other clients have been trying and giving up.
     pub stalled_since: Option<Timestamp>,
     /// For a holder, the number of clients that waited for it and then gave up.
     pub timed_out: u32,
@@ -87,7 +93,8 @@ pub struct RecordedMoment {
 }
 
 impl RecordedMoment {
-    /// Returns a moment that contains only the given znode, with the address and location that this moment has for its client.
+    /// Returns a moment that contains only the given znode, with the address and location that this
+    /// moment has for its client.
     pub fn with_only(&self, path: &ZnodePath, znode: &RecordedZnode) -> Self {
         let session = znode.record.stat.owner();
         let client = session.and_then(|id| Some((id, self.clients.get(&id)?.clone())));
@@ -149,7 +156,8 @@ impl RecordedChanges {
                 paths.extend(before.holders_out_of_turn(path));
                 paths.extend(after.holders_out_of_turn(path));
 
-                // The holder's record may change too, because an earlier timeout counts again as soon as a client is in line.
+                // The holder's record may change too, because an earlier timeout counts again as
+                // soon as a client is in line.
                 let observations = &after.observations;
                 let tried = observations.attempts(path).and(observations.tenure(path));
                 paths.extend(tried.map(|tenure| tenure.holder.clone()));
@@ -188,7 +196,8 @@ impl RecordedChanges {
 }
 
 impl RecordedZnode {
-    /// Returns the record for the znode at a path. `None` if the znode is not a claim, and belongs to neither a lock nor a session.
+    /// Returns the record for the znode at a path. `None` if the znode is not a claim, and belongs
+    /// to neither a lock nor a session.
     fn at(state: &ClusterState, path: &ZnodePath) -> Option<Self> {
         let znode = state.tree.get(path)?;
         let is_directory = is_lock_directory(state, path);
@@ -251,7 +260,8 @@ impl RecordedZnode {
 }
 
 impl Revision {
-    /// Rebuilds a revision from a recorded moment. It contains all locks and sessions, only samples of the queues, and no other znodes.
+    /// Rebuilds a revision from a recorded moment. It contains all locks and sessions, only samples
+    /// of the queues, and no other znodes.
     pub fn recorded(info: ClusterInfo, at: Timestamp, moment: RecordedMoment) -> Self {
         let RecordedMoment {
             declarations,
@@ -349,7 +359,8 @@ impl Revision {
     }
 }
 
-/// Returns the client name to record for a member, or `None` if its own znode contains that name. Names from locations are recorded separately, by session.
+/// Returns the client name to record for a member, or `None` if its own znode contains that name.
+/// Names from locations are recorded separately, by session.
 fn recorded_name(state: &ClusterState, member: &Member) -> Option<RecordedName> {
     Some(written_name(state, member)).filter(|name| name.text != member.identity)
 }
@@ -364,7 +375,8 @@ fn written_name(state: &ClusterState, member: &Member) -> RecordedName {
     }
 }
 
-/// Returns the contenders whose client name may come from this znode: the leader if the znode is an election, or else the first contenders of the session that owns the znode.
+/// Returns the contenders whose client name may come from this znode: the leader if the znode is an
+/// election, or else the first contenders of the session that owns the znode.
 fn named_by(state: &ClusterState, path: &ZnodePath) -> Vec<ZnodePath> {
     const MAX_RENAMED: usize = 8;
 
@@ -500,7 +512,8 @@ fn is_lock_directory(state: &ClusterState, directory: &ZnodePath) -> bool {
         })
 }
 
-/// Omits the fields that views of locks and sessions do not need, because some of them change all the time.
+/// Omits the fields that views of locks and sessions do not need, because some of them change all
+/// the time.
 fn recorded_part(record: &Record, is_lock_directory: bool, is_in_lock: bool) -> Record {
     let Stat {
         czxid,

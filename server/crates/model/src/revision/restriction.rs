@@ -1,6 +1,7 @@
 //! Makes the revision that a reader sees if the policy hides or masks some paths.
 //!
-//! Each part of the state is destructured field by field. So a new field causes a compile error until it is either redacted here or listed as safe.
+//! Each part of the state is destructured field by field. So a new field causes a compile error
+//! until it is either redacted here or listed as safe.
 
 use std::sync::Arc;
 
@@ -30,10 +31,12 @@ struct Restriction<'a, R> {
 impl Revision {
     /// The revision without hidden znodes, locks and queues, and without the data of masked znodes.
     ///
-    /// Locks are recognised in the full revision, because hidden and masked znodes decide who holds them. Findings, plans and
-    /// deadlocks come from the full revision, too, so they can contain hidden names.
+    /// Locks are recognised in the full revision, because hidden and masked znodes decide who holds
+    /// them. Findings, plans and deadlocks come from the full revision, too, so they can contain
+    /// hidden names.
     ///
-    /// `earlier` is an earlier result for the same rules. With it, only the changes since then are visited.
+    /// `earlier` is an earlier result for the same rules. With it, only the changes since then are
+    /// visited.
     pub fn restricted(full: &Arc<Self>, rules: &impl TreeRules, earlier: Option<&Self>) -> Self {
         let earlier = earlier.and_then(|visible| Some((visible.full.as_deref()?, visible)));
         let restriction = Restriction {
@@ -42,7 +45,8 @@ impl Revision {
             earlier: earlier.map(|(full, visible)| (&full.state, &visible.state)),
         };
 
-        // The cached visible waits stay valid as long as the full revision keeps the same wait analysis.
+        // The cached visible waits stay valid as long as the full revision keeps the same wait
+        // analysis.
         let unchanged = earlier.filter(|(before, _)| before.shares_wait_analysis(full));
         let visible_waits = unchanged.map(|(_, visible)| visible.visible_waits.clone());
 
@@ -95,7 +99,8 @@ impl<R: TreeRules> Restriction<'_, R> {
             info.has_left_out_subtrees = tree.root().is_partial();
         }
 
-        // A sample counts all items of its queue. If some may be hidden, the number of visible ones is unknown, so the sample is dropped.
+        // A sample counts all items of its queue. If some may be hidden, the number of visible ones
+        // is unknown, so the sample is dropped.
         let samples = queue_samples.into_iter();
         let samples = samples.filter(|(path, _)| !self.may_hide(path));
 
@@ -178,7 +183,8 @@ impl<R: TreeRules> Restriction<'_, R> {
         }
     }
 
-    /// Restricts the observations. Rules that only mask data change nothing here, because no observation contains the data of a znode.
+    /// Restricts the observations. Rules that only mask data change nothing here, because no
+    /// observation contains the data of a znode.
     fn observations(&self, observations: Observations) -> Observations {
         if !self.may_hide(&ZnodePath::root()) {
             return observations;
@@ -257,7 +263,8 @@ impl<R: TreeRules> Restriction<'_, R> {
         }
     }
 
-    /// Builds a separate table for the reader, so that its indexes and totals exclude the hidden locks.
+    /// Builds a separate table for the reader, so that its indexes and totals exclude the hidden
+    /// locks.
     fn locks(&self, full: LockTable) -> LockTable {
         let earlier = self.earlier.map(|(_, visible)| &visible.observations.locks);
         let mut table = earlier.cloned().unwrap_or(full);
@@ -365,7 +372,8 @@ impl<R: TreeRules> Restriction<'_, R> {
             return counts;
         };
 
-        // Parents are checked too, because a directory can become empty without appearing among the differences itself.
+        // Parents are checked too, because a directory can become empty without appearing among the
+        // differences itself.
         let differences = diff(&before.tree, tree);
         let mut counts = visible.catalog.directories.left_over_by_family.clone();
         for path in Difference::with_parents(&differences) {
@@ -376,7 +384,8 @@ impl<R: TreeRules> Restriction<'_, R> {
         counts
     }
 
-    /// Restricts a released holder. Returns `None` if its deleted znode is hidden, and removes its name if that comes from masked data.
+    /// Restricts a released holder. Returns `None` if its deleted znode is hidden, and removes its
+    /// name if that comes from masked data.
     fn released_holder(&self, holder: &ReleasedHolder) -> Option<ReleasedHolder> {
         if self.hides(&holder.znode) {
             return None;
@@ -409,7 +418,8 @@ impl<R: TreeRules> Restriction<'_, R> {
         visible
     }
 
-    /// Calls `set` for each entry that differs from the earlier result, or from the full map if there is no such result.
+    /// Calls `set` for each entry that differs from the earlier result, or from the full map if
+    /// there is no such result.
     fn for_each_change<K: Ord + Clone, T: PartialEq>(
         &self,
         entries_of: fn(&ClusterState) -> &Entries<K, T>,
@@ -469,7 +479,8 @@ fn hidden_or<'a, R: TreeRules>(
         }
 }
 
-/// Subtracts the hidden children of visible directories from the counts. Counts below a hidden directory can stay, because their whole families are removed.
+/// Subtracts the hidden children of visible directories from the counts. Counts below a hidden
+/// directory can stay, because their whole families are removed.
 fn subtract_hidden(counts: &mut FamilyCounts, path: &ZnodePath, full: &Znode, visible: &Znode) {
     for change in full.child_map().diff(visible.child_map()) {
         let (name, child, visible_child) = match change {

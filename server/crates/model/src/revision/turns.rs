@@ -4,7 +4,8 @@ use super::{Revision, ZnodePath};
 use crate::learn::{CountedTurn, TurnEvent, TurnOutcome};
 
 impl Revision {
-    /// Returns, for each lock, the turns that ended since the previous revision and whose outcome cannot be read from the znodes.
+    /// Returns, for each lock, the turns that ended since the previous revision and whose outcome
+    /// cannot be read from the znodes.
     pub fn counted_turns(&self) -> impl Iterator<Item = (&ZnodePath, CountedTurn, u32)> {
         self.turn_events().filter_map(|(lock, event)| match *event {
             TurnEvent::Missed { outcome, count } => {

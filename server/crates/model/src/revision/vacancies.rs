@@ -1,4 +1,5 @@
-//! Follows the elections that have lost their last candidate. Known applications have their own rules for a missing leader.
+//! Follows the elections that have lost their last candidate. Known applications have their own
+//! rules for a missing leader.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -10,7 +11,8 @@ use crate::learn::{LockRecord, Presence, Vacancy};
 use crate::tree::Znode;
 
 impl Revision {
-    /// Notes that these znodes were deleted because their sessions expired. Each comes with its czxid.
+    /// Notes that these znodes were deleted because their sessions expired. Each comes with its
+    /// czxid.
     pub(super) fn explain_vacancies(&mut self, znodes: &[(ZnodePath, Zxid)]) {
         let (observations, scene) = self.state.observations_in_scene();
 
@@ -80,7 +82,8 @@ impl Revision {
         })
     }
 
-    /// Whether an election may have a candidate again. This also looks at the znodes, because the first returning candidate may not be enough to recognise the election.
+    /// Whether an election may have a candidate again. This also looks at the znodes, because the
+    /// first returning candidate may not be enough to recognise the election.
     fn may_have_candidate(&self, election: &ZnodePath) -> bool {
         const MAX_SCANNED: usize = 64;
 

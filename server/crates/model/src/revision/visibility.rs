@@ -1,6 +1,7 @@
 //! Answers which znodes, sessions and names a reader may see.
 //!
-//! A restricted revision shares some indexes with its full revision, so they still contain hidden znodes. These methods filter them by the restricted tree.
+//! A restricted revision shares some indexes with its full revision, so they still contain hidden
+//! znodes. These methods filter them by the restricted tree.
 
 use super::{Member, Revision, SessionId, Timestamp, ZnodePath};
 use crate::judge::wait_graph::Shown;
@@ -9,7 +10,8 @@ use crate::state::client_names::ClientNames;
 use crate::tree::{Tree, Znode};
 
 impl Revision {
-    /// Like [`ClusterState::client_names`](crate::state::ClusterState::client_names), but takes names from visible znodes only.
+    /// Like [`ClusterState::client_names`](crate::state::ClusterState::client_names), but takes
+    /// names from visible znodes only.
     pub(crate) fn visible_names(&self) -> ClientNames<'_> {
         ClientNames::new(self.full(), self)
     }
@@ -18,7 +20,8 @@ impl Revision {
         Some(self.visible_names().of_session(session)?.text)
     }
 
-    /// Adds the names and addresses of their clients to members. A restricted revision omits hidden members.
+    /// Adds the names and addresses of their clients to members. A restricted revision omits hidden
+    /// members.
     pub(crate) fn visible_members(&self, members: Vec<Member>) -> Vec<Member> {
         members
             .into_iter()
@@ -30,7 +33,8 @@ impl Revision {
         if let Some(full) = &self.full {
             self.tree.get(&member.path)?;
 
-            // A missing znode is not always hidden: members of a barrier wait for a znode that does not exist yet.
+            // A missing znode is not always hidden: members of a barrier wait for a znode that does
+            // not exist yet.
             member.waits_for = member
                 .waits_for
                 .filter(|path| self.tree.get(path).is_some() || full.tree.get(path).is_none());
@@ -43,7 +47,8 @@ impl Revision {
         Some(self.visible_names().named(member))
     }
 
-    /// Returns the consumer that owns a claim, with its name. `None` if the znode is hidden or is not a claim.
+    /// Returns the consumer that owns a claim, with its name. `None` if the znode is hidden or is
+    /// not a claim.
     pub(crate) fn visible_consumer(&self, claim: &ZnodePath) -> Option<Member> {
         self.visible_member(self.full().consumer(claim)?)
     }
@@ -53,13 +58,15 @@ impl Revision {
         self.full.is_none() || self.tree.get(path).is_some()
     }
 
-    /// Whether a session owns ephemeral znodes and all of them are hidden. If left-out subtrees may contain hidden znodes, every session without a visible znode counts as hidden.
+    /// Whether a session owns ephemeral znodes and all of them are hidden. If left-out subtrees may
+    /// contain hidden znodes, every session without a visible znode counts as hidden.
     pub(crate) fn hides_session(&self, session: SessionId) -> bool {
         let may_own_znodes = self.may_hide_left_out || self.catalog.ephemerals.count(session) > 0;
         may_own_znodes && self.ephemerals(session).next().is_none()
     }
 
-    /// Returns the visible ephemeral znodes of a session with their creation times, the oldest first.
+    /// Returns the visible ephemeral znodes of a session with their creation times, the oldest
+    /// first.
     pub(crate) fn ephemerals(
         &self,
         session: SessionId,

@@ -5,7 +5,8 @@ use crate::recognize::recipes::DetectedLock;
 use crate::saturating_u32;
 
 impl Revision {
-    /// Returns the number of clients that a lock blocks, directly or through other locks. Clients that time out and retry also count between their attempts.
+    /// Returns the number of clients that a lock blocks, directly or through other locks. Clients
+    /// that time out and retry also count between their attempts.
     pub(crate) fn blocked_by_lock(&self, lock: &ZnodePath) -> u32 {
         self.blocked_by_watches(lock).unwrap_or_else(|| {
             let in_line = self.waits().blocked_by_lock(lock);
@@ -13,7 +14,8 @@ impl Revision {
         })
     }
 
-    /// Returns the number of visible clients that a lock blocks, for a lock at which only watches show who waits. `None` if the znodes of the lock show that.
+    /// Returns the number of visible clients that a lock blocks, for a lock at which only watches
+    /// show who waits. `None` if the znodes of the lock show that.
     pub(crate) fn blocked_by_watches(&self, lock: &ZnodePath) -> Option<u32> {
         let count = if self.has_unseen_waiters(lock) {
             self.visible_watchers(lock).len()
@@ -27,7 +29,8 @@ impl Revision {
         Some(saturating_u32(count))
     }
 
-    /// Returns the locks for which the servers should be asked about watches. These locks have a problem or are becoming overloaded, and only watches show who waits at them.
+    /// Returns the locks for which the servers should be asked about watches. These locks have a
+    /// problem or are becoming overloaded, and only watches show who waits at them.
     pub fn locks_that_need_watches(&self) -> impl Iterator<Item = &ZnodePath> {
         let causes = self.causes();
         let troubled = causes
@@ -58,13 +61,15 @@ impl Revision {
             return all.saturating_sub(self.hidden_standbys(path, lock));
         }
 
-        // The wait graph leaves out some waiters of a very long line. So subtract the hidden waiters that it knows from the exact total.
+        // The wait graph leaves out some waiters of a very long line. So subtract the hidden
+        // waiters that it knows from the exact total.
         let analysed = self.wait_analysis().all_waits().waiter_count(path);
         let hidden = analysed.saturating_sub(self.waits().waiter_count(path));
         all.saturating_sub(hidden)
     }
 
-    /// Counts the hidden standbys of an election from its directory, because the wait graph leaves out elections.
+    /// Counts the hidden standbys of an election from its directory, because the wait graph leaves
+    /// out elections.
     fn hidden_standbys(&self, path: &ZnodePath, lock: &DetectedLock) -> u32 {
         const MAX_STANDBYS: usize = 50_000;
 
@@ -83,7 +88,8 @@ impl Revision {
         )
     }
 
-    /// Returns the number of a lock's visible waiters, or 0 for an election, whose standbys are not blocked.
+    /// Returns the number of a lock's visible waiters, or 0 for an election, whose standbys are not
+    /// blocked.
     pub(crate) fn blocked_count(&self, path: &ZnodePath, lock: &DetectedLock) -> u32 {
         if self.is_election(path, lock) {
             0

@@ -1,4 +1,5 @@
-//! Divides the tree among the applications that use it. Each znode belongs to the nearest enclosing subtree of a known application. Any other znode is grouped under its top-level ancestor.
+//! Divides the tree among the applications that use it. Each znode belongs to the nearest enclosing
+//! subtree of a known application. Any other znode is grouped under its top-level ancestor.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::iter::successors;
@@ -23,7 +24,8 @@ pub(crate) struct Applications {
 
 #[derive(Default)]
 pub(crate) struct DetectedApplication {
-    /// The name of the known application. `None` for a subtree that belongs to no known application.
+    /// The name of the known application. `None` for a subtree that belongs to no known
+    /// application.
     pub(crate) name: Option<&'static str>,
     pub(crate) known: Option<&'static KnownApplication>,
     pub(crate) roots: BTreeSet<ZnodePath>,
@@ -65,7 +67,8 @@ impl Applications {
         count(&application.subtrees).saturating_sub(count(&application.inner_subtrees))
     }
 
-    /// Returns up to `limit` locks of one class from each subtree of an application. Within each subtree they are sorted by path.
+    /// Returns up to `limit` locks of one class from each subtree of an application. Within each
+    /// subtree they are sorted by path.
     pub(crate) fn first_locks<'a>(
         &self,
         state: &'a ClusterState,
@@ -114,7 +117,8 @@ impl Applications {
     }
 
     fn add_others(&mut self, tree: &Tree) {
-        // A top-level znode that contains nothing but known applications is not an application itself.
+        // A top-level znode that contains nothing but known applications is not an application
+        // itself.
         let ancestors = self
             .subtrees
             .keys()
@@ -159,7 +163,8 @@ impl Applications {
         application
     }
 
-    /// Adds up the size of each application. An inner subtree is visited after the one around it, and its znodes are subtracted from that outer one.
+    /// Adds up the size of each application. An inner subtree is visited after the one around it,
+    /// and its znodes are subtracted from that outer one.
     fn measure(&mut self, tree: &Tree) {
         for (top, key) in &self.subtrees {
             let Some((znode, application)) = tree.get(top).zip(self.all.get_mut(key)) else {

@@ -1,6 +1,9 @@
 //! Gives each client the name that all views, findings, plans and records use.
 //!
-//! A contender often contains only an IP address, while another znode of the same session has a name, or a host and port. So a name belongs to the session. A session has several names only if its client gives its contenders different ones, as threads may. A client that has written no name, or only its address, is named after its pod or host.
+//! A contender often contains only an IP address, while another znode of the same session has a
+//! name, or a host and port. So a name belongs to the session. A session has several names only if
+//! its client gives its contenders different ones, as threads may. A client that has written no
+//! name, or only its address, is named after its pod or host.
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -19,7 +22,9 @@ use crate::tree::{Tree, Znode};
 
 mod own_name;
 
-/// The number of a session's oldest znodes that are searched for a name. A process registers soon after it connects, so a few are enough. The number must be small, because lists repeat the search for each member in each update.
+/// The number of a session's oldest znodes that are searched for a name. A process registers soon
+/// after it connects, so a few are enough. The number must be small, because lists repeat the
+/// search for each member in each update.
 const MAX_SCANNED: usize = 4;
 
 /// Names the clients from the znodes that a reader may see.
@@ -44,7 +49,8 @@ pub(crate) struct ClientName {
 struct SessionNames {
     /// The names in the session's lock and group members, the oldest first.
     names: Vec<ClientName>,
-    /// A name from a claim, or from a member that could be a claim. It is doubtful, because the text may be a key or the data of a job.
+    /// A name from a claim, or from a member that could be a claim. It is doubtful, because the
+    /// text may be a key or the data of a job.
     doubtful: Option<ClientName>,
     /// The host and port under which the process has registered.
     address: Option<ClientName>,
@@ -113,7 +119,8 @@ impl<'a> ClientNames<'a> {
         name
     }
 
-    /// Returns the name of a session that waits for a single-znode lock. Such a waiter has no znode in the lock, so it falls back to the name that it used in its last hold.
+    /// Returns the name of a session that waits for a single-znode lock. Such a waiter has no znode
+    /// in the lock, so it falls back to the name that it used in its last hold.
     pub(crate) fn of_watcher(self, lock: &ZnodePath, session: SessionId) -> Option<ClientName> {
         self.of_session(session).or_else(|| {
             let hold = self.state.observations.clients.last_hold(lock, session)?;
@@ -133,7 +140,8 @@ impl<'a> ClientNames<'a> {
         location.name().map(|_| location.as_ref())
     }
 
-    /// Returns the location of a session if its name was withdrawn, because later evidence contradicted it.
+    /// Returns the location of a session if its name was withdrawn, because later evidence
+    /// contradicted it.
     pub(crate) fn withdrawn_location(self, session: SessionId) -> Option<&'a Location> {
         let location = self.locations.get(&session)?;
         location.name().is_none().then_some(location.as_ref())
@@ -147,7 +155,8 @@ impl<'a> ClientNames<'a> {
         }
     }
 
-    /// Uses the name of the session's pod or host where the client has written no name, or only its address.
+    /// Uses the name of the session's pod or host where the client has written no name, or only its
+    /// address.
     fn locate(
         self,
         session: SessionId,
@@ -161,7 +170,8 @@ impl<'a> ClientNames<'a> {
             return (Some(ClientName::new(name, &location.znode)), Some(location));
         };
 
-        // The client has written the address of a different machine, so the location that was looked up does not apply.
+        // The client has written the address of a different machine, so the location that was
+        // looked up does not apply.
         if routable_address(&written.text).is_some_and(|own| own != location.address) {
             return (Some(written), None);
         }
@@ -201,7 +211,8 @@ impl<'a> ClientNames<'a> {
             return own;
         };
 
-        // In a known application, all election and group members of a session describe the same process.
+        // In a known application, all election and group members of a session describe the same
+        // process.
         let known = self.scan(session);
         let is_process = lock.recipe.application.is_some()
             && matches!(lock.kind, LockKind::Election | LockKind::Group)
@@ -229,7 +240,8 @@ impl<'a> ClientNames<'a> {
         }
     }
 
-    /// Returns the name that a consumer wrote into its claim. The queue counts as a source of the name, so that masking the queue also covers claims that are stored outside it.
+    /// Returns the name that a consumer wrote into its claim. The queue counts as a source of the
+    /// name, so that masking the queue also covers claims that are stored outside it.
     fn claim_name(self, consumer: &Member) -> Option<ClientName> {
         if let Some(name) = self.recorded.get(&consumer.path) {
             return ClientName::recorded(name, &consumer.path);
@@ -243,9 +255,11 @@ impl<'a> ClientNames<'a> {
         })
     }
 
-    /// Whether a member's name is simply the text in its data. That is so if its session only contends for library locks, and none of its other znodes has a better name.
+    /// Whether a member's name is simply the text in its data. That is so if its session only
+    /// contends for library locks, and none of its other znodes has a better name.
     ///
-    /// This is the usual case, and thousands of findings may need a name each second, so the check decodes no data.
+    /// This is the usual case, and thousands of findings may need a name each second, so the check
+    /// decodes no data.
     fn is_plain_contender(self, member: &Member) -> bool {
         let Some(session) = member.session.filter(|_| self.recorded.is_empty()) else {
             return false;
@@ -342,14 +356,16 @@ impl<'a> ClientNames<'a> {
         known
     }
 
-    /// Returns the address that a znode publishes for its owner. `hosts` lists the hosts on which the owner is known to run.
+    /// Returns the address that a znode publishes for its owner. `hosts` lists the hosts on which
+    /// the owner is known to run.
     fn published_address(
         self,
         path: &ZnodePath,
         znode: &Znode,
         hosts: &[&str],
     ) -> Option<ClientName> {
-        // In an unknown application, the text may instead be the address of any server that the owner uses, or a key such as `order:12345`.
+        // In an unknown application, the text may instead be the address of any server that the
+        // owner uses, or a key such as `order:12345`.
         let is_of_application = self.state.catalog.applications.owner(path).is_some();
         let is_own = |address: &str| is_registration(path) || hosts.contains(&host_of(address));
 
@@ -423,7 +439,8 @@ impl SessionNames {
             .is_some_and(|first| inside.any(|other| other.text != first.text))
     }
 
-    /// Whether a name says more than where the process runs. Curator writes the IP address of its host if it is given no name.
+    /// Whether a name says more than where the process runs. Curator writes the IP address of its
+    /// host if it is given no name.
     fn is_chosen(&self, name: &ClientName) -> bool {
         let address = self.address.as_ref().map(|address| address.text.as_str());
         let is_place = |address: &str| {
@@ -448,7 +465,8 @@ impl SessionNames {
     }
 }
 
-/// Whether this is an ordinary lock, for which any thread of any process may contend. The names in its contenders then do not register a process.
+/// Whether this is an ordinary lock, for which any thread of any process may contend. The names in
+/// its contenders then do not register a process.
 fn is_plain_lock(lock: &DetectedLock) -> bool {
     lock.kind != LockKind::Group && lock.recipe.application.is_none()
 }

@@ -15,7 +15,8 @@ use crate::tree::thresholds::LONG_HOLD_MS;
 use crate::tree::{Difference, Tree, names_by_parent};
 
 impl ClusterState {
-    /// Describes a claim like the holder of a lock, with the name from the claim's own data. `None` if the znode is not a claim.
+    /// Describes a claim like the holder of a lock, with the name from the claim's own data. `None`
+    /// if the znode is not a claim.
     pub(crate) fn consumer(&self, claim: &ZnodePath) -> Option<Member> {
         self.queue_by_claim.get(claim)?;
         let znode = self.tree.get(claim)?;
@@ -34,7 +35,8 @@ impl ClusterState {
         })
     }
 
-    /// Returns the name of the item to which a claim belongs. A recorded revision has no queues, so the naming scheme of the claims comes from the lessons.
+    /// Returns the name of the item to which a claim belongs. A recorded revision has no queues, so
+    /// the naming scheme of the claims comes from the lessons.
     pub(crate) fn claimed_item<'a>(&self, queue: &ZnodePath, claim: &'a ZnodePath) -> Cow<'a, str> {
         let name = claim.name();
         let item = claim.parent().and_then(|place| match place == *queue {
@@ -44,7 +46,8 @@ impl ClusterState {
         item.unwrap_or(name.into())
     }
 
-    /// Returns the session that owns a claim, if the claim has lasted for at least [`LONG_HOLD_MS`].
+    /// Returns the session that owns a claim, if the claim has lasted for at least
+    /// [`LONG_HOLD_MS`].
     pub(crate) fn slow_consumer(&self, claim: &ZnodePath, now: Timestamp) -> Option<SessionId> {
         self.queue_by_claim.get(claim)?;
         let stat = self.tree.get(claim)?.stat();
@@ -58,7 +61,8 @@ impl ClusterState {
         claims.filter_map(move |claim| self.slow_consumer(claim, now))
     }
 
-    /// Updates the map from claims to their queues. A claim stays in the map until the claim itself is deleted, because Curator deletes the item first.
+    /// Updates the map from claims to their queues. A claim stays in the map until the claim itself
+    /// is deleted, because Curator deletes the item first.
     pub(crate) fn update_consumers(
         &mut self,
         old: &Self,
@@ -77,7 +81,8 @@ impl ClusterState {
         self.queue_by_claim.extend(found);
     }
 
-    /// Returns the new claims, each with its queue. The result may also contain claims that are already known.
+    /// Returns the new claims, each with its queue. The result may also contain claims that are
+    /// already known.
     fn new_claims(
         &self,
         old: &Self,
@@ -88,7 +93,8 @@ impl ClusterState {
         let mut found = Vec::new();
 
         for path in changed {
-            // Some applications claim an item with a complete lock. Those are followed as locks, not as claims.
+            // Some applications claim an item with a complete lock. Those are followed as locks,
+            // not as claims.
             let Some(queue) = self
                 .queue(path)
                 .filter(|queue| queue.item_kind.item_locks().is_none())
@@ -99,7 +105,8 @@ impl ClusterState {
                 continue;
             };
 
-            // If claims are stored beside the items, the first claim is what reveals that layout. So it is among the differences, and no full scan is needed.
+            // If claims are stored beside the items, the first claim is what reveals that layout.
+            // So it is among the differences, and no full scan is needed.
             let was_known = old.queue(path).is_some_and(|old| {
                 (&old.claims, &old.claim_names) == (&queue.claims, &queue.claim_names)
                     || queue.has_claims_beside_items()
@@ -128,7 +135,8 @@ impl ClusterState {
     }
 }
 
-/// Returns the consumer's name from the data of a claim. TaskFlow writes `{"owner": …}`, and Curator writes the address of its host. kazoo writes a random id, which is not a name.
+/// Returns the consumer's name from the data of a claim. TaskFlow writes `{"owner": …}`, and
+/// Curator writes the address of its host. kazoo writes a random id, which is not a name.
 fn name_in_claim(name: &str, data: &[u8]) -> Option<String> {
     let json = serde_json::from_slice::<Value>(data).unwrap_or_default();
     if let Some(owner) = json.get("owner").and_then(Value::as_str) {

@@ -1,6 +1,8 @@
-//! Finds the contenders of read/write locks that hold the lock out of turn: an earlier contender should block them, but does not.
+//! Finds the contenders of read/write locks that hold the lock out of turn: an earlier contender
+//! should block them, but does not.
 //!
-//! A contender that watches no blocker may also be a waiter that will never wake. So it counts as a holder only if its library is known to grant the lock in that position.
+//! A contender that watches no blocker may also be a waiter that will never wake. So it counts as a
+//! holder only if its library is known to grant the lock in that position.
 
 use std::collections::BTreeMap;
 
@@ -11,13 +13,15 @@ use crate::recognize::members::WatchEvidence;
 use crate::state::ClusterState;
 use crate::tree::Name;
 
-/// Returns the new evidence for each lock at which the last report has changed the set of holders out of turn.
+/// Returns the new evidence for each lock at which the last report has changed the set of holders
+/// out of turn.
 pub(crate) fn evidence_of_holders(state: &ClusterState) -> BTreeMap<ZnodePath, WatchEvidence> {
     let changed = |lock: WatchedLock<'_>| {
         let path = lock.directory.path;
         let known = &lock.directory.member_index?.evidence;
 
-        // A client that was paused before it could set its watch only seemed to hold the lock. Drop it once it watches a blocker.
+        // A client that was paused before it could set its watch only seemed to hold the lock. Drop
+        // it once it watches a blocker.
         let still_holds = |name: &&Name| {
             let member = path.child(name).ok().and_then(|path| lock.member(&path));
             member.is_some_and(|member| !lock.watches_blocker(&member))
@@ -61,6 +65,7 @@ fn is_explained(state: &ClusterState, lock: &WatchedLock<'_>, unblocked: &Unbloc
         return readers.is_some_and(|readers| readers.contains(contender.name.as_str()));
     }
 
-    // kazoo's `Lock` (2.11) creates the same kind of znode as a `WriteLock`, but ignores readers. A real `WriteLock` would be watching the reader whose number is just before its own.
+    // kazoo's `Lock` (2.11) creates the same kind of znode as a `WriteLock`, but ignores readers. A
+    // real `WriteLock` would be watching the reader whose number is just before its own.
     blocker.sequence.and_then(|number| number.checked_add(1)) == contender.sequence
 }

@@ -1,6 +1,8 @@
-//! Builds a tree while a scan reads it, directory by directory. The znodes of a directory may arrive in any order.
+//! Builds a tree while a scan reads it, directory by directory. The znodes of a directory may
+//! arrive in any order.
 //!
-//! The builder needs no path lookups. Unchanged znodes are shared with the previous tree, which keeps the diff cheap.
+//! The builder needs no path lookups. Unchanged znodes are shared with the previous tree, which
+//! keeps the diff cheap.
 
 use std::ops::Range;
 
@@ -40,7 +42,9 @@ struct PartialDirectory {
     slot: TreeSlot,
     packed: Packed,
     previous: Option<Child>,
-    /// The names of all children, concatenated into one allocation. Many small allocations would stay resident after the scan, because the allocator cannot return pages that another thread owns.
+    /// The names of all children, concatenated into one allocation. Many small allocations would
+    /// stay resident after the scan, because the allocator cannot return pages that another thread
+    /// owns.
     names: String,
     children: Vec<ChildSlot>,
     /// The number of children that have not been read.
@@ -135,7 +139,8 @@ impl TreeBuilder {
         }
     }
 
-    /// Sets the names of a directory's children, and returns their slots, which the caller must all fill. Invalid names get no slot, and neither do children deeper than [`Tree::MAX_DEPTH`].
+    /// Sets the names of a directory's children, and returns their slots, which the caller must all
+    /// fill. Invalid names get no slot, and neither do children deeper than [`Tree::MAX_DEPTH`].
     pub fn list(
         &mut self,
         open: OpenDirectory,

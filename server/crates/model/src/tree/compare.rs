@@ -1,4 +1,5 @@
-//! Compares the persistent znodes of two subtrees by name and data, as far as the mirrored trees contain them.
+//! Compares the persistent znodes of two subtrees by name and data, as far as the mirrored trees
+//! contain them.
 
 use std::cmp::Ordering;
 use std::ops::ControlFlow;
@@ -18,7 +19,8 @@ pub struct Subtree<'a> {
 /// Which equal znodes [`compare_trees`] lists.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum EqualZnodes {
-    /// Lists only the znodes whose data is longer than [`Tree::DATA_BYTES`], because the unmirrored rest may differ.
+    /// Lists only the znodes whose data is longer than [`Tree::DATA_BYTES`], because the unmirrored
+    /// rest may differ.
     Truncated,
     /// Lists all equal znodes, so that the caller can compare their ACLs.
     All,
@@ -29,7 +31,8 @@ pub enum EqualZnodes {
 pub struct ListedZnode {
     /// The path of the znode in the target tree.
     pub path: ZnodePath,
-    /// How the znode differs. ACLs are never compared. If the sizes and the known bytes are equal, this is `None` or `Counter`.
+    /// How the znode differs. ACLs are never compared. If the sizes and the known bytes are equal,
+    /// this is `None` or `Counter`.
     pub kind: Option<DifferenceKind>,
 }
 
@@ -38,7 +41,8 @@ pub struct ListedZnode {
 enum Presence<'a> {
     Present(&'a Znode),
     Absent,
-    /// The znode may exist, but the children of one of its ancestors cannot be listed or are left out.
+    /// The znode may exist, but the children of one of its ancestors cannot be listed or are left
+    /// out.
     Unknown,
 }
 
@@ -50,12 +54,16 @@ struct Walk<'a> {
     is_stopped: bool,
 }
 
-/// Compares two subtrees, and passes each listed znode to `list` until `list` breaks. The order is depth first, with siblings sorted by name. Returns the number of equal znodes that were not listed.
+/// Compares two subtrees, and passes each listed znode to `list` until `list` breaks. The order is
+/// depth first, with siblings sorted by name. Returns the number of equal znodes that were not
+/// listed.
 ///
 /// - An ephemeral znode counts as missing.
-/// - The result never depends on the size or the data of an unreadable znode. A znode that may exist below an unreadable one is `Unknown`.
+/// - The result never depends on the size or the data of an unreadable znode. A znode that may
+///   exist below an unreadable one is `Unknown`.
 /// - If a subtree is left out on one side, nothing below its top is listed for either side.
-/// - If the top of a side is the root, the subtrees of ZooKeeper and of the console are skipped there.
+/// - If the top of a side is the root, the subtrees of ZooKeeper and of the console are skipped
+///   there.
 ///
 /// # Errors
 /// If a path of the source would be too long in the target.
@@ -79,7 +87,8 @@ pub fn compare_trees(
     Ok(walk.same)
 }
 
-/// Whether a child of the root belongs to ZooKeeper or to the console. Below a chroot, a znode named `zookeeper` is an ordinary znode.
+/// Whether a child of the root belongs to ZooKeeper or to the console. Below a chroot, a znode
+/// named `zookeeper` is an ordinary znode.
 fn is_reserved(name: &str, znode: &Znode) -> bool {
     let is_builtin = || znode.stat().czxid == Zxid(0) || znode.child("quota").is_some();
     name == "zooscope" || name == "zookeeper" && is_builtin()
@@ -126,7 +135,8 @@ impl<'a> Presence<'a> {
     }
 }
 
-/// Whether the tree may be missing children of a znode. Being unreadable is not enough, because a masked znode is unreadable too but has all its children.
+/// Whether the tree may be missing children of a znode. Being unreadable is not enough, because a
+/// masked znode is unreadable too but has all its children.
 fn may_lack_children(znode: &Znode) -> bool {
     let stat = znode.stat();
     let has_more = usize::try_from(stat.num_children).is_ok_and(|all| all > znode.child_count());
@@ -135,7 +145,8 @@ fn may_lack_children(znode: &Znode) -> bool {
 }
 
 impl Walk<'_> {
-    /// Compares one znode and its subtree. The recursion is at most [`Tree::MAX_DEPTH`] levels deep. Most znodes are equal leaves, so a path is built only when it is needed.
+    /// Compares one znode and its subtree. The recursion is at most [`Tree::MAX_DEPTH`] levels
+    /// deep. Most znodes are equal leaves, so a path is built only when it is needed.
     fn visit(
         &mut self,
         (source, target): (Presence<'_>, Presence<'_>),
@@ -145,7 +156,8 @@ impl Walk<'_> {
         let is_left_out = source.is_left_out() || target.is_left_out();
         let kind = match (source, target) {
             (Presence::Present(source), Presence::Present(target)) => {
-                // The sequence counter of a root cannot be compared, because it also counts the reserved znodes.
+                // The sequence counter of a root cannot be compared, because it also counts the
+                // reserved znodes.
                 let has_counter = are_roots == (false, false) && !is_left_out;
                 let counter = || has_counter && has_lower_counter(source, target);
                 difference(source, target).or_else(|| counter().then_some(DifferenceKind::Counter))
@@ -210,7 +222,9 @@ impl Walk<'_> {
     }
 }
 
-/// Whether the target's sequence counter would still be lower than the source's after its missing children are created. Those children are reported separately, and creating each raises the counter.
+/// Whether the target's sequence counter would still be lower than the source's after its missing
+/// children are created. Those children are reported separately, and creating each raises the
+/// counter.
 fn has_lower_counter(source: &Znode, target: &Znode) -> bool {
     let [wanted, reached] = [source, target].map(|znode| znode.stat().children_created() as usize);
     let is_missing =

@@ -1,4 +1,5 @@
-//! Finds out from their stats when znodes last changed. ZooKeeper keeps no time for a deletion, but any write with a later zxid gives an upper bound.
+//! Finds out from their stats when znodes last changed. ZooKeeper keeps no time for a deletion, but
+//! any write with a later zxid gives an upper bound.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +14,8 @@ impl Znode {
         (stat.is_known() && stat.mzxid > Zxid(0)).then_some(stat.mzxid)
     }
 
-    /// Returns the transaction that last created or deleted a child. `None` if there is no stat, or if its child count does not match the mirrored children.
+    /// Returns the transaction that last created or deleted a child. `None` if there is no stat, or
+    /// if its child count does not match the mirrored children.
     pub(crate) fn last_child_change(&self) -> Option<Zxid> {
         let stat = self.stat();
         let is_current = usize::try_from(stat.num_children) == Ok(self.child_count());
@@ -30,7 +32,8 @@ impl Znode {
         })
     }
 
-    /// Iterates over this znode and all znodes below it, in no particular order. This is faster than [`Tree::subtree`], because it builds no paths.
+    /// Iterates over this znode and all znodes below it, in no particular order. This is faster
+    /// than [`Tree::subtree`], because it builds no paths.
     fn with_descendants(&self) -> impl Iterator<Item = &Self> {
         let mut pending = vec![self];
         std::iter::from_fn(move || {
@@ -42,7 +45,8 @@ impl Znode {
 }
 
 impl Tree {
-    /// The transactions in all stats, each with a time by which it had happened. Linear in the size of the tree.
+    /// The transactions in all stats, each with a time by which it had happened. Linear in the size
+    /// of the tree.
     pub(crate) fn transactions(&self, now: Timestamp) -> impl Iterator<Item = (Zxid, Timestamp)> {
         let stats = self.root().with_descendants().map(Znode::stat);
         stats.filter(|stat| stat.is_known()).flat_map(move |stat| {
@@ -54,7 +58,9 @@ impl Tree {
         })
     }
 
-    /// Returns, for each transaction, a time by which it must have happened. That is the time of the next write that is still in the tree, or else `now`. Linear in the size of the tree, unless no transactions are given.
+    /// Returns, for each transaction, a time by which it must have happened. That is the time of
+    /// the next write that is still in the tree, or else `now`. Linear in the size of the tree,
+    /// unless no transactions are given.
     pub(crate) fn dates(
         &self,
         zxids: impl Iterator<Item = Zxid>,

@@ -1,4 +1,5 @@
-//! The subtrees that the mirror leaves out. The tree contains the *top* znode of such a subtree, but nothing below it.
+//! The subtrees that the mirror leaves out. The tree contains the *top* znode of such a subtree,
+//! but nothing below it.
 
 use std::sync::Arc;
 
@@ -7,17 +8,20 @@ use zooscope_protocol::{LeftOut, PathPattern, ZnodePath};
 
 use super::{Record, Tree, Znode};
 
-/// The children of `/` that are never left out. The console needs their znodes: the members and quotas of the ensemble, and the markers of its own actions.
+/// The children of `/` that are never left out. The console needs their znodes: the members and
+/// quotas of the ensemble, and the markers of its own actions.
 pub(crate) const ALWAYS_MIRRORED: [&str; 2] = ["zookeeper", "zooscope"];
 
 /// The patterns of `leave_out`. A clone is cheap.
 ///
-/// A pattern names the top of a subtree: `/a`, `/a/*` and `/a/**` all leave out everything below `/a`.
+/// A pattern names the top of a subtree: `/a`, `/a/*` and `/a/**` all leave out everything below
+/// `/a`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct LeaveOut {
     texts: Arc<[String]>,
     tops: Arc<[PathPattern]>,
-    /// A path to concentrate on. If it is set, every subtree that branches off the way from the root to this path is left out too.
+    /// A path to concentrate on. If it is set, every subtree that branches off the way from the
+    /// root to this path is left out too.
     focus: Option<ZnodePath>,
 }
 
@@ -45,7 +49,8 @@ pub enum Place {
     Mirrored,
     /// The top of a left-out subtree: the znode is mirrored, but its children are not.
     Top,
-    /// A direct child of a top. It is not mirrored, but creating or deleting it changes the stat of the top.
+    /// A direct child of a top. It is not mirrored, but creating or deleting it changes the stat of
+    /// the top.
     Child,
     Deeper,
 }
@@ -57,7 +62,8 @@ pub enum Coverage {
     Full,
     /// The children are left out, but the stat gives their number.
     LeftOut,
-    /// The children are left out, and their number is withheld too, because it may include hidden znodes.
+    /// The children are left out, and their number is withheld too, because it may include hidden
+    /// znodes.
     LeftOutUncounted,
 }
 
@@ -82,7 +88,8 @@ impl LeaveOut {
         })
     }
 
-    /// Also leaves out all subtrees that neither contain `path` nor lie within it. The patterns do not reflect this, so the result must not be used for a recording.
+    /// Also leaves out all subtrees that neither contain `path` nor lie within it. The patterns do
+    /// not reflect this, so the result must not be used for a recording.
     pub fn with_focus(self, path: &ZnodePath) -> Self {
         let focus = Some(path.clone()).filter(|path| !path.is_root());
         Self { focus, ..self }
@@ -106,7 +113,8 @@ impl LeaveOut {
         }
     }
 
-    /// Returns the top of the left-out subtree that contains a path, which may be the path itself. If such subtrees are nested, the outermost counts.
+    /// Returns the top of the left-out subtree that contains a path, which may be the path itself.
+    /// If such subtrees are nested, the outermost counts.
     pub fn top_of(&self, path: &ZnodePath) -> Option<ZnodePath> {
         let levels = self.levels_below_top(path)?;
         std::iter::successors(Some(path.clone()), ZnodePath::parent).nth(levels)
@@ -117,12 +125,14 @@ impl LeaveOut {
         self.top_of(path).filter(|top| top != path)
     }
 
-    /// Returns the patterns that match the tops of the left-out subtrees. A pattern that ends with `**` also matches the paths below a top.
+    /// Returns the patterns that match the tops of the left-out subtrees. A pattern that ends with
+    /// `**` also matches the paths below a top.
     pub(crate) fn tops(&self) -> &[PathPattern] {
         &self.tops
     }
 
-    /// Sets the coverage of a record that was read at `path`. An ephemeral znode has no children to leave out.
+    /// Sets the coverage of a record that was read at `path`. An ephemeral znode has no children to
+    /// leave out.
     pub fn apply(&self, path: &ZnodePath, mut record: Record) -> Record {
         let is_top = self.place(path) == Place::Top && record.stat.owner().is_none();
         record.coverage = if is_top {
@@ -192,17 +202,20 @@ fn first_match(pattern: &PathPattern, path: &ZnodePath) -> Option<usize> {
 }
 
 impl Znode {
-    /// Whether this znode is the top of a left-out subtree. If so, the tree has none of its children.
+    /// Whether this znode is the top of a left-out subtree. If so, the tree has none of its
+    /// children.
     pub fn is_left_out(&self) -> bool {
         self.coverage() != Coverage::Full
     }
 
-    /// Whether the tree contains all children of this znode. If not, a child that is missing from the tree may still exist.
+    /// Whether the tree contains all children of this znode. If not, a child that is missing from
+    /// the tree may still exist.
     pub fn shows_children(&self) -> bool {
         self.readable() && !self.is_left_out()
     }
 
-    /// Whether there is a left-out subtree at or below this znode, which makes its totals lower bounds. Takes constant time.
+    /// Whether there is a left-out subtree at or below this znode, which makes its totals lower
+    /// bounds. Takes constant time.
     pub fn is_partial(&self) -> bool {
         self.left_out_count() > 0
     }
@@ -212,7 +225,8 @@ impl Znode {
         self.size().left_out
     }
 
-    /// Describes the left-out subtree whose top is this znode, if it is one. `path` must be the path of this znode.
+    /// Describes the left-out subtree whose top is this znode, if it is one. `path` must be the
+    /// path of this znode.
     pub fn left_out(&self, path: &ZnodePath) -> Option<LeftOut> {
         let stat = self.stat();
         let children = match self.coverage() {
@@ -248,12 +262,14 @@ impl Tree {
         znode.left_out(&ancestors.nth(path.depth() - depth)?)
     }
 
-    /// The left-out subtree whose top is above a path. If there is one, the tree cannot tell whether the znode exists.
+    /// The left-out subtree whose top is above a path. If there is one, the tree cannot tell
+    /// whether the znode exists.
     pub fn left_out_above(&self, path: &ZnodePath) -> Option<LeftOut> {
         self.left_out_at(path).filter(|top| top.path != *path)
     }
 
-    /// Returns the left-out subtrees at or below `top`, in the order of [`Self::walk`]. The search enters only directories that contain such a subtree.
+    /// Returns the left-out subtrees at or below `top`, in the order of [`Self::walk`]. The search
+    /// enters only directories that contain such a subtree.
     pub fn left_out_in(&self, top: &ZnodePath) -> impl Iterator<Item = LeftOut> + use<'_> {
         let start = self.get(top).filter(|znode| znode.is_partial());
         let own = start.and_then(|znode| znode.left_out(top));

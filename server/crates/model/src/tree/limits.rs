@@ -1,33 +1,39 @@
-//! ZooKeeper's limits on the size of a request, by the formats of `zookeeper.jute`, and on the size of a subtree.
+//! ZooKeeper's limits on the size of a request, by the formats of `zookeeper.jute`, and on the size
+//! of a subtree.
 
 use zooscope_protocol::finding::directories::QuotaUnit;
 use zooscope_protocol::{AclEntry, ZnodePath};
 
-/// The default of `jute.maxbuffer`. Clients cannot ask for the real value. Java clients before 3.6 accept replies of 4 MiB
-/// (ZOOKEEPER-3593).
+/// The default of `jute.maxbuffer`. Clients cannot ask for the real value. Java clients before 3.6
+/// accept replies of 4 MiB (ZOOKEEPER-3593).
 pub(crate) const DEFAULT_PACKET_BYTES: usize = 1024 * 1024 - 1;
 
 /// The size of a request header: the xid and the operation code.
 const REQUEST_HEADER_BYTES: usize = 8;
-/// The size of the header that precedes each operation of a `multi`. One more such header ends the request.
+/// The size of the header that precedes each operation of a `multi`. One more such header ends the
+/// request.
 const MULTI_HEADER_BYTES: usize = 9;
 /// The size of an integer field, such as a length, a version, flags or permissions.
 const INT_BYTES: usize = 4;
 
-/// How much fits into one transaction of a session. ZooKeeper closes the connection if a request is too large.
+/// How much fits into one transaction of a session. ZooKeeper closes the connection if a request is
+/// too large.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RequestLimit {
-    /// The maximum total size of the writes in one transaction. This is the request limit minus the framing of the transaction.
+    /// The maximum total size of the writes in one transaction. This is the request limit minus the
+    /// framing of the transaction.
     pub max_bytes: usize,
     /// Like `max_bytes`, for a server with the default `jute.maxbuffer`.
     pub default_bytes: usize,
     chroot_bytes: usize,
 }
 
-/// A limit above which ZooKeeper refuses writes, if its servers have `enforceQuota`. Clients cannot see that setting.
+/// A limit above which ZooKeeper refuses writes, if its servers have `enforceQuota`. Clients cannot
+/// see that setting.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct HardQuota {
-    /// The top of the subtree to which the quota applies. If that subtree begins above the requested scope, this is the scope instead.
+    /// The top of the subtree to which the quota applies. If that subtree begins above the
+    /// requested scope, this is the scope instead.
     pub path: ZnodePath,
     pub unit: QuotaUnit,
     pub limit: u64,
@@ -52,7 +58,8 @@ impl RequestLimit {
         }
     }
 
-    /// Returns the exact size of an operation that creates a znode without a TTL. Checking, deleting or changing the znode needs no ACL, and another 4 to 8 bytes less.
+    /// Returns the exact size of an operation that creates a znode without a TTL. Checking,
+    /// deleting or changing the znode needs no ACL, and another 4 to 8 bytes less.
     pub fn write_bytes(&self, path: &ZnodePath, data_len: usize, acl: &[AclEntry]) -> usize {
         let entry_bytes = |entry: &AclEntry| 3 * INT_BYTES + entry.scheme.len() + entry.id.len();
         let acl_bytes: usize = acl.iter().map(entry_bytes).sum();
@@ -64,7 +71,8 @@ impl RequestLimit {
         self.path_bytes(path) + INT_BYTES + data_len
     }
 
-    /// Returns the size of an operation that has only a path and one integer. A read takes 3 bytes less.
+    /// Returns the size of an operation that has only a path and one integer. A read takes 3 bytes
+    /// less.
     pub fn path_bytes(&self, path: &ZnodePath) -> usize {
         MULTI_HEADER_BYTES + INT_BYTES + self.chroot_bytes + path.as_str().len() + INT_BYTES
     }

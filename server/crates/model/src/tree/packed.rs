@@ -18,9 +18,11 @@ use super::{Coverage, Record, Tree};
 const OWNER_BYTES: usize = 8;
 const FULL_STAT_BYTES: usize = 52;
 
-/// A znode without its children. The bytes hold its name, its data, and the stat fields that the header does not imply.
+/// A znode without its children. The bytes hold its name, its data, and the stat fields that the
+/// header does not imply.
 ///
-/// Most znodes never change, so their whole stat follows from the header. The bytes then contain no stat fields, or only the owner.
+/// Most znodes never change, so their whole stat follows from the header. The bytes then contain no
+/// stat fields, or only the owner.
 #[derive(Clone)]
 pub(super) struct Packed(ThinArc<Header, u8>);
 
@@ -41,7 +43,8 @@ struct Header {
 #[derive(Clone, Default)]
 pub(crate) struct Name(Packed);
 
-/// A key for looking up a [`Name`] in a map. Unlike a `str`, it is compared without decoding the names.
+/// A key for looking up a [`Name`] in a map. Unlike a `str`, it is compared without decoding the
+/// names.
 pub(super) struct NameKey<'a>(pub(super) &'a str);
 
 impl Packed {
@@ -304,7 +307,8 @@ mod tests {
 
     use super::*;
 
-    /// Generates records in which each stat field has either the value of a new znode or an arbitrary one.
+    /// Generates records in which each stat field has either the value of a new znode or an
+    /// arbitrary one.
     fn record() -> impl Strategy<Value = Record> {
         let longs = prop::array::uniform4(prop::option::weighted(0.2, any::<i64>()));
         let ints = prop::array::uniform5(prop::option::weighted(0.1, any::<i32>()));

@@ -1,4 +1,5 @@
-//! The part of a tree that a user may see: without hidden znodes and everything below them, and without the data of masked znodes.
+//! The part of a tree that a user may see: without hidden znodes and everything below them, and
+//! without the data of masked znodes.
 
 use std::sync::Arc;
 
@@ -9,7 +10,8 @@ use super::{Child, Coverage, Tree, Znode};
 
 /// The rules that apply to a znode and to the znodes below it.
 pub trait TreeRules: Sized {
-    /// The rules for a child; `None` if neither the child nor anything below it is hidden or masked.
+    /// The rules for a child; `None` if neither the child nor anything below it is hidden or
+    /// masked.
     fn of_child(&self, name: &str) -> Option<Self>;
     /// Whether the znode is hidden, with everything below it.
     fn is_hidden(&self) -> bool;
@@ -22,7 +24,8 @@ pub trait TreeRules: Sized {
 impl Tree {
     /// Removes hidden znodes and masked data. The result shares all other subtrees with this tree.
     ///
-    /// `earlier` is an earlier tree, paired with its restriction by the same rules. If it is given, only the changes since then are visited.
+    /// `earlier` is an earlier tree, paired with its restriction by the same rules. If it is given,
+    /// only the changes since then are visited.
     pub fn restricted(&self, rules: &impl TreeRules, earlier: Option<(&Self, &Self)>) -> Self {
         let earlier = earlier.map(|(full, restricted)| (&full.root, &restricted.root));
         Self {
@@ -50,7 +53,8 @@ fn restrict(
         return Some(full.clone());
     }
 
-    // Start from the earlier restricted znode. If nothing below it was restricted then, start from the full znode.
+    // Start from the earlier restricted znode. If nothing below it was restricted then, start from
+    // the full znode.
     let base = earlier
         .filter(|(before, restricted)| before != restricted)
         .map(|(_, restricted)| restricted);

@@ -1,4 +1,5 @@
-//! The servers' report about sessions, with their clients and watches. The servers are asked rarely and on demand, so a report is always older than the tree.
+//! The servers' report about sessions, with their clients and watches. The servers are asked rarely
+//! and on demand, so a report is always older than the tree.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -14,7 +15,8 @@ pub struct SessionReport {
     /// When the servers were asked.
     pub at: Timestamp,
     pub clients: BTreeMap<SessionId, ClientInfo>,
-    /// Whether `clients` lists every session of the ensemble that can own a znode, including sessions without a connection.
+    /// Whether `clients` lists every session of the ensemble that can own a znode, including
+    /// sessions without a connection.
     pub lists_all_sessions: bool,
     /// The sessions whose client has missed a ping: the leader has not extended them for too long.
     pub silent: BTreeSet<SessionId>,
@@ -24,13 +26,16 @@ pub struct SessionReport {
     pub watches: BTreeMap<ZnodePath, LockWatches>,
     /// The servers whose watches are missing from `watches`.
     pub unknown_watches: Vec<UnknownWatches>,
-    /// The watches on individually requested znodes. They are only displayed, and are never used as evidence for a lock or a finding.
+    /// The watches on individually requested znodes. They are only displayed, and are never used as
+    /// evidence for a lock or a finding.
     pub znode_watches: ZnodeWatches,
-    /// The owners of the ephemeral znodes that the console may not read, from `dump`. Empty if no server answers it.
+    /// The owners of the ephemeral znodes that the console may not read, from `dump`. Empty if no
+    /// server answers it.
     pub owners: BTreeMap<ZnodePath, SessionId>,
     /// The time at which `owners` was requested.
     pub owners_at: Timestamp,
-    /// Up to 1,000 ephemeral znodes that `dump` lists and the mirror lacked, with their owners. `None` if no server answers it.
+    /// Up to 1,000 ephemeral znodes that `dump` lists and the mirror lacked, with their owners.
+    /// `None` if no server answers it.
     pub unmirrored: Option<BTreeMap<ZnodePath, SessionId>>,
 }
 
@@ -39,9 +44,12 @@ pub struct SessionReport {
 pub struct LockWatches {
     /// When the servers were asked.
     pub at: Timestamp,
-    /// The sessions whose watches are completely known, because their server listed its watches while they stayed connected. Each maps to the last transaction that its server had applied before the listing. Any other session may have unreported watches.
+    /// The sessions whose watches are completely known, because their server listed its watches
+    /// while they stayed connected. Each maps to the last transaction that its server had applied
+    /// before the listing. Any other session may have unreported watches.
     pub reported: Arc<BTreeMap<SessionId, Zxid>>,
-    /// The sessions that watch each znode at or below the lock, or in the directories of its recipe.
+    /// The sessions that watch each znode at or below the lock, or in the directories of its
+    /// recipe.
     pub by_path: BTreeMap<ZnodePath, BTreeSet<SessionId>>,
 }
 
@@ -64,7 +72,8 @@ impl SessionReport {
         self.clients.get(&session)?.client.as_deref()
     }
 
-    /// Whether connections or sessions are missing, because their queries are too costly for a server.
+    /// Whether connections or sessions are missing, because their queries are too costly for a
+    /// server.
     pub fn are_sessions_paused(&self) -> bool {
         let mut problems = self.sources.iter().flat_map(|source| &source.problems);
         problems.any(|problem| problem.code() == SourceProblemCode::QueriesPaused)
@@ -77,7 +86,8 @@ impl SessionReport {
             .any(|unknown| unknown.error.is_too_costly())
     }
 
-    /// Whether the watches are unavailable: no server has listed them, or a server has refused to. `None` if no watches were requested.
+    /// Whether the watches are unavailable: no server has listed them, or a server has refused to.
+    /// `None` if no watches were requested.
     pub fn are_watches_hidden(&self) -> Option<bool> {
         let watches = self.watches.values().next()?;
         let mut problems = self.sources.iter().flat_map(|source| &source.problems);
@@ -99,7 +109,8 @@ impl SessionReport {
 }
 
 impl LockWatches {
-    /// Whether all watches of a session are known, as of transaction `since` or later. Only then is the absence of a watch meaningful.
+    /// Whether all watches of a session are known, as of transaction `since` or later. Only then is
+    /// the absence of a watch meaningful.
     pub(crate) fn covers(&self, session: SessionId, since: Zxid) -> bool {
         self.reported
             .get(&session)

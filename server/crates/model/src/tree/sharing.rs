@@ -1,4 +1,5 @@
-//! Builds and changes a tree so that it shares equal znodes with a similar one, such as another moment of the same cluster.
+//! Builds and changes a tree so that it shares equal znodes with a similar one, such as another
+//! moment of the same cluster.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -7,11 +8,13 @@ use zooscope_protocol::ZnodePath;
 
 use super::{Child, Descendants, Packed, PutResult, Record, Tree, Znode};
 
-/// The children of each directory, before their own children are attached. The key of the root is the empty string.
+/// The children of each directory, before their own children are attached. The key of the root is
+/// the empty string.
 type Listings = HashMap<String, Vec<Child>>;
 
 impl Tree {
-    /// Builds a tree from records, and shares equal znodes with `similar`. The records may come in any order, but it is fastest if siblings are adjacent. A record without a parent is skipped.
+    /// Builds a tree from records, and shares equal znodes with `similar`. The records may come in
+    /// any order, but it is fastest if siblings are adjacent. A record without a parent is skipped.
     pub fn from_records(
         records: impl Iterator<Item = (ZnodePath, Record)>,
         similar: &Self,
@@ -71,7 +74,8 @@ pub(super) fn packed_like(name: &str, record: &Record, similar: Option<&Znode>) 
     }
 }
 
-/// Attaches the listed children to a znode, recursively. The recursion is at most [`Tree::MAX_DEPTH`] levels deep.
+/// Attaches the listed children to a znode, recursively. The recursion is at most
+/// [`Tree::MAX_DEPTH`] levels deep.
 fn add_children(
     znode: &mut Child,
     path: &mut String,

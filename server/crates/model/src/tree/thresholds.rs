@@ -13,7 +13,9 @@ pub(crate) const RETURN_WINDOW_MS: u64 = 600_000;
 /// A leader that stays for less than this counts towards the threshold for leader changes.
 pub(crate) const SHORT_TERM_MS: u64 = 60_000;
 
-/// The length from which the console follows how a hold or claim ends. It is shorter than the threshold for a finding, because the evidence for a session expiry must be collected before the expiry happens.
+/// The length from which the console follows how a hold or claim ends. It is shorter than the
+/// threshold for a finding, because the evidence for a session expiry must be collected before the
+/// expiry happens.
 pub(crate) const LONG_HOLD_MS: u64 = 10_000;
 
 /// The thresholds of findings, in seconds unless stated otherwise.
@@ -23,9 +25,11 @@ pub struct Thresholds {
     pub held: SeverityLevels,
     /// How long a contender may wait.
     pub waiting: SeverityLevels,
-    /// How long an application or an election may lack a leader or a member. The first value is for a warning, and the second for critical.
+    /// How long an application or an election may lack a leader or a member. The first value is for
+    /// a warning, and the second for critical.
     pub outage: [u64; 2],
-    /// How long a queue may go without any item leaving, or its first item may stay while others leave.
+    /// How long a queue may go without any item leaving, or its first item may stay while others
+    /// leave.
     pub queue: u64,
     /// How long a queue may grow steadily although items leave it.
     pub growing: u64,
@@ -33,7 +37,8 @@ pub struct Thresholds {
     pub taken: u64,
     /// The number of returns within ten minutes at which an item is reported.
     pub returns: u32,
-    /// The number of consecutive leaders, each staying for less than a minute, at which an election is reported.
+    /// The number of consecutive leaders, each staying for less than a minute, at which an election
+    /// is reported.
     pub leader_changes: u32,
     /// How long the first waiter of a semaphore may go without a lease although it is its turn.
     pub wedged: u64,
@@ -43,7 +48,8 @@ pub struct Thresholds {
     pub abandoned: u64,
     /// How long the files of a server may grow without a purge.
     pub unpurged: u64,
-    /// The cluster's limit on requests and replies, in bytes. `None` if ZooKeeper's default is assumed.
+    /// The cluster's limit on requests and replies, in bytes. `None` if ZooKeeper's default is
+    /// assumed.
     pub jute_maxbuffer: Option<u32>,
 }
 
@@ -90,13 +96,15 @@ impl Thresholds {
 
     /// Returns how long a newly started console may need before it warns about an ongoing fault.
     pub fn time_to_detect(&self, threshold: Threshold) -> Duration {
-        /// Extra time that covers the wait for a first failed attempt, and for Solr to recover a leader by itself.
+        /// Extra time that covers the wait for a first failed attempt, and for Solr to recover a
+        /// leader by itself.
         const LEAD_IN_S: u64 = 180;
         const MAX_S: u64 = 7 * 24 * 3_600;
 
         let seconds = match threshold {
             Threshold::Abandoned => self.abandoned,
-            // Allow twice the threshold: the first period only provides the low point to compare with, and some later periods may show no rise.
+            // Allow twice the threshold: the first period only provides the low point to compare
+            // with, and some later periods may show no rise.
             Threshold::Growing => self.growing.saturating_mul(2),
             Threshold::Held => self.held.warn.saturating_add(LEAD_IN_S),
             Threshold::LeaderChanges => {
@@ -111,7 +119,8 @@ impl Thresholds {
         Duration::from_secs(seconds.min(MAX_S))
     }
 
-    /// Returns the severity of an outage of this length, or `None` while a failover or a restart may still explain it.
+    /// Returns the severity of an outage of this length, or `None` while a failover or a restart
+    /// may still explain it.
     pub(crate) fn outage_severity(&self, seconds: u64) -> Option<Severity> {
         let [warn, critical] = self.outage;
         SeverityLevels {
@@ -129,23 +138,27 @@ impl Thresholds {
         configured.map_or(DEFAULT_PACKET_BYTES, |bytes| bytes as usize)
     }
 
-    /// Returns the length below which a hold never has a finding. `stated_s` is the limit that a setting gives the lock.
+    /// Returns the length below which a hold never has a finding. `stated_s` is the limit that a
+    /// setting gives the lock.
     pub(crate) fn min_judged_hold_s(&self, stated_s: Option<u32>) -> u64 {
         let stated_s = stated_s.map_or(u64::MAX, u64::from);
         self.held.info.min(self.waiting.warn).min(stated_s)
     }
 
-    /// Returns the lowest warning time. No hold, claim or pause is overdue sooner, however short it usually is.
+    /// Returns the lowest warning time. No hold, claim or pause is overdue sooner, however short it
+    /// usually is.
     pub(crate) fn min_overdue_ms(&self) -> u64 {
         self.waiting.warn.saturating_mul(1_000)
     }
 
-    /// Returns the length from which a gap between two items counts as a pause of the queue. A shorter duration also never raises a limit.
+    /// Returns the length from which a gap between two items counts as a pause of the queue. A
+    /// shorter duration also never raises a limit.
     pub(crate) fn long_pause_ms(&self) -> u64 {
         self.min_overdue_ms() / 3
     }
 
-    /// Returns the length below which a hold counts as short: such a hold ends before it would get an info.
+    /// Returns the length below which a hold counts as short: such a hold ends before it would get
+    /// an info.
     pub(crate) fn short_hold_ms(&self) -> u64 {
         self.held.info.saturating_mul(1_000)
     }

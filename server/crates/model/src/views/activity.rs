@@ -1,4 +1,5 @@
-//! Measures the holds, claims, pauses and depths at the locks and queues that a setting matches, so that a user can choose limits for them.
+//! Measures the holds, claims, pauses and depths at the locks and queues that a setting matches, so
+//! that a user can choose limits for them.
 
 use zooscope_protocol::access::redact::Reader;
 use zooscope_protocol::api::settings::{ActivityQuery, PathActivity, SeenValue};
@@ -24,7 +25,8 @@ struct Survey<'a> {
     activity: PathActivity,
 }
 
-/// The past values in the answer also cover hidden siblings and items, which may be gone by now. The caller must remove those values if anything can be hidden there.
+/// The past values in the answer also cover hidden siblings and items, which may be gone by now.
+/// The caller must remove those values if anything can be hidden there.
 impl Query for ActivityQuery<'_> {
     type Answer = PathActivity;
 
@@ -148,7 +150,9 @@ impl Survey<'_> {
         );
     }
 
-    /// Adds what the lessons remember about a path that is not a lock or queue right now. Many locks have a directory only while they are held, and an empty queue is not recognised after a restart.
+    /// Adds what the lessons remember about a path that is not a lock or queue right now. Many
+    /// locks have a directory only while they are held, and an empty queue is not recognised after
+    /// a restart.
     fn add_remembered(&mut self, named: &ZnodePath) {
         let has_pattern_above = named
             .parent()

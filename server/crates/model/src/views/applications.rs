@@ -26,7 +26,8 @@ use crate::state::applications::{Applications, DetectedApplication};
 /// The parts of a revision that belong to one application.
 #[derive(Default)]
 struct Contents<'a> {
-    /// The application's sessions, each with the creation time of its oldest znode in the application.
+    /// The application's sessions, each with the creation time of its oldest znode in the
+    /// application.
     sessions: BTreeMap<SessionId, Timestamp>,
     queues: Vec<&'a ZnodePath>,
     /// The application's problems, sorted from worst to mildest.
@@ -152,7 +153,8 @@ fn contents<'a>(
     for group in &revision.causes().groups {
         let cause = &revision.findings().all[group.cause];
 
-        // Several applications may share a root, so the znodes of the evidence are checked before the path of the finding.
+        // Several applications may share a root, so the znodes of the evidence are checked before
+        // the path of the finding.
         let mut paths = cause.members.iter().chain(cause.paths());
         if let Some(path) = paths.find(|path| applications.owner(path).is_some()) {
             add(path, &|contents| {
@@ -211,7 +213,9 @@ fn summary(
     }
 }
 
-/// Returns the processes of an application. One process of a known application may have several sessions: a Dubbo provider has one for each registry, and Storm's Nimbus has an extra one that reveals only its host name.
+/// Returns the processes of an application. One process of a known application may have several
+/// sessions: a Dubbo provider has one for each registry, and Storm's Nimbus has an extra one that
+/// reveals only its host name.
 fn members(
     revision: &Revision,
     application: &DetectedApplication,
@@ -234,7 +238,8 @@ fn members(
         address.is_none_or(|address| addresses.insert(address.to_owned()))
     });
 
-    // IP addresses are not used here: any application without a name writes its IP address, so one address may stand for several processes.
+    // IP addresses are not used here: any application without a name writes its IP address, so one
+    // address may stand for several processes.
     let hosts = addresses.iter().map(|address| host_of(address));
     let hosts: BTreeSet<&str> = hosts
         .filter(|host| host.parse::<IpAddr>().is_err())

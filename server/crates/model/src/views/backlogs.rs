@@ -1,4 +1,5 @@
-//! Shows the backlogs of applications as queues. Unlike the items of a real queue, the pieces of a backlog are spread over directories, and are taken in any order.
+//! Shows the backlogs of applications as queues. Unlike the items of a real queue, the pieces of a
+//! backlog are spread over directories, and are taken in any order.
 
 use zooscope_protocol::{
     Bytes, Confidence, Item, Queue, QueueKind, QueueState, RecipeNames, ZnodePath,
@@ -23,7 +24,8 @@ pub(super) fn backlog_queue(revision: &Revision, path: &ZnodePath) -> Option<Que
             .protection(&revision.full().tree, path, revision.at)?;
     let oldest = pieces(revision, backlog).next();
 
-    // The pieces beyond the listed ones may be hidden, so they are counted only if nothing below this path is.
+    // The pieces beyond the listed ones may be hidden, so they are counted only if nothing below
+    // this path is.
     let unlisted = backlog
         .count
         .saturating_sub(saturating_u32(backlog.work.len()));
@@ -49,7 +51,8 @@ pub(super) fn backlog_queue(revision: &Revision, path: &ZnodePath) -> Option<Que
     })
 }
 
-/// Returns the items of a backlog, the oldest first. The name of an item is its path relative to the backlog.
+/// Returns the items of a backlog, the oldest first. The name of an item is its path relative to
+/// the backlog.
 pub(super) fn backlog_items<'a>(
     revision: &'a Revision,
     path: &'a ZnodePath,
@@ -86,7 +89,8 @@ fn backlogs(revision: &Revision) -> impl Iterator<Item = &Symptom> {
     })
 }
 
-/// Returns the pieces of a backlog, except those that are hidden or were finished since the last tick.
+/// Returns the pieces of a backlog, except those that are hidden or were finished since the last
+/// tick.
 fn pieces<'a>(
     revision: &'a Revision,
     backlog: &'a Symptom,

@@ -55,7 +55,8 @@ impl Query for CaveatsQuery {
     }
 }
 
-/// All causes without their fixes, the worst first. The first 1,000 have their clients, blockers and items.
+/// All causes without their fixes, the worst first. The first 1,000 have their clients, blockers
+/// and items.
 pub fn causes(revision: &Revision) -> Vec<Cause> {
     const MAX_WITH_CLIENTS: usize = 1_000;
 
@@ -97,7 +98,8 @@ pub fn causes(revision: &Revision) -> Vec<Cause> {
     causes
 }
 
-/// Adds a location that has turned out to be wrong. An incident keeps a client's name when it merely becomes unknown, so it must be told explicitly that the name was wrong.
+/// Adds a location that has turned out to be wrong. An incident keeps a client's name when it
+/// merely becomes unknown, so it must be told explicitly that the name was wrong.
 fn add_withdrawn_location(revision: &Revision, client: &mut ProblemClient) {
     let names = revision.visible_names();
     let session = client.session;
@@ -106,7 +108,8 @@ fn add_withdrawn_location(revision: &Revision, client: &mut ProblemClient) {
     }
 }
 
-/// The holders of the cause's locks, the waiters of all its locks, and the owners of its other evidence.
+/// The holders of the cause's locks, the waiters of all its locks, and the owners of its other
+/// evidence.
 fn clients(revision: &Revision, cause: &Cause) -> Vec<ProblemClient> {
     let contenders = |path: &ZnodePath, is_waiter: bool| {
         let found = revision.lock(path).zip(revision.full().directory(path));
@@ -121,7 +124,8 @@ fn clients(revision: &Revision, cause: &Cause) -> Vec<ProblemClient> {
             None => Vec::new(),
         };
 
-        // If the directory contains several resources, the clients of the other resources are not involved.
+        // If the directory contains several resources, the clients of the other resources are not
+        // involved.
         if let Some(((lock, _), holder)) =
             found.zip(cause.finding.long_hold().and(cause.finding.members.first()))
             && holder.is_within(path)
@@ -162,7 +166,8 @@ fn clients(revision: &Revision, cause: &Cause) -> Vec<ProblemClient> {
     clients
 }
 
-/// Returns the blockers of a problem: the holders in a deadlock, or the holder of a stuck lock. A lock that keeps changing hands has no blocker.
+/// Returns the blockers of a problem: the holders in a deadlock, or the holder of a stuck lock. A
+/// lock that keeps changing hands has no blocker.
 fn blockers(revision: &Revision, cause: &Cause) -> Vec<Blocker> {
     let is_deadlock = !cause.finding.deadlocked_locks().is_empty();
 
@@ -299,7 +304,8 @@ fn watchers<'a>(
 }
 
 fn released_client(revision: &Revision, holder: &ReleasedHolder) -> ProblemClient {
-    // If the holder's znode is masked, its name has been removed, and its location must not be shown either.
+    // If the holder's znode is masked, its name has been removed, and its location must not be
+    // shown either.
     let location = revision.visible_names().location(holder.session);
     let location = location.filter(|_| holder.name.is_some());
 
@@ -336,7 +342,8 @@ fn owner(revision: &Revision, path: &ZnodePath) -> Option<ProblemClient> {
     })
 }
 
-/// Returns the locks of a finding that may really be elections, in which case the finding would not apply.
+/// Returns the locks of a finding that may really be elections, in which case the finding would not
+/// apply.
 fn possible_elections(revision: &Revision, finding: &Finding) -> Vec<ZnodePath> {
     const MAX_LOCKS: usize = 8;
 
@@ -381,7 +388,8 @@ fn lock_fix(revision: &Revision, path: &ZnodePath, finding: &Finding) -> Option<
     }
 }
 
-/// Whether to recommend a release. It is not recommended if the hold is ordinary, the holder may be a leader, or the lock is only a guess.
+/// Whether to recommend a release. It is not recommended if the hold is ordinary, the holder may be
+/// a leader, or the lock is only a guess.
 fn is_release_advisable(state: &Revision, path: &ZnodePath, finding: &Finding) -> bool {
     let is_within_limit = finding.severity == Severity::Info
         && state.declarations().limit(path, Limit::Hold).is_some();
@@ -432,7 +440,8 @@ fn queue_fix(revision: &Revision, path: &ZnodePath, finding: &Finding) -> Option
     std::iter::once(plain).chain(forced).find(is_possible)
 }
 
-/// Returns the target for an action on a returning item. While the item has no znode, the action identifies it by its last znode.
+/// Returns the target for an action on a returning item. While the item has no znode, the action
+/// identifies it by its last znode.
 fn returning_target(state: &Revision, queue: &ZnodePath, item: &ZnodePath) -> Option<Target> {
     if let Some(znode) = state.tree.get(item) {
         return Some(target(item.clone(), znode));

@@ -85,7 +85,8 @@ fn listed_lock(revision: &Revision, path: &ZnodePath) -> Option<Lock> {
     Some(lock)
 }
 
-/// Returns the families that match a query. A family that is requested by its pattern is returned even if lists do not show it as one row.
+/// Returns the families that match a query. A family that is requested by its pattern is returned
+/// even if lists do not show it as one row.
 fn matching_families(revision: &Revision, text: &str, scope: LockScope<'_>) -> Vec<LockFamily> {
     let patterns = match scope {
         LockScope::Family(pattern) => std::slice::from_ref(pattern),
@@ -111,12 +112,14 @@ fn matching_families(revision: &Revision, text: &str, scope: LockScope<'_>) -> V
     rows(revision, families)
 }
 
-/// Returns the families that lists show as one row, sorted by pattern. Their contended locks still lack [the details](with_member_details).
+/// Returns the families that lists show as one row, sorted by pattern. Their contended locks still
+/// lack [the details](with_member_details).
 pub(super) fn folded_families(revision: &Revision) -> Vec<LockFamily> {
     rows(revision, revision.folded_families())
 }
 
-/// Adds the holders and waiters of a family's contended locks. Call this once it is known which rows are shown.
+/// Adds the holders and waiters of a family's contended locks. Call this once it is known which
+/// rows are shown.
 pub(super) fn with_member_details(
     revision: &Revision,
     mut rows: Vec<LockFamily>,
@@ -130,7 +133,8 @@ pub(super) fn with_member_details(
     rows
 }
 
-/// Builds the rows of families. Only the locks that have waiters or a problem are visited. The other locks are covered by the totals of their family.
+/// Builds the rows of families. Only the locks that have waiters or a problem are visited. The
+/// other locks are covered by the totals of their family.
 fn rows<'a>(
     revision: &Revision,
     families: impl Iterator<Item = (&'a ZnodePath, &'a Family)>,

@@ -1,4 +1,5 @@
-//! Maps each view of the stream to the source of its content. If that source is a revision, this module also computes the content.
+//! Maps each view of the stream to the source of its content. If that source is a revision, this
+//! module also computes the content.
 
 use std::fmt;
 
@@ -18,7 +19,8 @@ use crate::revision::Revision;
 /// The maximum number of holders, and of waiters, in the view of one lock.
 const MAX_MEMBERS: usize = 1_000;
 
-/// Where the content of a view comes from. The model can only answer `Revision`. The data of the other variants is kept outside revisions, so the server reads it.
+/// Where the content of a view comes from. The model can only answer `Revision`. The data of the
+/// other variants is kept outside revisions, so the server reads it.
 #[derive(Debug)]
 pub enum ContentSource<'a> {
     Revision(ContentQuery<'a>),
@@ -47,7 +49,8 @@ impl<'a> ContentSource<'a> {
             View::Overview => Self::overview(""),
             View::FilteredOverview { query } => Self::overview(query),
             View::Locks { query, sort, limit } => {
-                // The list normally folds a family of locks into one row, but a search must find each lock.
+                // The list normally folds a family of locks into one row, but a search must find
+                // each lock.
                 let scope = if query.is_empty() {
                     LockScope::Folded
                 } else {
@@ -115,7 +118,8 @@ impl<'a> ContentSource<'a> {
         }
     }
 
-    /// Returns the query that computes the content, or `None` if the content does not come from a revision.
+    /// Returns the query that computes the content, or `None` if the content does not come from a
+    /// revision.
     pub fn into_query(self) -> Option<ContentQuery<'a>> {
         match self {
             Self::Revision(query) => Some(query),

@@ -1,4 +1,5 @@
-//! Uses ephemeral znodes to name the clients and applications on each host, and the sessions with the most watches.
+//! Uses ephemeral znodes to name the clients and applications on each host, and the sessions with
+//! the most watches.
 
 use std::collections::{BTreeMap, BTreeSet};
 

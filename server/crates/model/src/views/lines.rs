@@ -1,4 +1,5 @@
-//! Presents the children of a directory as members of a lock or queue: in their order in line, and marked with their roles.
+//! Presents the children of a directory as members of a lock or queue: in their order in line, and
+//! marked with their roles.
 
 use zooscope_protocol::tree::znode::{ChildMark, ChildRole};
 use zooscope_protocol::{LockKind, Member, MemberState, QueueKind, ZnodePath};
@@ -11,7 +12,8 @@ use crate::recognize::recipes::{DetectedLock, DetectedQueue, outer_directory};
 use crate::revision::Revision;
 use crate::tree::Znode;
 
-/// The order of a directory that has contenders or items. It comes from the member index, so nothing has to be sorted.
+/// The order of a directory that has contenders or items. It comes from the member index, so
+/// nothing has to be sorted.
 pub(super) struct Line<'a> {
     /// The directory in the full revision, including hidden children.
     directory: Directory<'a>,
@@ -105,7 +107,8 @@ impl<'a> Line<'a> {
     }
 }
 
-/// Returns the kinds of contenders in a directory. `None` unless the directory belongs to a lock whose contenders stand in line.
+/// Returns the kinds of contenders in a directory. `None` unless the directory belongs to a lock
+/// whose contenders stand in line.
 fn contender_kinds(revision: &Revision, directory: &Directory<'_>) -> Option<Vec<MemberKind>> {
     let (path, lock) = lock_with_contenders_in(revision, directory.path)?;
     if lock.kind == LockKind::Group {
@@ -188,7 +191,8 @@ fn contender_marks<'a>(
 fn item_marks<'a>(revision: &'a Revision, queue: &'a DetectedQueue) -> Option<Marks<'a>> {
     let items = revision.full().items(queue)?;
 
-    // Marking the next item would reveal where the hidden items stand, or which items have hidden claims.
+    // Marking the next item would reveal where the hidden items stand, or which items have hidden
+    // claims.
     let mut directories = std::iter::once(&queue.items).chain(&queue.claims);
     let has_hidden = directories.any(|directory| revision.hides_znodes_below(directory));
     let has_next = !has_hidden && queue.kind != QueueKind::DeadLetter;
@@ -215,7 +219,8 @@ fn mark(role: ChildRole, member: Option<Member>) -> ChildMark {
     }
 }
 
-/// Returns the lock whose contenders are in a directory. That is the lock's own directory or one of its inner directories.
+/// Returns the lock whose contenders are in a directory. That is the lock's own directory or one of
+/// its inner directories.
 fn lock_with_contenders_in<'a>(
     revision: &'a Revision,
     directory: &ZnodePath,

@@ -8,7 +8,8 @@ use crate::saturating_u32;
 /// The place of a lock or queue in a sorted list: its sort key, then its path.
 pub(super) type ListPosition = ([i64; 3], ZnodePath);
 
-/// Returns one page of a list. `positions` must be sorted, and already filtered by the text of the query. `row` is called only for the paths on the page.
+/// Returns one page of a list. `positions` must be sorted, and already filtered by the text of the
+/// query. `row` is called only for the paths on the page.
 pub(super) fn page<T, S>(
     query: &ListQuery<'_, S>,
     mut positions: Vec<ListPosition>,

@@ -1,4 +1,5 @@
-//! Selects the locks of a list from the indexes, so that the cost depends on the size of the page. Only a text filter visits all locks.
+//! Selects the locks of a list from the indexes, so that the cost depends on the size of the page.
+//! Only a text filter visits all locks.
 
 use std::collections::BTreeSet;
 
@@ -24,7 +25,8 @@ pub(super) fn in_scope(revision: &Revision, scope: LockScope<'_>) -> LockIndex {
         LockScope::Folded => {
             let mut index = locks.ungrouped.clone();
 
-            // Even a family with few locks is shown as one row if it has many empty directories, or has just lost many locks.
+            // Even a family with few locks is shown as one row if it has many empty directories, or
+            // has just lost many locks.
             let families = revision.folded_families();
             let families = families.filter_map(|(pattern, _)| locks.family(pattern));
             for path in families
@@ -66,9 +68,11 @@ pub(super) fn with_problem(revision: &Revision) -> impl Iterator<Item = (&ZnodeP
     paths.filter_map(|path| Some((path, revision.observations.locks.get(path)?)))
 }
 
-/// Returns enough locks from an index to fill a page: at least the first `limit` of each class, from the position `start` on.
+/// Returns enough locks from an index to fill a page: at least the first `limit` of each class,
+/// from the position `start` on.
 ///
-/// The index sorts the locks as if none had problems or waiters. Problems and waiters can only move a lock forward, so it is enough to add the few locks that have them.
+/// The index sorts the locks as if none had problems or waiters. Problems and waiters can only move
+/// a lock forward, so it is enough to add the few locks that have them.
 pub(super) fn candidates<'a>(
     revision: &'a Revision,
     index: &'a LockIndex,
@@ -109,7 +113,8 @@ fn first_place() -> (Timestamp, ZnodePath) {
     (Timestamp(i64::MIN), ZnodePath::root())
 }
 
-/// Translates a list position into an index key, which is the start of a hold and a path. All locks that follow the position in the list come after that key in the index.
+/// Translates a list position into an index key, which is the start of a hold and a path. All locks
+/// that follow the position in the list come after that key in the index.
 fn place_in_index((key, path): &ListPosition, sort: LockSort) -> (Timestamp, ZnodePath) {
     let since = match sort {
         LockSort::Held => Timestamp(key[0]),

@@ -51,7 +51,8 @@ impl Query for LocksQuery<'_> {
             (key.unwrap_or_default(), cursor.path.clone())
         });
 
-        // The page needs the row of the cursor, and one more row shows whether another page follows.
+        // The page needs the row of the cursor, and one more row shows whether another page
+        // follows.
         let limit = list.limit.saturating_add(2);
         let paths = candidates(revision, &index, list.sort, start.as_ref(), limit);
         let mut positions: Vec<ListPosition> = paths.into_iter().filter_map(position).collect();
@@ -224,7 +225,8 @@ pub fn lock_member(revision: &Revision, lock: &ZnodePath, path: &ZnodePath) -> O
     revision.visible_member(revision.lock(lock)?.rule.member(&directory, path)?)
 }
 
-/// Returns the lock to which a znode belongs: the znode itself if it is a single-znode lock, or else the lock whose directory or inner directory contains it.
+/// Returns the lock to which a znode belongs: the znode itself if it is a single-znode lock, or
+/// else the lock whose directory or inner directory contains it.
 pub fn lock_of(revision: &Revision, path: &ZnodePath) -> Option<ZnodePath> {
     revision.lock_of(path).map(|(lock, _)| lock)
 }
@@ -241,7 +243,8 @@ pub fn lock_paths(revision: &Revision, query: &str, sort: LockSort) -> Vec<Znode
     paths
 }
 
-/// Returns the locks in a scope that match a query, ignoring case. The query may occur in the lock's path, or in the identity or session of a contender.
+/// Returns the locks in a scope that match a query, ignoring case. The query may occur in the
+/// lock's path, or in the identity or session of a contender.
 pub(super) fn matching_locks(revision: &Revision, query: &str, scope: LockScope<'_>) -> LockIndex {
     let index = in_scope(revision, scope);
     if query.is_empty() {

@@ -48,7 +48,8 @@ impl Query for OverviewQuery<'_> {
     }
 }
 
-/// The overview's text filter. It keeps the same rows that the lists of locks and queues show for that text.
+/// The overview's text filter. It keeps the same rows that the lists of locks and queues show for
+/// that text.
 struct Filter<'a> {
     revision: &'a Revision,
     /// The text to search for, in lower case.
@@ -164,7 +165,8 @@ fn sum_of_waiters(locks: &[(&ZnodePath, u32)]) -> u32 {
     counts.fold(0, u32::saturating_add)
 }
 
-/// Selects the locks for the overview: first those with problems, then those that block the most clients, then other held locks.
+/// Selects the locks for the overview: first those with problems, then those that block the most
+/// clients, then other held locks.
 fn top_locks(
     revision: &Revision,
     filter: &Filter<'_>,
@@ -206,7 +208,8 @@ fn top_locks(
     top
 }
 
-/// Selects the families for the overview: first those with problems, then those with a lasting wait. The rest are chosen by their rate, which changes more slowly than their number of waiters.
+/// Selects the families for the overview: first those with problems, then those with a lasting
+/// wait. The rest are chosen by their rate, which changes more slowly than their number of waiters.
 fn top_families(revision: &Revision, filter: &Filter<'_>) -> Vec<LockFamily> {
     let rate = |family: &LockFamily| family.rate.unwrap_or_default();
     let urgency = |family: &LockFamily| {

@@ -1,4 +1,5 @@
-//! Derives the single state that is shown for a queue: from its findings, or else from the way its items have moved.
+//! Derives the single state that is shown for a queue: from its findings, or else from the way its
+//! items have moved.
 
 use zooscope_protocol::fact::limit::LimitBasis;
 use zooscope_protocol::{
@@ -11,7 +12,8 @@ use crate::recognize::members::MemberKind;
 use crate::recognize::recipes::DetectedQueue;
 use crate::revision::Revision;
 
-/// The findings that decide the state of a queue, each with the minimum severity at which it does. The first entry that applies wins.
+/// The findings that decide the state of a queue, each with the minimum severity at which it does.
+/// The first entry that applies wins.
 const FAULTS: [(FindingCode, Severity, QueueState); 9] = [
     (FindingCode::TakenLong, Severity::Info, QueueState::Stuck),
     (FindingCode::BlockedQueue, Severity::Info, QueueState::Stuck),
@@ -57,7 +59,8 @@ impl From<QueueState> for QueueVerdict {
     }
 }
 
-/// Returns the state that the findings of a queue imply, if any. A hidden finding is not revealed, but the queue is not called healthy either.
+/// Returns the state that the findings of a queue imply, if any. A hidden finding is not revealed,
+/// but the queue is not called healthy either.
 pub(super) fn fault_state(revision: &Revision, findings: &[Finding]) -> Option<QueueState> {
     // A returning item has no znode while a consumer has it.
     let is_visible =
@@ -123,7 +126,8 @@ fn is_blocking_child(finding: &Finding) -> bool {
     )
 }
 
-/// Derives the state from how the items have moved. `None` if the queue is idle, or has not shown that its consumers work.
+/// Derives the state from how the items have moved. `None` if the queue is idle, or has not shown
+/// that its consumers work.
 fn movement(
     revision: &Revision,
     path: &ZnodePath,
@@ -160,7 +164,8 @@ fn movement(
     match flow.recent_trend(thresholds) {
         BacklogTrend::Rising => Some(QueueState::FallingBehind.into()),
         BacklogTrend::Falling { empty_in_ms } => {
-            // A delay queue does not drain completely, because it keeps the items that are not due yet.
+            // A delay queue does not drain completely, because it keeps the items that are not due
+            // yet.
             let empty_in_ms = empty_in_ms.filter(|_| queue.kind != QueueKind::Delay);
             Some(QueueVerdict {
                 empty_in_minutes: empty_in_ms.map(|ms| ms.saturating_add(30_000) / 60_000),

@@ -230,7 +230,8 @@ pub fn items_after(
     limit: usize,
 ) -> Option<Vec<Item>> {
     queue_items(revision, path, |items| items.after(after, limit)).or_else(|| {
-        // If the item `after` is gone, most of the items before it are gone too, so start from the beginning.
+        // If the item `after` is gone, most of the items before it are gone too, so start from the
+        // beginning.
         let start = after
             .and_then(|name| backlog_items(revision, path)?.position(|item| item.name == name));
         items(revision, path, start.map_or(0, |index| index + 1), limit)
@@ -261,7 +262,8 @@ fn queue_items(
     Some(items)
 }
 
-/// Returns the oldest claims of a queue. Linear in the number of claims, whatever the number of items.
+/// Returns the oldest claims of a queue. Linear in the number of claims, whatever the number of
+/// items.
 fn oldest_claims(revision: &Revision, path: &ZnodePath) -> Vec<Claim> {
     const MAX_CLAIMS: usize = 500;
 
@@ -292,7 +294,8 @@ fn oldest_claims(revision: &Revision, path: &ZnodePath) -> Vec<Claim> {
     claims.take(MAX_CLAIMS).collect()
 }
 
-/// Adds the consumer that has taken an item. If the claim is hidden, the item does not reveal who has taken it.
+/// Adds the consumer that has taken an item. If the claim is hidden, the item does not reveal who
+/// has taken it.
 fn add_consumer(revision: &Revision, item: &mut Item, claim: &ZnodePath) {
     item.taken_by.take_if(|_| !revision.shows(claim));
     if let Some(consumer) = visible_claimant(revision, claim) {
@@ -302,7 +305,8 @@ fn add_consumer(revision: &Revision, item: &mut Item, claim: &ZnodePath) {
     }
 }
 
-/// Returns the consumer that has taken an item. `claim` is its claim, or its contender if items are claimed with complete locks. `None` if that znode is hidden.
+/// Returns the consumer that has taken an item. `claim` is its claim, or its contender if items are
+/// claimed with complete locks. `None` if that znode is hidden.
 pub(super) fn visible_claimant(revision: &Revision, claim: &ZnodePath) -> Option<Member> {
     let full = revision.full();
     let holder = full

@@ -41,7 +41,8 @@ impl Redact for DeclarationError {
     fn redact(&mut self, _: &dyn Reader) {}
 }
 
-/// Tries one declaration by itself, and visits only the subtrees that its path can match. `toml` is the declaration as it is written in the configuration.
+/// Tries one declaration by itself, and visits only the subtrees that its path can match. `toml` is
+/// the declaration as it is written in the configuration.
 ///
 /// # Errors
 /// The same as for [`Declarations::with`].
@@ -128,7 +129,8 @@ fn annotation_trial(revision: &Revision, declared: &DeclaredRecipe, toml: String
     }
 }
 
-/// Returns the reason why the console never acts on the lock or queue that it already recognises at this path, without the declaration.
+/// Returns the reason why the console never acts on the lock or queue that it already recognises at
+/// this path, without the declaration.
 fn protection(revision: &Revision, path: &ZnodePath) -> Option<Protection> {
     let znode = revision.tree.get(path)?;
     let mut indexes = revision.catalog.member_indexes.clone();

@@ -1,4 +1,5 @@
-//! The remedies for a lock or a taken item, the gentlest first. A remedy is offered if its action can be planned.
+//! The remedies for a lock or a taken item, the gentlest first. A remedy is offered if its action
+//! can be planned.
 
 use zooscope_protocol::action::refusal::LockRefusal;
 use zooscope_protocol::action::remedy::{
@@ -104,7 +105,8 @@ fn remedy(kind: RemedyKind, advice: Result<Advice, Refusal>, target: Target) -> 
     }
 }
 
-/// Builds the remedy of stopping the client. It includes the client's address, its pod, and the number of its ephemeral znodes.
+/// Builds the remedy of stopping the client. It includes the client's address, its pod, and the
+/// number of its ephemeral znodes.
 fn stop_client(revision: &Revision, holder: &Member) -> Remedy {
     let Some(session) = holder.session else {
         let refusal = if holder.has_stat() {
@@ -178,7 +180,8 @@ fn client_pod(holder: &Member, connection: Option<&str>) -> Option<ClientPod> {
     let location = holder.location.as_deref()?;
     let pod = location.pod.clone()?;
 
-    // A client without a name of its own is named after its pod. Any other name may be the name of a different host.
+    // A client without a name of its own is named after its pod. Any other name may be the name of
+    // a different host.
     let name = holder.identity.as_deref().unwrap_or(&pod.name);
     let is_named_after_pod =
         contains_word(name, &pod.name) || contains_word(name, &location.address.to_string());

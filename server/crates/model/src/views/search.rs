@@ -22,7 +22,8 @@ pub struct SearchQuery {
     paths: Vec<PathPattern>,
     conditions: Vec<Condition>,
     texts: Vec<TextTerm>,
-    /// The terms that look like a path but have no `path:` and no star. If such a znode exists, the term is a path filter. Otherwise it is searched for as part of a path.
+    /// The terms that look like a path but have no `path:` and no star. If such a znode exists, the
+    /// term is a path filter. Otherwise it is searched for as part of a path.
     bare_paths: Vec<(PathPattern, TextTerm)>,
 }
 
@@ -49,7 +50,8 @@ struct TextTerm {
     pattern: Regex,
     in_names: bool,
     in_data: bool,
-    /// Whether the term may match the name of an ancestor instead of the znode itself. This is true for plain words.
+    /// Whether the term may match the name of an ancestor instead of the znode itself. This is true
+    /// for plain words.
     in_ancestors: bool,
     /// The term as a part of a path. Set only for a word that contains a slash.
     path_part: Option<PathPart>,
@@ -58,7 +60,8 @@ struct TextTerm {
 /// Successive segments of a path, such as `gateway/datasource/max`.
 #[derive(Debug, Clone)]
 struct PathPart {
-    /// Matches a name that begins with the last segment. The full path is built only for such names.
+    /// Matches a name that begins with the last segment. The full path is built only for such
+    /// names.
     last: Regex,
     /// Matches a path that contains the segments, with the last segment in the path's final name.
     whole: Regex,
@@ -82,7 +85,9 @@ struct Search<'a, T, R> {
 
 /// Finds up to `limit` znodes that follow the path `after`, whether or not that path still exists.
 ///
-/// `is_time_up` is called after each znode, and ends the page by returning true. `read_data` is called for a large znode whose mirrored beginning does not match. It returns the complete data, or `None` to skip the znode.
+/// `is_time_up` is called after each znode, and ends the page by returning true. `read_data` is
+/// called for a large znode whose mirrored beginning does not match. It returns the complete data,
+/// or `None` to skip the znode.
 pub fn search<'a>(
     tree: &'a Tree,
     query: &'a SearchQuery,
@@ -142,7 +147,8 @@ impl<'a, T: FnMut() -> bool, R: FnMut(&ZnodePath) -> Option<Vec<u8>>> Search<'a,
                 .collect()
         };
 
-        // If the query has only one term, it must match the znode itself, so the ancestors do not matter.
+        // If the query has only one term, it must match the znode itself, so the ancestors do not
+        // matter.
         let outer = self.inherited;
         let texts = &self.query.texts;
         for (bit, text) in texts.iter().enumerate().filter(|_| texts.len() > 1) {
@@ -244,7 +250,8 @@ impl<'a, T: FnMut() -> bool, R: FnMut(&ZnodePath) -> Option<Vec<u8>>> Search<'a,
         }
     }
 
-    /// Whether every text term occurs in the current znode or in the name of an ancestor, and at least one occurs in the znode itself. `data` is `None` if the data may not be read.
+    /// Whether every text term occurs in the current znode or in the name of an ancestor, and at
+    /// least one occurs in the znode itself. `data` is `None` if the data may not be read.
     fn matches(&self, data: Option<&[u8]>) -> bool {
         let is_own = |text: &TextTerm| {
             text.is_in_name(&self.names) || data.is_some_and(|data| text.is_in_data(data))
@@ -263,7 +270,8 @@ impl<'a, T: FnMut() -> bool, R: FnMut(&ZnodePath) -> Option<Vec<u8>>> Search<'a,
         open.all(|text| text.in_data || text.is_in_name(&self.names))
     }
 
-    /// Returns the text terms that no ancestor's name matches, and that the current znode must therefore match itself.
+    /// Returns the text terms that no ancestor's name matches, and that the current znode must
+    /// therefore match itself.
     fn open_texts(&self) -> impl Iterator<Item = &TextTerm> {
         let texts = self.query.texts.iter().enumerate();
         let open = texts.filter(|(bit, _)| self.inherited & (1 << bit) == 0);
@@ -276,7 +284,8 @@ impl<'a, T: FnMut() -> bool, R: FnMut(&ZnodePath) -> Option<Vec<u8>>> Search<'a,
 }
 
 impl SearchQuery {
-    /// The maximum number of text terms. Each is a regular expression, which may use a few MiB while it runs.
+    /// The maximum number of text terms. Each is a regular expression, which may use a few MiB
+    /// while it runs.
     const MAX_TEXTS: usize = 10;
     const MAX_REGEX_BYTES: usize = 1024 * 1024;
 
@@ -336,7 +345,8 @@ impl SearchQuery {
         Ok(rest)
     }
 
-    /// Decides for each bare path whether it is a path filter or a text term, depending on whether its znode exists in this tree.
+    /// Decides for each bare path whether it is a path filter or a text term, depending on whether
+    /// its znode exists in this tree.
     fn resolved(&self, tree: &Tree) -> Self {
         let mut query = self.clone();
         for (pattern, part) in std::mem::take(&mut query.bare_paths) {
@@ -421,7 +431,8 @@ impl SearchQuery {
 }
 
 impl TextTerm {
-    /// Whether the term occurs in the last name of a path, or matches several segments that end in that name.
+    /// Whether the term occurs in the last name of a path, or matches several segments that end in
+    /// that name.
     fn is_in_name(&self, names: &[&str]) -> bool {
         let name = names.last().copied().unwrap_or_default();
         let matches = |name: &str| self.pattern.is_match(name.as_bytes());
@@ -444,7 +455,8 @@ impl TextTerm {
 }
 
 impl PathPart {
-    /// Parses a word as a part of a path. Returns `None` if the word has no slash, or consists only of slashes.
+    /// Parses a word as a part of a path. Returns `None` if the word has no slash, or consists only
+    /// of slashes.
     fn parse(word: &str) -> Option<Self> {
         let part = word.trim_end_matches('/');
         if !word.contains('/') || part.is_empty() {
@@ -527,7 +539,8 @@ impl Condition {
     }
 }
 
-/// Returns the regular expression for a word. A session id matches in both hexadecimal and decimal, because Solr writes it in decimal into the names of its candidates.
+/// Returns the regular expression for a word. A session id matches in both hexadecimal and decimal,
+/// because Solr writes it in decimal into the names of its candidates.
 fn word_pattern(word: &str) -> String {
     const MIN_SESSION_CHARS: usize = 16;
 
@@ -572,7 +585,8 @@ fn parse_comparison(text: &str) -> Option<(Ordering, u64)> {
     Some((expected, digits.parse::<u64>().ok()?.checked_mul(unit)?))
 }
 
-/// Splits `/regex/ rest`. A slash in a regular expression is written `\/`, which distinguishes it from a path.
+/// Splits `/regex/ rest`. A slash in a regular expression is written `\/`, which distinguishes it
+/// from a path.
 fn split_regex(text: &str) -> Option<(&str, &str)> {
     let body = text.strip_prefix('/')?;
     let mut is_escaped = false;

@@ -1,4 +1,5 @@
-//! The views of sessions, with their clients, the locks that they hold and await, and their ephemeral znodes.
+//! The views of sessions, with their clients, the locks that they hold and await, and their
+//! ephemeral znodes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -61,7 +62,9 @@ impl<'a> Suspects<'a> {
     }
 }
 
-/// Lists the sessions that have ephemeral znodes, and the released holders that may still be running. The holders of stuck locks come first. The query matches the id, the client, the identity or a lock path, ignoring case.
+/// Lists the sessions that have ephemeral znodes, and the released holders that may still be
+/// running. The holders of stuck locks come first. The query matches the id, the client, the
+/// identity or a lock path, ignoring case.
 pub fn sessions(revision: &Revision, query: &str, limit: usize) -> SessionList {
     let query = query.to_lowercase();
     let suspects = Suspects::of(revision);
@@ -136,7 +139,8 @@ pub fn session(revision: &Revision, id: SessionId) -> SessionDetail {
     }
 }
 
-/// Returns the row of a session without its held locks. The identity is also left out, unless it is known from a release.
+/// Returns the row of a session without its held locks. The identity is also left out, unless it is
+/// known from a release.
 fn summary(revision: &Revision, id: SessionId, suspects: &Suspects<'_>) -> Session {
     let waits = revision.waits();
     let released = suspects.released.get(&id);
@@ -220,7 +224,8 @@ fn memberships(revision: &Revision, id: SessionId) -> Vec<LockMembership> {
         });
     }
 
-    // The first waiter of a semaphore has two znodes, its request and its pending lease, but is listed once.
+    // The first waiter of a semaphore has two znodes, its request and its pending lease, but is
+    // listed once.
     memberships.retain(
         |LockMembership {
              member: Member {
@@ -244,7 +249,8 @@ fn memberships(revision: &Revision, id: SessionId) -> Vec<LockMembership> {
     memberships.into_iter().filter_map(visible).collect()
 }
 
-/// Returns how long a member has held its lock. The time of acquisition is used only for the first holder. For other holders, the time counts from their request.
+/// Returns how long a member has held its lock. The time of acquisition is used only for the first
+/// holder. For other holders, the time counts from their request.
 fn time_held(revision: &Revision, lock: &ZnodePath, member: &Member) -> Option<Elapsed> {
     if member.state != MemberState::Holding {
         return None;

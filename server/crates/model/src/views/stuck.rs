@@ -1,4 +1,5 @@
-//! A stuck lock is one that has a problem and does not change hands. Its holders and waiters come first in lists.
+//! A stuck lock is one that has a problem and does not change hands. Its holders and waiters come
+//! first in lists.
 
 use std::collections::BTreeMap;
 

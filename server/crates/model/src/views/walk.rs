@@ -33,7 +33,8 @@ pub struct StoredZnode {
     pub descendants: u64,
 }
 
-/// Searches the znodes that follow the path `after`, until it has `limit` matches or the time is up.
+/// Searches the znodes that follow the path `after`, until it has `limit` matches or the time is
+/// up.
 #[expect(missing_debug_implementations, reason = "it holds closures")]
 pub struct SearchPageQuery<'a> {
     pub query: &'a SearchQuery,

@@ -137,7 +137,8 @@ fn recipe_state(revision: &Revision, path: &ZnodePath) -> Option<RecipeState> {
 
     let (kind, _) = revision.kind_of(path, lock);
     let has_ended = revision.has_lease_ended(path);
-    // Omit the waiters if some may be hidden, because counting only the visible ones would need the wait graph of the whole cluster.
+    // Omit the waiters if some may be hidden, because counting only the visible ones would need the
+    // wait graph of the whole cluster.
     let shows_waiters = lock.rule.shows_waiters() && !revision.hides_znodes_below(path);
 
     Some(RecipeState::Lock {
@@ -179,9 +180,11 @@ pub fn children(revision: &Revision, range: &ChildRange) -> ChildList {
     }
 }
 
-/// Returns the children that follow a cursor, ignoring `range.start`. `None` if the parent does not exist.
+/// Returns the children that follow a cursor, ignoring `range.start`. `None` if the parent does not
+/// exist.
 ///
-/// A cursor is the sort key and name of the previous child, such as `-3/name`. It stays valid if that child is deleted. A list that is sorted by name has no key.
+/// A cursor is the sort key and name of the previous child, such as `-3/name`. It stays valid if
+/// that child is deleted. A list that is sorted by name has no key.
 pub fn children_after(
     revision: &Revision,
     range: &ChildRange,
@@ -265,7 +268,8 @@ impl<'a> Listing<'a> {
         Box::new(children.into_iter().map(|(name, _)| name))
     }
 
-    /// Returns the index of the first child of the range. `None` if no name has the requested prefix.
+    /// Returns the index of the first child of the range. `None` if no name has the requested
+    /// prefix.
     fn start(&self) -> Option<usize> {
         let range = self.range;
         if let Some(prefix) = &range.prefix {

@@ -1,4 +1,5 @@
-//! Tests the declarations that tell the console what it cannot know about an application: notes, `actions = false` and marks.
+//! Tests the declarations that tell the console what it cannot know about an application: notes,
+//! `actions = false` and marks.
 
 use std::sync::Arc;
 
@@ -306,7 +307,8 @@ fn stated(path: &str, kind: DeclaredKind) -> Declaration {
     }
 }
 
-/// Declares the kind of a path. Also checks that a restart gives the same result, and that removing the setting leaves no trace.
+/// Declares the kind of a path. Also checks that a restart gives the same result, and that removing
+/// the setting leaves no trace.
 fn state_kind(zk: &TestTree, path: &str, kind: DeclaredKind) -> Revision {
     let now = declare(zk, stated(path, kind));
     assert_eq!(

@@ -1,4 +1,5 @@
-//! One process that fails in many tables, jobs or services of an application is one problem. Two processes are two.
+//! One process that fails in many tables, jobs or services of an application is one problem. Two
+//! processes are two.
 
 use zooscope_model::{Revision, views};
 use zooscope_protocol::FindingCode;
@@ -98,7 +99,8 @@ fn problem_keeps_its_key_when_another_table_joins() {
 
 #[test]
 fn faults_of_one_process_are_one_problem() {
-    // In these templates, `PART` stands for a job, a service or a shard, and `PROCESS` for a number.
+    // In these templates, `PART` stands for a job, a service or a shard, and `PROCESS` for a
+    // number.
     let templates = [
         (
             FindingCode::JobBlocked,

@@ -1,4 +1,5 @@
-//! Tests recognition, protection and findings for the applications that have no recording in `tests/applications`. Each is placed below a root with an unrelated name.
+//! Tests recognition, protection and findings for the applications that have no recording in
+//! `tests/applications`. Each is placed below a root with an unrelated name.
 
 use zooscope_model::views::Query as _;
 use zooscope_model::{Revision, check_change, new_children, views};
@@ -20,11 +21,13 @@ const NO_ADVICE: &str = "We do not know this mode of the application, so we have
 /// A healthy application. The paths are relative to its root.
 struct Specimen {
     name: &'static str,
-    /// The znodes, in the format of [`LayoutTree`]. The first is an ordinary znode that the application owns.
+    /// The znodes, in the format of [`LayoutTree`]. The first is an ordinary znode that the
+    /// application owns.
     znodes: &'static str,
     /// The number of its locks and queues.
     recipes: usize,
-    /// The znodes whose deletion leaves the application without a leader, one for each role. The main role comes first.
+    /// The znodes whose deletion leaves the application without a leader, one for each role. The
+    /// main role comes first.
     leaders: &'static [&'static str],
 }
 

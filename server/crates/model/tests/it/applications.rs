@@ -1,4 +1,6 @@
-//! Tests with single trees that were captured from real applications, in `fixtures/applications`, with the default thresholds. Each file describes its scenario, and what the application reported about itself. Whole runs are in `tests/applications` at the top of the repository.
+//! Tests with single trees that were captured from real applications, in `fixtures/applications`,
+//! with the default thresholds. Each file describes its scenario, and what the application reported
+//! about itself. Whole runs are in `tests/applications` at the top of the repository.
 
 use std::path::PathBuf;
 
@@ -158,7 +160,8 @@ fn all_children_are_protected_at_the_top_and_after_a_stop() {
 
 #[test]
 fn unknown_znode_beside_an_application_gets_a_warning() {
-    // Storm names one child after its root, so that child cannot be in a fixed list of known children.
+    // Storm names one child after its root, so that child cannot be in a fixed list of known
+    // children.
     let storm = Recording::load("storm").moved("/streams", "").revision();
     let [warning] = check_change(&storm, &at("/streams/leader-info"))
         .unwrap()
@@ -440,7 +443,8 @@ fn old_backlog_is_reported_at_first_look_unless_it_moves() {
 fn later_write_dates_the_loss_of_a_leader() {
     const DELETION: i64 = 1_000_000;
 
-    // The write that dates the fault comes from another application, or is the registration of the only broker.
+    // The write that dates the fault comes from another application, or is the registration of the
+    // only broker.
     let first_look = |written: &str, zxid: i64, seconds_ago: i64| {
         let mut kafka = Recording::load("kafka");
         kafka.at.0 += 3_600_000;

@@ -58,7 +58,8 @@ fn unknown_lock_is_found_by_its_watches() {
     );
     assert_eq!(found.lock_candidates(), [at("/workers")], "it may change");
 
-    // The last contender watches no znode, but the directory is still a lock. Once the directory is recreated, it no longer is.
+    // The last contender watches no znode, but the directory is still a lock. Once the directory is
+    // recreated, it no longer is.
     zk.delete(&members[0]);
     zk.delete(&members[1]);
 

@@ -188,7 +188,8 @@ fn large_directories_are_sorted_by_name() {
     assert_eq!(names(&views::children(&revision, &some)), ["010000"]);
 }
 
-/// Returns the role and the client of each child, in line order. A child without a mark gives an empty string.
+/// Returns the role and the client of each child, in line order. A child without a mark gives an
+/// empty string.
 fn marks(revision: &Revision, path: &str) -> Vec<String> {
     let range = ChildRange {
         path: at(path),

@@ -47,7 +47,8 @@ impl Scene {
         self.now = self.zk.after(&self.now);
     }
 
-    /// Two sessions process the items in turn. Each item is claimed in the directories `places`. Then the znodes with its number are deleted from the directories `deletions`, in that order.
+    /// Two sessions process the items in turn. Each item is claimed in the directories `places`.
+    /// Then the znodes with its number are deleted from the directories `deletions`, in that order.
     fn work(&mut self, numbers: Range<i64>, places: &[&str], deletions: &[&str]) {
         for number in numbers {
             for place in places {

@@ -18,7 +18,8 @@ use crate::support::{
 };
 use crate::test_tree::{TestTree, guid, hex};
 
-/// A stuck Curator mutex, whose contenders have only an IP address. Each session has published its address as data.
+/// A stuck Curator mutex, whose contenders have only an IP address. Each session has published its
+/// address as data.
 fn registered_contenders() -> TestTree {
     let mut zk = TestTree::default();
     zk.create("/secret/workers/a/endpoint", 1, b"a:5678");
@@ -88,7 +89,8 @@ fn deadlock_uses_the_registered_names() {
     let mut zk = registered_contenders();
     zk.curator("/m", &[2, 1]);
 
-    // Recreate the waiter, because a session that began to wait before it took its own lock could be a standby.
+    // Recreate the waiter, because a session that began to wait before it took its own lock could
+    // be a standby.
     let waiter = zk.nth_child("/l", 1);
     zk.delete(&waiter);
     zk.create(&waiter, 2, b"10.0.0.7");
@@ -205,7 +207,8 @@ fn name_from_a_masked_or_hidden_znode_is_not_shown() {
     }
 }
 
-/// Returns a revision in which a look-up for the contender at `lock` has shown that session 1 runs in a pod.
+/// Returns a revision in which a look-up for the contender at `lock` has shown that session 1 runs
+/// in a pod.
 fn with_pod(zk: &TestTree, lock: &str) -> Revision {
     let location = Location {
         address: [10, 0, 0, 7].into(),

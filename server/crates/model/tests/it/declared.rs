@@ -24,7 +24,8 @@ use crate::support::{
     record, target, try_plan,
 };
 
-/// A tree of `(path, owner, data)`, created in this order. Owner 0 creates a persistent znode. Missing parents are created.
+/// A tree of `(path, owner, data)`, created in this order. Owner 0 creates a persistent znode.
+/// Missing parents are created.
 fn tree(znodes: &[(&str, i64, &str)]) -> Tree {
     let mut tree = Tree::default();
     for (czxid, (path, owner, data)) in (1..).zip(znodes) {

@@ -18,7 +18,9 @@ enum Reported {
     Never,
 }
 
-/// The znodes of one recipe. Each is written as `PATH` or `PATH = DATA`, and a path that starts with `+` is persistent. `{n}` is the sequence number, `{h}` and `{g}` are UUIDs, and `{s}` and `{x}` are the session.
+/// The znodes of one recipe. Each is written as `PATH` or `PATH = DATA`, and a path that starts
+/// with `+` is persistent. `{n}` is the sequence number, `{h}` and `{g}` are UUIDs, and `{s}` and
+/// `{x}` are the session.
 #[derive(Debug, Clone, Copy)]
 struct Case {
     recipe: &'static str,
@@ -106,7 +108,8 @@ const CASES: &[Case] = {
     ]
 };
 
-/// The recipes without a case. Their contenders have no znodes of their own, except in `mixed.Lock`, where each library has its own holder.
+/// The recipes without a case. Their contenders have no znodes of their own, except in
+/// `mixed.Lock`, where each library has its own holder.
 const WITHOUT_CASE: [&str; 11] = [
     "helix.ZKDistributedNonblockingLock",
     "shedlock.ZookeeperCuratorLockProvider",
@@ -256,7 +259,8 @@ fn every_lock_recipe_has_a_case() {
 
 #[test]
 fn attempts_are_reported_without_empty_directories() {
-    // Salt's semaphore is skipped: it cannot be recognised without its inner lock, but it uses kazoo, which creates no containers.
+    // Salt's semaphore is skipped: it cannot be recognised without its inner lock, but it uses
+    // kazoo, which creates no containers.
     let cases = CASES
         .iter()
         .filter(|case| case.recipe != "salt.zk_concurrency");
@@ -294,7 +298,8 @@ fn lock_that_changes_hands_is_not_reported() {
     }
 }
 
-/// Vert.x 5.0.7 waits 10 seconds for a lock, which is a Curator semaphore. So no single wait becomes a warning.
+/// Vert.x 5.0.7 waits 10 seconds for a lock, which is a Curator semaphore. So no single wait
+/// becomes a warning.
 #[test]
 fn timeouts_at_a_semaphore_blame_only_an_overdue_hold() {
     let curator = CASES.iter().find(|case| case.contender == CURATOR_ATTEMPT);

@@ -1,4 +1,5 @@
-//! Children of a lock's directory that its library did not create: findings, holders and allowed actions.
+//! Children of a lock's directory that its library did not create: findings, holders and allowed
+//! actions.
 
 use zooscope_model::plan;
 use zooscope_protocol::{

@@ -1,4 +1,5 @@
-//! Tests locks and queues whose clients behave differently from what the znode names suggest. Each fault is paired with a similar healthy case.
+//! Tests locks and queues whose clients behave differently from what the znode names suggest. Each
+//! fault is paired with a similar healthy case.
 
 use std::fmt::Display;
 use std::sync::Arc;
@@ -124,7 +125,8 @@ impl Run {
         self.delete(LOCK);
     }
 
-    /// Lets the sessions hold the lock in turn. Each hold lasts for `ms`, and the next one follows at once.
+    /// Lets the sessions hold the lock in turn. Each hold lasts for `ms`, and the next one follows
+    /// at once.
     fn hand_over(&mut self, sessions: &[i64], ms: i64) {
         for session in sessions.iter().cycle().take(40) {
             self.create(LOCK, *session, &worker(*session));
@@ -271,7 +273,8 @@ fn watchers_of_an_earlier_hold_do_not_count() {
     assert_eq!(run.verdicts(), [UNSURE]);
 }
 
-/// Lets other contenders come and go behind one holder for over a minute, and returns the holder's znode. With `is_timeout`, they watch the holder while they are in line.
+/// Lets other contenders come and go behind one holder for over a minute, and returns the holder's
+/// znode. With `is_timeout`, they watch the holder while they are in line.
 fn pass_long_holder(run: &mut Run, label: &dyn Fn(u32) -> String, is_timeout: bool) -> String {
     let join =
         |run: &mut Run, session| run.join(&label(run.next_number), session, &worker(session));

@@ -1,4 +1,5 @@
-//! Tests locks that are recognised only by how they change hands, and healthy patterns that resemble them. All thresholds are the defaults.
+//! Tests locks that are recognised only by how they change hands, and healthy patterns that
+//! resemble them. All thresholds are the defaults.
 
 use zooscope_model::{Input, Revision, views};
 use zooscope_protocol::tree::recipe::DeclaredKind;
@@ -34,7 +35,8 @@ impl Scene {
         }
     }
 
-    /// Creates a znode. In `form`, `#` stands for a sequence number and `?` for an id. Session 0 creates a persistent znode.
+    /// Creates a znode. In `form`, `#` stands for a sequence number and `?` for an id. Session 0
+    /// creates a persistent znode.
     fn create(&mut self, form: &str, session: i64) -> String {
         let path = form
             .replace('#', &format!("{:010}", self.numbers))
@@ -112,7 +114,8 @@ fn numbered_lock_is_found_by_any_name() {
         "/invoice/lock-#",
         "/invoice/write-#",
     ] {
-        // Unless its name suggests a lock, the lock is only a guess. `write-` is the name in ZooKeeper's recipe for shared locks.
+        // Unless its name suggests a lock, the lock is only a guess. `write-` is the name in
+        // ZooKeeper's recipe for shared locks.
         let stuck = if form.contains("lock") || form.contains("write") {
             STUCK
         } else {

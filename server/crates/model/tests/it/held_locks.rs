@@ -1,4 +1,5 @@
-//! Tests that a held lock looks the same while its waiters leave and the server deletes empty containers.
+//! Tests that a held lock looks the same while its waiters leave and the server deletes empty
+//! containers.
 
 use std::path::Path;
 
@@ -65,7 +66,8 @@ fn last_waiter(revision: &Revision) -> Option<ZnodePath> {
     locks.find_map(|mut lock| Some(lock.waiters.pop()?.path))
 }
 
-/// Returns a directory that may be an empty container. The stat does not identify containers, so this is any directory that has lost its children.
+/// Returns a directory that may be an empty container. The stat does not identify containers, so
+/// this is any directory that has lost its children.
 fn empty_directory(tree: &Tree) -> Option<ZnodePath> {
     tree.walk().find_map(|(path, znode)| {
         let is_empty = znode.child_count() == 0 && znode.stat().children_created() > 0;
@@ -73,7 +75,8 @@ fn empty_directory(tree: &Tree) -> Option<ZnodePath> {
     })
 }
 
-/// Whether a client of this recording may create containers. kazoo and the applications that use it don't.
+/// Whether a client of this recording may create containers. kazoo and the applications that use it
+/// don't.
 fn may_have_containers(name: &str) -> bool {
     !["salt", "zuul", "nodepool"]
         .iter()
@@ -137,7 +140,8 @@ fn curator_semaphore_is_one_lock_between_all_steps() {
     let first = (Hold::at(&now, &at("/s")), lock_at(&now, "/s").held_since);
     assert_eq!(first.0.as_ref().unwrap().release, None);
 
-    // Each step creates its znode, or deletes it if it exists. So the server deletes `locks`, and a second client gives up.
+    // Each step creates its znode, or deletes it if it exists. So the server deletes `locks`, and a
+    // second client gives up.
     let locks = || "/s/locks".to_owned();
     for znode in [
         locks(),

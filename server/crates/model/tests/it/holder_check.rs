@@ -38,7 +38,8 @@ fn outcome(now: &Revision, holder: &str) -> Result<Vec<String>, RefusalCode> {
 #[test]
 fn release_is_refused_when_holder_waits() {
     let (now, [first, second, third]) = contenders();
-    // In this lock the newest contender holds, and every other contender waits for the next newer one.
+    // In this lock the newest contender holds, and every other contender waits for the next newer
+    // one.
     let newest_first: Watches<'_> = &[(&second, &[1]), (&third, &[2])];
     let now = with_same_reports(&now, "/l", newest_first);
     assert_eq!(outcome(&now, &first), Err(RefusalCode::HolderWaits));

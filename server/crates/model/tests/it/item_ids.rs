@@ -7,7 +7,8 @@ use zooscope_protocol::{Action, QueueKind, Target};
 use crate::support::{all_queues, at, framed, item, try_plan};
 use crate::test_tree::TestTree;
 
-/// Creates a queue whose item names have these fields. The items' creation time is about 0x18BCFE56800 ms.
+/// Creates a queue whose item names have these fields. The items' creation time is about
+/// 0x18BCFE56800 ms.
 fn queue(fields: &[&str]) -> Revision {
     let mut zk = TestTree::default();
     for (number, field) in fields.iter().enumerate() {

@@ -351,7 +351,8 @@ fn give_back(
     try_plan(revision, &Action::GiveBack(GiveBack { target, to, force }))
 }
 
-/// Each case has a fixture, a queue whose first item is taken, the claim on that item, and the session of the consumer.
+/// Each case has a fixture, a queue whose first item is taken, the claim on that item, and the
+/// session of the consumer.
 const TAKEN_ITEMS: [(&str, &str, &str, i64); 2] = [
     (
         "kazoo-2.11-locking-queue",

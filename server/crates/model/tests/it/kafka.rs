@@ -1,4 +1,5 @@
-//! States of Kafka that its recordings in `tests/applications` lack. The data has the form that 3.9.1 writes.
+//! States of Kafka that its recordings in `tests/applications` lack. The data has the form that
+//! 3.9.1 writes.
 
 use zooscope_model::views::Query as _;
 use zooscope_model::{Revision, views};

@@ -1,4 +1,5 @@
-//! Tests what a console that starts during an incident can infer from a lock's counters and times. Each stuck lock is paired with elections that look similar.
+//! Tests what a console that starts during an incident can infer from a lock's counters and times.
+//! Each stuck lock is paired with elections that look similar.
 
 use std::collections::VecDeque;
 
@@ -100,7 +101,8 @@ impl History {
         self.join()
     }
 
-    /// Removes a contender. That takes one transaction, whether its znode is deleted or its session ends.
+    /// Removes a contender. That takes one transaction, whether its znode is deleted or its session
+    /// ends.
     fn leave(&mut self, place: usize) -> &mut Self {
         self.zxid += 1;
         self.line.remove(place).unwrap();
@@ -173,7 +175,8 @@ impl History {
         }
     }
 
-    /// Checks the verdict of a console that starts after 70 seconds without a change, and of one that starts after a week.
+    /// Checks the verdict of a console that starts after 70 seconds without a change, and of one
+    /// that starts after a week.
     #[track_caller]
     fn assert_stays(&self, expected: Verdict) {
         for ms in [70 * SECOND, 7 * DAY] {
@@ -306,7 +309,8 @@ fn election_is_not_critical_after_its_standby_has_crashed() {
             election.daemons(count).standby_crashes(500, crash_ms);
             election.assert_stays(UNSURE);
 
-            // The former standby is now the leader, so its crashes happened before the present holder's term.
+            // The former standby is now the leader, so its crashes happened before the present
+            // holder's term.
             election.leader_restarts(count - 1, SECOND);
             election.assert_stays(UNSURE);
 

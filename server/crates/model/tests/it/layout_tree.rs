@@ -21,7 +21,8 @@ const GUIDS: [(&str, &str); 4] = [
 pub(crate) struct LayoutTree(pub(crate) Revision);
 
 impl LayoutTree {
-    /// Parses one znode per line: `PATH @SESSION = DATA`. Without a session it is persistent. Missing parents are created.
+    /// Parses one znode per line: `PATH @SESSION = DATA`. Without a session it is persistent.
+    /// Missing parents are created.
     pub(crate) fn parse(text: &str) -> Self {
         let mut tree = Tree::default();
         for (number, line) in text
@@ -47,9 +48,11 @@ impl LayoutTree {
         Self(live_revision(tree, Timestamp(1_000)))
     }
 
-    /// Checks the only lock of the tree. Also checks that it can be released only if it is certainly a lock and belongs to no known application.
+    /// Checks the only lock of the tree. Also checks that it can be released only if it is
+    /// certainly a lock and belongs to no known application.
     ///
-    /// `members` lists the holders and the waiters: `a b | c>b` means that `a` and `b` hold, and `c` waits for `b`.
+    /// `members` lists the holders and the waiters: `a b | c>b` means that `a` and `b` hold, and
+    /// `c` waits for `b`.
     #[track_caller]
     pub(crate) fn check_lock(
         &self,
@@ -106,7 +109,8 @@ impl LayoutTree {
         lock
     }
 
-    /// Checks the only queue of the tree. Also checks that its items can be requeued only if it is certainly a queue and belongs to no known application.
+    /// Checks the only queue of the tree. Also checks that its items can be requeued only if it is
+    /// certainly a queue and belongs to no known application.
     #[track_caller]
     pub(crate) fn check_queue(
         &self,

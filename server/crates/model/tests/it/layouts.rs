@@ -102,11 +102,13 @@ fn directory_named_like_semaphore_part_is_a_lock() {
     written.check_lock(path, CLIENT_LOCK, Likely, "lock-0000000000 |");
     let names = "curator.InterProcessSemaphoreV2 or curator.InterProcessSemaphoreMutex";
 
-    // The first waiter of a semaphore creates its lease at once. Without a lease, the layout may be a mutex.
+    // The first waiter of a semaphore creates its lease at once. Without a lease, the layout may be
+    // a mutex.
     let first = LayoutTree::parse("/s/locks/_c_{a}-lock-0000000000 @1\n/s/leases");
     first.check_lock("/s", names, Likely, "| _c_{a}-lock-0000000000>leases");
 
-    // A foreign child does not turn the semaphore into a mutex, because its inner lock must still not be touched.
+    // A foreign child does not turn the semaphore into a mutex, because its inner lock must still
+    // not be touched.
     let with_foreign_child = LayoutTree::parse(
         "/s/locks/_c_{a}-lock-0000000000 @1\n/s/leases/_c_{b}-lease-0000000000 @2\n/s/leases/note",
     );
@@ -795,7 +797,8 @@ fn hand_written_locks_are_recognised_by_name() {
 #[test]
 fn unrelated_sequences_are_not_a_lock() {
     for tree in [
-        // Logs of Kafka, Debezium, Mesos and applications are persistent, or their names do not mention a lock.
+        // Logs of Kafka, Debezium, Mesos and applications are persistent, or their names do not
+        // mention a lock.
         "/config/changes/config_change_0000000000 = {}\n/config/changes/config_change_0000000001 = {}",
         "/app/log/record-0000000000 = x\n/app/log/record-0000000001 = y",
         "/mesos/log_replicas/0000000000 @1\n/mesos/log_replicas/0000000001 @2",

@@ -1,4 +1,5 @@
-//! Tests subtrees that the mirror leaves out: their patterns, their totals, and the findings next to them.
+//! Tests subtrees that the mirror leaves out: their patterns, their totals, and the findings next
+//! to them.
 
 use std::sync::Arc;
 

@@ -12,7 +12,8 @@ use crate::search::{paths, search_all};
 use crate::support::{at, codes, live_revision, lock_at, target, try_plan, with_tree};
 use crate::test_tree::TestTree;
 
-/// The size limit for a recording in this test. The test leaves out each directory in turn for each znode, so it takes quadratic time.
+/// The size limit for a recording in this test. The test leaves out each directory in turn for each
+/// znode, so it takes quadratic time.
 const MAX_RECORDED_ZNODES: u64 = 120;
 
 /// What stands in the way of an action, from the weakest to the strongest.
@@ -68,7 +69,8 @@ fn refusal(revision: &Revision, action: &Action) -> Option<RefusalCode> {
     try_plan(revision, action).err()
 }
 
-/// Tries the actions on all znodes, and returns those that are refused or need a policy rule, each with its barrier.
+/// Tries the actions on all znodes, and returns those that are refused or need a policy rule, each
+/// with its barrier.
 fn barred_actions(whole: &Revision) -> Vec<(Action, Barrier)> {
     let znodes = whole.tree.walk().skip(1);
     let actions = znodes.flat_map(|(path, _)| {

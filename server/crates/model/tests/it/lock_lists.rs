@@ -1,4 +1,5 @@
-//! Compares the lists of locks, which come from indexes, with lists that are built from each lock's own view.
+//! Compares the lists of locks, which come from indexes, with lists that are built from each lock's
+//! own view.
 
 use std::sync::Arc;
 
@@ -31,7 +32,8 @@ enum Step {
     Publish,
 }
 
-/// Generates a step. One family can grow large enough to be shown as one row. The contenders below `/elections` have Curator's names, so they may be candidates.
+/// Generates a step. One family can grow large enough to be shown as one row. The contenders below
+/// `/elections` have Curator's names, so they may be candidates.
 fn step() -> impl Strategy<Value = Step> {
     let lock = prop_oneof![
         4 => (0..16).prop_map(|number| format!("/locks/order-{number}")),

@@ -111,7 +111,8 @@ fn reader_release_shows_writer_still_waiting() {
 
 #[test]
 fn next_reader_joins_remaining_readers() {
-    // In a Curator downgrade, the writer already has its read lock, and another session waits to read.
+    // In a Curator downgrade, the writer already has its read lock, and another session waits to
+    // read.
     let mut zk = TestTree::default();
     zk.ephemeral(&format!("/l/_c_{}-__WRIT__0000000001", guid(1)), 1);
     zk.ephemeral(&format!("/l/_c_{}-__READ__0000000002", guid(2)), 1);

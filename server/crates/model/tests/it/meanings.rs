@@ -14,7 +14,8 @@ use crate::test_tree::{TestTree, guid, hex};
 const ITEM: &str = "/q/entries/entry-100-0000000000";
 const CLAIM: &str = "/q/taken/entry-100-0000000000";
 
-/// A server, and a mirror that reads it only on request. The events have no zxid, as before ZooKeeper 3.9.
+/// A server, and a mirror that reads it only on request. The events have no zxid, as before
+/// ZooKeeper 3.9.
 struct Watched {
     zk: TestTree,
     revision: Revision,
@@ -538,7 +539,8 @@ fn is_true(row: &str, line: &[u32], changed: u32) -> bool {
 }
 
 proptest! {
-    /// A step is an arrival (0 to 2), the departure of one contender (3 to 5), a revision with only the deletions (6), or a read.
+    /// A step is an arrival (0 to 2), the departure of one contender (3 to 5), a revision with only
+    /// the deletions (6), or a read.
     #[test]
     fn rows_are_true_wherever_the_mirror_reads(steps in prop::collection::vec(0..9_usize, 1..30)) {
         let mut zk = Watched::new(&["/l"]);

@@ -306,7 +306,8 @@ pub(crate) fn views(path: &ZnodePath) -> Vec<View> {
     ]
 }
 
-/// Whether sessions are deadlocked, by simple elimination: those that can continue are removed until none can.
+/// Whether sessions are deadlocked, by simple elimination: those that can continue are removed
+/// until none can.
 fn has_deadlock(revision: &Revision) -> bool {
     let locks = all_locks(revision);
     let sessions = |members: &[Member]| {
@@ -372,7 +373,8 @@ mod heavy {
             }
             for lock in 0..4 {
                 let sessions: Vec<i64> = contenders.iter().filter(|(at, _)| *at == lock).map(|(_, session)| *session).collect();
-                // Use a layout that is certainly a lock. In a possible election, the order of the requests would matter too.
+                // Use a layout that is certainly a lock. In a possible election, the order of the
+                // requests would matter too.
                 zk.go(&format!("/l/{lock}"), &sessions);
             }
             let revision = zk.revision();

@@ -27,7 +27,8 @@ impl Workload {
         }
     }
 
-    /// `flow` returns how many items arrive in a second, and how many consumers can take. Returns whether there ever was a finding.
+    /// `flow` returns how many items arrive in a second, and how many consumers can take. Returns
+    /// whether there ever was a finding.
     fn run(&mut self, seconds: u32, flow: impl Fn(u32) -> (u32, u32)) -> bool {
         let mut was_reported = false;
         for second in 0..seconds {

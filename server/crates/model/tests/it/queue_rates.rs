@@ -16,7 +16,8 @@ fn seconds() -> impl Strategy<Value = Vec<(usize, usize)>> {
     vec((0..6_usize, 0..6_usize), 2..90)
 }
 
-/// A revision with a queue or a lock of this many members, and a tree in which one member was replaced.
+/// A revision with a queue or a lock of this many members, and a tree in which one member was
+/// replaced.
 fn with_members(members: u32, name: impl Fn(u32) -> String, session: i64) -> (Revision, TestTree) {
     let mut zk = TestTree::default();
     for number in 0..members {
@@ -28,7 +29,8 @@ fn with_members(members: u32, name: impl Fn(u32) -> String, session: i64) -> (Re
     (now, zk)
 }
 
-/// Returns the shortest measured time for one change. Other programs can only make a measurement longer.
+/// Returns the shortest measured time for one change. Other programs can only make a measurement
+/// longer.
 fn min_duration((now, zk): &(Revision, TestTree)) -> Duration {
     let once = || {
         let start = Instant::now();
@@ -40,7 +42,8 @@ fn min_duration((now, zk): &(Revision, TestTree)) -> Duration {
     (0..400).map(|_| once()).min().unwrap()
 }
 
-/// Debug builds get a higher ratio: they optimise only a part of the code, so deeper trees cost more.
+/// Debug builds get a higher ratio: they optimise only a part of the code, so deeper trees cost
+/// more.
 const MAX_RATIO: u32 = if cfg!(debug_assertions) { 6 } else { 3 };
 
 /// Checks that a change takes about as long with many members as with few.
@@ -68,7 +71,8 @@ mod heavy {
             let mut now = zk.revision();
             let start = now.at.0;
             let (mut next, mut items) = (1_u32, std::collections::VecDeque::from([0_u32]));
-            // This list collects the changes that the console observes in each second. The first sample shows none.
+            // This list collects the changes that the console observes in each second. The first
+            // sample shows none.
             let mut seen: Vec<(usize, usize)> = Vec::new();
             for (second, (created, deleted)) in seconds.into_iter().enumerate() {
                 for _ in 0..created {

@@ -17,7 +17,8 @@ fn paths<'a>(members: impl IntoIterator<Item = &'a Member>) -> Vec<&'a ZnodePath
     members.into_iter().map(|member| &member.path).collect()
 }
 
-/// Checks that all locks have this kind and recipe, and the holders and waiters that the clients reported.
+/// Checks that all locks have this kind and recipe, and the holders and waiters that the clients
+/// reported.
 fn check_lock(name: &str, kind: LockKind, recipe: &str) -> Fixture {
     let recorded = Fixture::load(name);
     let locks = all_locks(&recorded.revision);
@@ -63,7 +64,8 @@ fn check_lock(name: &str, kind: LockKind, recipe: &str) -> Fixture {
     recorded
 }
 
-/// Checks that the only queue has this kind and recipe, and the depth and order that the clients reported.
+/// Checks that the only queue has this kind and recipe, and the depth and order that the clients
+/// reported.
 fn check_queue(name: &str, kind: QueueKind, recipe: &str) -> (Fixture, Queue) {
     let recorded = Fixture::load(name);
     assert_eq!(all_locks(&recorded.revision), [], "there is no lock");
@@ -317,7 +319,8 @@ fn curator_semaphore_has_pending_lease() {
 
 #[test]
 fn wedged_curator_semaphore_is_recognised() {
-    // A single tree shows only a holder and a waiter. It takes time to see that the semaphore is wedged.
+    // A single tree shows only a holder and a waiter. It takes time to see that the semaphore is
+    // wedged.
     let [lock] = all_locks(&fixture("curator-5.7-semaphore-wedged"))
         .try_into()
         .unwrap();
@@ -548,7 +551,8 @@ fn tooz_group_has_an_election() {
     recorded.assert_paths("leader", &paths(&election.holders));
 }
 
-/// Checks that the only group or barrier has the members that the clients reported, all in this state.
+/// Checks that the only group or barrier has the members that the clients reported, all in this
+/// state.
 fn check_group(name: &str, kind: LockKind, recipe: &str, key: &str, state: MemberState) -> Lock {
     let recorded = Fixture::load(name);
     let [by_names] = all_locks(&recorded.revision).try_into().unwrap();

@@ -106,7 +106,8 @@ fn recorded_fixtures_have_the_same_views() {
     }
 }
 
-/// The contenders of several libraries. `{n}` is a number that is never used twice, and `{hex}` and `{guid}` are derived from it.
+/// The contenders of several libraries. `{n}` is a number that is never used twice, and `{hex}` and
+/// `{guid}` are derived from it.
 const CONTENDERS: [&str; 12] = [
     "/l/kazoo/{hex}__lock__{n}",
     "/l/kazoo/{hex}__rlock__{n}",

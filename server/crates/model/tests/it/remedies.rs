@@ -116,7 +116,8 @@ fn only_listening_holders_are_asked_to_release() {
     );
     assert_contains(&refused.why.to_string(), "does not watch its own znode");
 
-    // The holder may have a listener, unless all servers have reported their watches since it acquired the lock.
+    // The holder may have a listener, unless all servers have reported their watches since it
+    // acquired the lock.
     let partial = incomplete(watches(&revision, path.as_str(), 5, &[]));
     assert!(remedy(&with_report(&revision, partial), path, RemedyKind::Revoke).offered);
 

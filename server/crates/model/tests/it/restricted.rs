@@ -12,7 +12,8 @@ use crate::properties::{apply, assert_totals, change, path, views};
 use crate::support::{at, info, lock_at, view_content};
 use crate::test_tree::TestTree;
 
-/// Hides znodes whose name contains `hidden`, and masks znodes named `masked` with everything below them.
+/// Hides znodes whose name contains `hidden`, and masks znodes named `masked` with everything below
+/// them.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct NameRules<'a> {
     pub(crate) hidden: &'a str,

@@ -197,7 +197,8 @@ fn repeatedly_returned_entry_is_reported() {
     assert_eq!(finding.members, [at("/q/entries/entry-100-0000000000")]);
     assert_contains(&finding.statement.to_string(), "at least 5 times");
 
-    // An action on the returning item waits until the item is free. An action on another taken item is refused.
+    // An action on the returning item waits until the item is free. An action on another taken item
+    // is refused.
     zk.ephemeral(claim, 7);
     zk.ephemeral("/q/taken/entry-100-0000000001", 8);
     now = zk.after(&now);
@@ -361,7 +362,8 @@ fn item_is_followed_in_a_queue_named_entries() {
     assert_eq!(is_item_free(&now, &action), Some(true));
 }
 
-/// A queue with claims: its directory, the patterns of its items and claims, and the data of an item. `{n}` stands for a number.
+/// A queue with claims: its directory, the patterns of its items and claims, and the data of an
+/// item. `{n}` stands for a number.
 struct ClaimedQueue {
     path: &'static str,
     item: &'static str,
@@ -396,7 +398,8 @@ impl ClaimedQueue {
         ]
     }
 
-    /// Returns the revision after a consumer has claimed these items in turn. The consumer deletes each item, unless it claims the same item again next.
+    /// Returns the revision after a consumer has claimed these items in turn. The consumer deletes
+    /// each item, unless it claims the same item again next.
     fn after_claims(&self, numbers: &[u32]) -> Revision {
         let path = |pattern: &str, number: u32| pattern.replace("{n}", &format!("{number:010}"));
         let declared = declaration(

@@ -1,4 +1,5 @@
-//! Locks that are stuck without a long queue: others give up, a waiter is forgotten, or the holder has no session.
+//! Locks that are stuck without a long queue: others give up, a waiter is forgotten, or the holder
+//! has no session.
 
 use zooscope_model::{Revision, SessionReport, views};
 use zooscope_protocol::action::remedy::RemedyKind;

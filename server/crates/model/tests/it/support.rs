@@ -270,7 +270,8 @@ pub(crate) fn finding_list(
     FindingsQuery { code, limit }.answer(revision, &Unrestricted)
 }
 
-/// Fails if `work` needs more processor time than `limit`. Unlike elapsed time, that excludes waiting for other programs.
+/// Fails if `work` needs more processor time than `limit`. Unlike elapsed time, that excludes
+/// waiting for other programs.
 #[track_caller]
 pub(crate) fn within_cpu_time<T>(limit: Duration, what: &str, work: impl FnOnce() -> T) -> T {
     let start = thread_cpu_time();
@@ -284,7 +285,8 @@ pub(crate) fn within_cpu_time<T>(limit: Duration, what: &str, work: impl FnOnce(
 fn thread_cpu_time() -> Duration {
     const MILLIS_PER_TICK: u64 = 10;
 
-    // User and system time are fields 14 and 15 of proc(5). The name in parentheses may contain spaces.
+    // User and system time are fields 14 and 15 of proc(5). The name in parentheses may contain
+    // spaces.
     let stat = std::fs::read_to_string("/proc/thread-self/stat").unwrap();
     let (_, fields) = stat.rsplit_once(')').unwrap();
     let times = fields.split_whitespace().skip(11).take(2);

@@ -103,7 +103,8 @@ impl TestTree {
         }
     }
 
-    /// Like [`Self::kazoo`] for several locks. All holders come before the first waiter, as in a real deadlock.
+    /// Like [`Self::kazoo`] for several locks. All holders come before the first waiter, as in a
+    /// real deadlock.
     pub(crate) fn kazoo_locks(&mut self, locks: &[(&str, &[i64])]) {
         for (lock, sessions) in locks {
             self.kazoo(lock, &sessions[..1]);
@@ -125,7 +126,8 @@ impl TestTree {
         }
     }
 
-    /// Adds contenders to a go-zookeeper lock, whose layout shows that it is a lock and not an election.
+    /// Adds contenders to a go-zookeeper lock, whose layout shows that it is a lock and not an
+    /// election.
     pub(crate) fn go(&mut self, lock: &str, sessions: &[i64]) {
         for (number, session) in sessions.iter().enumerate() {
             let object = hex(self.zxid as u32 + 1);

@@ -40,7 +40,8 @@ fn read(before: &Tree, tree: &Tree, mut seed: u64) -> Tree {
             }
             ScanRequest::Children(open, path) => {
                 let znode = tree.get(&path).unwrap();
-                // The list also has a znode that is deleted before it is read, a duplicate, and an invalid name.
+                // The list also has a znode that is deleted before it is read, a duplicate, and an
+                // invalid name.
                 let mut names: Vec<String> =
                     znode.children().map(|(name, _)| name.to_owned()).collect();
                 names.reverse();

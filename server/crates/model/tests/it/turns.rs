@@ -237,7 +237,8 @@ fn request_that_no_event_ends_does_not_wait_for_ever() {
     assert_eq!((sums.total.waited_ms, sums.busy_ms), (0, 1_000));
 }
 
-/// Returns the client names, or else the hosts, under which a session's turns are counted, each with its number of turns.
+/// Returns the client names, or else the hosts, under which a session's turns are counted, each
+/// with its number of turns.
 fn clients_after(names: impl Iterator<Item = String>, masks: Masks) -> Vec<(String, u64)> {
     let mut console = Console::with_masks(TestTree::default(), masks);
     let client = ClientInfo {

@@ -1,4 +1,5 @@
-//! Read/write locks that a writer and a reader hold together. The znodes and watches are those of Curator 5.2.0 and 5.9.0, and kazoo 2.11.
+//! Read/write locks that a writer and a reader hold together. The znodes and watches are those of
+//! Curator 5.2.0 and 5.9.0, and kazoo 2.11.
 
 use zooscope_model::{RecordedChanges, Revision, views};
 use zooscope_protocol::{Action, FindingCode, Severity};
@@ -20,7 +21,8 @@ struct Scene {
 }
 
 impl Scene {
-    /// Starts with session 1 holding the write lock, and a writer of `next_session` waiting. Also returns both znodes.
+    /// Starts with session 1 holding the write lock, and a writer of `next_session` waiting. Also
+    /// returns both znodes.
     fn with_writers(next_session: i64) -> (Self, String, String) {
         let mut scene = Self::default();
         scene.now = scene.zk.revision();
@@ -30,7 +32,8 @@ impl Scene {
         (scene, first, second)
     }
 
-    /// Session 1 has asked for a read lock and then released its write lock. Returns the writer of session 2 and the reader, too.
+    /// Session 1 has asked for a read lock and then released its write lock. Returns the writer of
+    /// session 2 and the reader, too.
     fn downgraded(reader_number: u32) -> (Self, String, String) {
         let (mut scene, first, writer) = Self::with_writers(2);
         let reader = scene.join("READ", reader_number, 1);

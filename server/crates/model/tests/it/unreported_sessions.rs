@@ -1,4 +1,5 @@
-//! Tests that the console concludes nothing about a session whose server has not reported, or whose report is older than the session's znode.
+//! Tests that the console concludes nothing about a session whose server has not reported, or whose
+//! report is older than the session's znode.
 
 use std::sync::Arc;
 
@@ -21,7 +22,8 @@ fn contenders() -> (TestTree, [String; 3]) {
     (zk, paths)
 }
 
-/// Applies two reports in which the server of `session` has applied only transaction `zxid`, or has not answered if `zxid` is `None`.
+/// Applies two reports in which the server of `session` has applied only transaction `zxid`, or has
+/// not answered if `zxid` is `None`.
 fn with_limited_reports(
     now: &Revision,
     lock: &str,
@@ -107,7 +109,8 @@ fn holder_check_needs_only_the_holders_server() {
 #[test]
 fn unreported_waiter_does_not_refuse_a_release() {
     let (zk, [first, second, _]) = contenders();
-    // The holder has a leftover watch on the second contender, whose own watch is on a server that does not answer.
+    // The holder has a leftover watch on the second contender, whose own watch is on a server that
+    // does not answer.
     let now = with_limited_reports(&zk.revision(), "/l", &[(&second, &[1, 3])], 2, None);
     assert_eq!(findings(&now), []);
     assert!(is_unchecked(&now, &first));

@@ -1,4 +1,5 @@
-//! Tests how locks are told from elections, the usual hold time, and faults of leaders. Each fault is paired with a similar healthy case.
+//! Tests how locks are told from elections, the usual hold time, and faults of leaders. Each fault
+//! is paired with a similar healthy case.
 
 use std::sync::Arc;
 

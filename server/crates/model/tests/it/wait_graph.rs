@@ -152,7 +152,8 @@ fn semaphore_with_one_free_holder_is_not_a_deadlock() {
     zk.kazoo("/a", &[4, 2, 3]);
     assert_eq!(deadlocks(&zk.revision()), [], "session 4 can continue");
 
-    // One holder that can continue is enough to avoid a deadlock, even if the semaphore's waiter holds the other lock.
+    // One holder that can continue is enough to avoid a deadlock, even if the semaphore's waiter
+    // holds the other lock.
     let mut zk = TestTree::default();
     zk.semaphore("/s", &[2, 3], &[1]);
     zk.kazoo("/a", &[1, 2]);
@@ -622,7 +623,8 @@ fn pending_lease_and_its_waiter_count_once() {
     assert_eq!(waits.len(), queued);
 }
 
-/// This limit is far above the processor time on a slow machine. It is meant to catch a quadratic algorithm, not to measure speed.
+/// This limit is far above the processor time on a slow machine. It is meant to catch a quadratic
+/// algorithm, not to measure speed.
 const MAX_ANALYSIS_TIME: Duration = Duration::from_secs(15);
 
 mod heavy {

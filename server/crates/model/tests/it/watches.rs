@@ -254,7 +254,8 @@ fn repeated_report_counts_once() {
 
 #[test]
 fn waiters_with_child_watches_are_not_a_problem() {
-    // Mesos and many hand-written locks watch the children of the directory, which no server reports.
+    // Mesos and many hand-written locks watch the children of the directory, which no server
+    // reports.
     for (path, name) in [
         ("/mesos", "json.info_"),
         ("/jobs", "writelock_"),

@@ -51,7 +51,8 @@ pub enum AuthMode {
     Invitation,
 }
 
-/// Why signing in with an OpenID provider failed. The sign-in page receives the reason in its parameter `?why=`.
+/// Why signing in with an OpenID provider failed. The sign-in page receives the reason in its
+/// parameter `?why=`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Display, EnumIter, EnumString)]
 #[strum(serialize_all = "snake_case")]
 pub enum SignInError {

@@ -6,7 +6,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::Timestamp;
 
-/// The text that precedes the invitation key in the URL of the sign-in page. Browsers do not send the fragment of a URL, so the key never appears in a proxy's log.
+/// The text that precedes the invitation key in the URL of the sign-in page. Browsers do not send
+/// the fragment of a URL, so the key never appears in a proxy's log.
 pub const KEY_FRAGMENT: &str = "#invitation=";
 
 /// The body of `POST /invitations`.
@@ -29,12 +30,14 @@ pub struct Invitation {
     pub guest: String,
     /// The display name of the user who created the invitation.
     pub invited_by: String,
-    /// The time at which the link expires. Once the link has been used, this is the latest time at which the guest's session ends.
+    /// The time at which the link expires. Once the link has been used, this is the latest time at
+    /// which the guest's session ends.
     pub expires: Timestamp,
     pub is_used: bool,
 }
 
-/// The answer to `POST /invitations`. The console keeps only a hash of the key, so it cannot show the link again.
+/// The answer to `POST /invitations`. The console keeps only a hash of the key, so it cannot show
+/// the link again.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct InvitationLink {

@@ -15,12 +15,14 @@ pub trait Reader {
     /// Whether the reader may see the data of the znode. False for a hidden znode.
     fn can_see_data(&self, path: &ZnodePath) -> bool;
 
-    /// Returns whether all children of the znode are certain to be visible, so that the reader may know how many there are.
+    /// Returns whether all children of the znode are certain to be visible, so that the reader may
+    /// know how many there are.
     fn can_see_children(&self, _: &ZnodePath) -> bool {
         self.is_unrestricted()
     }
 
-    /// Like [`Self::can_see`], but also accepts the pattern of a lock family. Such a pattern is visible only if none of the locks that it stands for can be hidden.
+    /// Like [`Self::can_see`], but also accepts the pattern of a lock family. Such a pattern is
+    /// visible only if none of the locks that it stands for can be hidden.
     fn can_see_locks(&self, path: &ZnodePath) -> bool {
         match path.parent().filter(|_| path.name().contains('*')) {
             Some(parent) => self.can_see_children(&parent),
@@ -28,13 +30,15 @@ pub trait Reader {
         }
     }
 
-    /// Returns whether the znode and all its descendants are certain to be neither hidden nor masked.
+    /// Returns whether the znode and all its descendants are certain to be neither hidden nor
+    /// masked.
     fn can_see_all_data(&self, _: &ZnodePath) -> bool {
         self.is_unrestricted()
     }
 }
 
-/// The reader for data that is written to disk. This reader sees every znode, but not the data of znodes that match one of the patterns.
+/// The reader for data that is written to disk. This reader sees every znode, but not the data of
+/// znodes that match one of the patterns.
 #[derive(Debug, Default)]
 pub struct Masks(pub Vec<PathPattern>);
 
@@ -126,7 +130,9 @@ macro_rules! nothing_to_redact {
 }
 pub(crate) use nothing_to_redact;
 
-/// Implements [`Redact`] as a no-op for answers that are built only from data that the reader may see, such as a restricted revision. Such answers cannot be redacted afterwards, because their totals would still count the hidden rows.
+/// Implements [`Redact`] as a no-op for answers that are built only from data that the reader may
+/// see, such as a restricted revision. Such answers cannot be redacted afterwards, because their
+/// totals would still count the hidden rows.
 pub(crate) use nothing_to_redact as already_restricted;
 
 nothing_to_redact!(bool, i32, i64, u8, u16, u32, u64, IpAddr);

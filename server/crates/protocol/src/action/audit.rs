@@ -25,7 +25,8 @@ pub struct AuditEntry {
     pub audit_id: String,
     /// The time at which the entry was written.
     pub at: Timestamp,
-    /// `intent` before the action, `snapshot` with the znodes to delete, `outcome` after the action.
+    /// `intent` before the action, `snapshot` with the znodes to delete, `outcome` after the
+    /// action.
     pub phase: AuditPhase,
     /// The cluster. `*` for all clusters.
     pub cluster: String,
@@ -46,9 +47,11 @@ pub struct AuditEntry {
     pub ticket: Option<String>,
     /// The znode as the operator saw it.
     pub identity: Option<AuditIdentity>,
-    /// The plan of the action, in the format that [`crate::Plan`] had when the entry was written. Only entries of the phase `intent` have a plan.
+    /// The plan of the action, in the format that [`crate::Plan`] had when the entry was written.
+    /// Only entries of the phase `intent` have a plan.
     pub plan: Option<Value>,
-    /// Whether the transaction creates a commit marker, which shows after a crash whether it was committed. Only `intent` entries with a plan have this field.
+    /// Whether the transaction creates a commit marker, which shows after a crash whether it was
+    /// committed. Only `intent` entries with a plan have this field.
     pub has_marker: Option<bool>,
     /// The job that the transaction belongs to.
     pub job: Option<String>,
@@ -85,7 +88,8 @@ pub struct AuditIdentity {
 pub enum AuditPhase {
     /// The entry was written before the action.
     Intent,
-    /// The entry was written before the action, and saves the znodes that the action deletes so that they can be restored.
+    /// The entry was written before the action, and saves the znodes that the action deletes so
+    /// that they can be restored.
     Snapshot,
     /// The entry was written after the action.
     Outcome,

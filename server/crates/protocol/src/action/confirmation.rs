@@ -18,7 +18,8 @@ pub struct Confirmation {
 
 worded_fact! {
     #[code(PromptCode)]
-    /// The text that the operator must type. Its sentence is a noun phrase, which can follow "Type".
+    /// The text that the operator must type. Its sentence is a noun phrase, which can follow
+    /// "Type".
     #[derive(Copy)]
     pub enum Prompt {
         #[sentence("the name of the lock")]
@@ -52,7 +53,8 @@ worded_fact! {
         #[sentence("the last 8 digits of the session ID")]
         SessionDigits,
 
-        /// The last 8 digits of the session that has taken the item. Only in the audit entries of older versions.
+        /// The last 8 digits of the session that has taken the item. Only in the audit entries of
+        /// older versions.
         #[sentence("the last 8 digits of the consumer's session ID")]
         ConsumerDigits,
 
@@ -63,7 +65,10 @@ worded_fact! {
 }
 
 impl Confirmation {
-    /// Asks the operator to type a name. Invisible characters must be typed in the escaped form in which they are shown, so that a similar-looking name is not accepted. If the name is very long, only its start must be typed. If it consists only of spaces, the word `blank` must be typed.
+    /// Asks the operator to type a name. Invisible characters must be typed in the escaped form in
+    /// which they are shown, so that a similar-looking name is not accepted. If the name is very
+    /// long, only its start must be typed. If it consists only of spaces, the word `blank` must be
+    /// typed.
     #[cfg(feature = "facts")]
     pub fn by_name(prompt: Prompt, name: &str) -> Self {
         const MAX_NAME_CHARS: usize = 100;
@@ -91,13 +96,15 @@ impl Confirmation {
         Self::by_name(prompt, &count.to_string())
     }
 
-    /// Returns whether the typed text is the expected one. Leading and trailing spaces are ignored, and so are the kind and the number of spaces between words.
+    /// Returns whether the typed text is the expected one. Leading and trailing spaces are ignored,
+    /// and so are the kind and the number of spaces between words.
     pub fn accepts(&self, typed: &str) -> bool {
         !self.expected.is_empty() && single_spaced(typed).eq_ignore_ascii_case(&self.expected)
     }
 }
 
-/// Collapses each run of white space into one space, because a user cannot see how many spaces a name has, or of which kind.
+/// Collapses each run of white space into one space, because a user cannot see how many spaces a
+/// name has, or of which kind.
 fn single_spaced(text: &str) -> String {
     let mut spaced = String::new();
     for word in text.split_whitespace() {

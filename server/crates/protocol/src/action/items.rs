@@ -19,11 +19,13 @@ pub struct Requeue {
     /// The new position.
     #[serde(default, skip_serializing_if = "is_default")]
     pub to: QueueEnd,
-    /// The new priority: 0 to 999 in kazoo's queues, any 32-bit number in Curator's `DistributedPriorityQueue`. The lowest is
-    /// taken first. By default the item keeps its priority.
+    /// The new priority: 0 to 999 in kazoo's queues, any 32-bit number in Curator's
+    /// `DistributedPriorityQueue`. The lowest is taken first. By default the item keeps its
+    /// priority.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub priority: Option<i32>,
-    /// The new earliest time at which a consumer may take the item, in Curator's `DistributedDelayQueue`. By default the item keeps its time.
+    /// The new earliest time at which a consumer may take the item, in Curator's
+    /// `DistributedDelayQueue`. By default the item keeps its time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub not_before: Option<Due>,
 }
@@ -32,7 +34,8 @@ pub struct Requeue {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum QueueEnd {
-    /// The item goes behind all items with the same priority. In a delay queue, only its time decides the position.
+    /// The item goes behind all items with the same priority. In a delay queue, only its time
+    /// decides the position.
     #[default]
     Tail,
     /// The item goes ahead of all other items. Only kazoo's `LockingQueue` supports this.
@@ -42,7 +45,8 @@ pub enum QueueEnd {
 /// When an item may be taken.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Due {
-    /// The item may be taken at once (`now`). The planner replaces this value with the current time.
+    /// The item may be taken at once (`now`). The planner replaces this value with the current
+    /// time.
     Now,
     /// The item may be taken from this time on.
     At(Timestamp),
@@ -58,7 +62,8 @@ pub struct GiveBack {
     /// The new position.
     #[serde(default, skip_serializing_if = "is_default")]
     pub to: ReturnPosition,
-    /// Whether to return the item even if the consumer may still be running. The item may then be processed twice.
+    /// Whether to return the item even if the consumer may still be running. The item may then be
+    /// processed twice.
     #[serde(default, skip_serializing_if = "is_default")]
     pub force: bool,
 }
@@ -95,10 +100,12 @@ pub struct Put {
     pub queue: ZnodePath,
     /// The data of the item, at most [`Put::MAX_DATA`] bytes, without Curator's framing.
     pub data: Bytes,
-    /// The priority of the item, if the queue has priorities. The default is 100 in kazoo's queues and 0 in Curator's.
+    /// The priority of the item, if the queue has priorities. The default is 100 in kazoo's queues
+    /// and 0 in Curator's.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub priority: Option<i32>,
-    /// The earliest time at which the item may be taken from a delay queue. By default it may be taken at once.
+    /// The earliest time at which the item may be taken from a delay queue. By default it may be
+    /// taken at once.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub not_before: Option<Due>,
     /// The ID of the item, if the queue has IDs.

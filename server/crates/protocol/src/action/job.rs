@@ -48,7 +48,8 @@ pub enum WriteKind {
 pub struct ChangeContent {
     /// The current content of the znode. `None` if the znode does not exist.
     pub before: Option<ZnodeContent>,
-    /// The content that the job will write. `None` for a deletion. The data is omitted if it is masked, or if it is longer than 4 KiB and its source has changed.
+    /// The content that the job will write. `None` for a deletion. The data is omitted if it is
+    /// masked, or if it is longer than 4 KiB and its source has changed.
     pub after: Option<ZnodeContent>,
     /// Whether the znode or its source has changed since the plan, so that the job will skip it.
     pub is_outdated: bool,
@@ -61,7 +62,8 @@ pub struct JobProgress {
     pub state: JobState,
     /// Why the job ended before all items were processed.
     pub stop_reason: Option<Statement<StopReason>>,
-    /// The number of items in the job. Like all other counts here, it excludes items that are hidden from the reader.
+    /// The number of items in the job. Like all other counts here, it excludes items that are
+    /// hidden from the reader.
     pub count: u32,
     /// The number of items that are done.
     pub done: u32,
@@ -76,7 +78,9 @@ pub struct JobProgress {
     pub excluded: u32,
     pub began: Timestamp,
     pub ended: Option<Timestamp>,
-    /// One page of the results, in the order in which the items were processed. The stream sends only the first results, starting with the items that are not done. In a list of jobs, this field is empty.
+    /// One page of the results, in the order in which the items were processed. The stream sends
+    /// only the first results, starting with the items that are not done. In a list of jobs, this
+    /// field is empty.
     pub results: Vec<JobResult>,
     /// The value of `after` for the next page. `None` if there are no more results yet.
     pub next: Option<u32>,
@@ -142,7 +146,8 @@ pub struct JobResult {
     pub detail: Option<Statement<AuditDetail>>,
     /// The znode that was created.
     pub created: Option<ZnodePath>,
-    /// The audit ID of the transaction that contained the item. `None` if the item was not attempted.
+    /// The audit ID of the transaction that contained the item. `None` if the item was not
+    /// attempted.
     pub audit_id: Option<String>,
 }
 

@@ -94,10 +94,12 @@ pub struct SelectedItems {
 #[serde(deny_unknown_fields)]
 pub struct QueueFilter {
     pub queue: ZnodePath,
-    /// Selects the items whose name, preview or dead-letter reason contains this text, ignoring case. By default all items are selected.
+    /// Selects the items whose name, preview or dead-letter reason contains this text, ignoring
+    /// case. By default all items are selected.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub q: Option<String>,
-    /// If true, only items that a consumer has taken are selected. If false, only the other items are selected.
+    /// If true, only items that a consumer has taken are selected. If false, only the other items
+    /// are selected.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub taken: Option<bool>,
 }
@@ -115,11 +117,13 @@ pub struct SelectedTree {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct SelectedTrees {
-    /// The top znodes of the subtrees, at most 1,000. If one subtree is inside another, its znodes count only once.
+    /// The top znodes of the subtrees, at most 1,000. If one subtree is inside another, its znodes
+    /// count only once.
     pub trees: Vec<ZnodePath>,
 }
 
-/// Selects the empty lock directories that are known to have been unchanged for `thresholds.left_over_s` seconds.
+/// Selects the empty lock directories that are known to have been unchanged for
+/// `thresholds.left_over_s` seconds.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
@@ -197,7 +201,8 @@ impl JobAction {
         }
     }
 
-    /// The action on one item. `None` for `restore`, `import`, `copy` and `move`, which have no items to select.
+    /// The action on one item. `None` for `restore`, `import`, `copy` and `move`, which have no
+    /// items to select.
     pub fn for_item(&self, target: Target) -> Option<Action> {
         Some(match self.clone() {
             Self::Requeue {

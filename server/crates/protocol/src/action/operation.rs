@@ -1,4 +1,5 @@
-//! Operations. An operation is a single action or a job, followed from its plan through its approval to its result.
+//! Operations. An operation is a single action or a job, followed from its plan through its
+//! approval to its result.
 
 use serde::de::value::MapDeserializer;
 use serde::de::{Error as _, MapAccess, Visitor};
@@ -14,7 +15,8 @@ use crate::{Action, ActionKind, Timestamp, ZnodePath};
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(untagged)]
 pub enum PlanRequest {
-    /// An action that names its own target. It is one transaction, and is refused if its plan changes.
+    /// An action that names its own target. It is one transaction, and is refused if its plan
+    /// changes.
     Action(Action),
     /// An action on many items or znodes. It runs in batches, and skips those that change.
     Job(JobRequest),
@@ -25,7 +27,8 @@ pub enum PlanRequest {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct PlanOptions {
-    /// Requests only a preview, for a form that plans while the user types. The plan cannot be executed, and a denial of `create` or `set_acl` is not audited.
+    /// Requests only a preview, for a form that plans while the user types. The plan cannot be
+    /// executed, and a denial of `create` or `set_acl` is not audited.
     #[serde(default)]
     pub dry_run: bool,
 }
@@ -35,11 +38,13 @@ pub type OperationPlanBody = PlanWithRequirements<OperationPlan>;
 
 /// An operation without its plan, as one reader may see it.
 ///
-/// Only its owner and the approvers who see all of its paths get `reason`, `ticket`, `decided_by` and `decided_why`.
+/// Only its owner and the approvers who see all of its paths get `reason`, `ticket`, `decided_by`
+/// and `decided_why`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Operation {
-    /// The random ID of the operation. Requests for the same plan with different reasons have different IDs.
+    /// The random ID of the operation. Requests for the same plan with different reasons have
+    /// different IDs.
     pub id: String,
     pub cluster: String,
     /// The digest of the operation's plan.
@@ -49,16 +54,20 @@ pub struct Operation {
     /// The affected lock, queue or subtree.
     pub scope: ZnodePath,
     pub state: OperationState,
-    /// The display name of the owner: the user who planned the operation, and the only one who can execute it.
+    /// The display name of the owner: the user who planned the operation, and the only one who can
+    /// execute it.
     pub requested_by: String,
     /// The unique name of the operation's owner.
     pub requested_by_subject: String,
-    /// The reason that the owner gave when requesting approval. `None` if no approval was requested.
+    /// The reason that the owner gave when requesting approval. `None` if no approval was
+    /// requested.
     pub reason: Option<String>,
     pub ticket: Option<String>,
-    /// The time at which approval was requested. Without such a request, this is the time at which the operation was planned.
+    /// The time at which approval was requested. Without such a request, this is the time at which
+    /// the operation was planned.
     pub requested_at: Timestamp,
-    /// The deadline for approving and starting the operation. The deadline no longer applies once the operation has started.
+    /// The deadline for approving and starting the operation. The deadline no longer applies once
+    /// the operation has started.
     pub expires: Timestamp,
     /// The display name of the user who approved or rejected the operation.
     pub decided_by: Option<String>,
@@ -78,7 +87,8 @@ pub enum OperationState {
     Planned,
     /// A second person must approve or reject the operation.
     Waiting,
-    /// The owner may execute the operation once, with the same reason and ticket as in the request for approval.
+    /// The owner may execute the operation once, with the same reason and ticket as in the request
+    /// for approval.
     Approved,
     Rejected,
     Running,
@@ -96,7 +106,8 @@ pub struct OperationBody {
     pub plan: Option<OperationPlan>,
     /// The requirements for executing the plan. Empty if `plan` is missing.
     pub requirements: Requirements,
-    /// Whether planning this single action again would now give a different plan. The operation can then no longer be approved or executed.
+    /// Whether planning this single action again would now give a different plan. The operation can
+    /// then no longer be approved or executed.
     pub changed: bool,
 }
 
@@ -144,9 +155,12 @@ pub struct Requirements {
     pub typed: bool,
     /// The maximum time since the user last entered the password, in milliseconds.
     pub step_up_ms: Option<u64>,
-    /// Whether the plan promises an undo, and the policy allows the user to run that undo. Only the requirements of a plan set this field.
+    /// Whether the plan promises an undo, and the policy allows the user to run that undo. Only the
+    /// requirements of a plan set this field.
     pub undo: bool,
-    /// Whether the plan can be executed without a review. This is true for an undo, or a copy to an empty path, that has no risks and no requirements. Only the requirements of a plan set this field.
+    /// Whether the plan can be executed without a review. This is true for an undo, or a copy to an
+    /// empty path, that has no risks and no requirements. Only the requirements of a plan set this
+    /// field.
     pub one_click: bool,
 }
 
@@ -185,7 +199,8 @@ impl OperationPlanBody {
     }
 }
 
-/// The key `type` selects the variant. A derived implementation would only report that no variant matches.
+/// The key `type` selects the variant. A derived implementation would only report that no variant
+/// matches.
 impl<'de> Deserialize<'de> for PlanRequest {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         deserializer.deserialize_map(PlanRequestVisitor)
@@ -202,7 +217,8 @@ impl<'de> Visitor<'de> for PlanRequestVisitor {
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<PlanRequest, A::Error> {
-        // The entries are collected in a list instead of a map, so that a duplicate key is still reported as an error.
+        // The entries are collected in a list instead of a map, so that a duplicate key is still
+        // reported as an error.
         let mut entries: Vec<(String, Value)> = Vec::new();
         while let Some(entry) = map.next_entry()? {
             entries.push(entry);

@@ -22,9 +22,12 @@ pub use guard::{ComparedVersion, FixableFinding, Guard, GuardCode, TouchedZnode}
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "PlanOf{W}"))]
 pub struct OperationPlan<W = Work> {
-    /// The SHA-256 hash that identifies the plan, in hexadecimal. It covers the cluster, the action, everything that the action writes, the facts of the guards, and a server secret. It does not cover warnings and effects, so that one more waiter does not invalidate the plan.
+    /// The SHA-256 hash that identifies the plan, in hexadecimal. It covers the cluster, the
+    /// action, everything that the action writes, the facts of the guards, and a server secret. It
+    /// does not cover warnings and effects, so that one more waiter does not invalidate the plan.
     pub digest: String,
-    /// The affected lock or queue, or the first of several. For a job, the closest common ancestor of its znodes.
+    /// The affected lock or queue, or the first of several. For a job, the closest common ancestor
+    /// of its znodes.
     pub scope: ZnodePath,
     pub warnings: Vec<Statement<Warning>>,
     /// The notes and runbooks that are declared for the affected znodes.
@@ -64,12 +67,15 @@ pub struct Transaction {
     pub steps: Vec<Step>,
     /// Preconditions. Each is checked again right before the execution.
     pub guards: Vec<Statement<Guard>>,
-    /// The znodes that must exist, starting with the target. Each is read again right before the execution.
+    /// The znodes that must exist, starting with the target. Each is read again right before the
+    /// execution.
     pub identities: Vec<ExpectedZnode>,
-    /// Whether the new data is masked for the reader. If so, the data and its hash are empty in the action and in the steps.
+    /// Whether the new data is masked for the reader. If so, the data and its hash are empty in the
+    /// action and in the steps.
     #[serde(default)]
     pub data_masked: bool,
-    /// The data that the action changes, moves or deletes. `None` if there is no such data, or if it is masked for the reader.
+    /// The data that the action changes, moves or deletes. `None` if there is no such data, or if
+    /// it is masked for the reader.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub preview: Option<Box<Preview>>,
 }
@@ -100,7 +106,8 @@ pub struct Job {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct TransferPlan {
     pub request: Transfer,
-    /// The comparison of source and target, with the first 100 differences. `None` unless the reader has the same visibility as the owner of the plan.
+    /// The comparison of source and target, with the first 100 differences. `None` unless the
+    /// reader has the same visibility as the owner of the plan.
     pub comparison: Option<Comparison>,
 }
 
@@ -129,14 +136,15 @@ pub struct ExcludedZnode {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(tag = "op", rename_all = "snake_case")]
 pub enum Step {
-    /// Write the parent's own data back to it, before the transaction. The transaction then checks the new version, which fails
-    /// if the parent was deleted and recreated.
+    /// Write the parent's own data back to it, before the transaction. The transaction then checks
+    /// the new version, which fails if the parent was deleted and recreated.
     Pin {
         /// The parent.
         path: ZnodePath,
         czxid: Zxid,
     },
-    /// Write the znode's own data back to it, before the transaction, and compare the returned stat.
+    /// Write the znode's own data back to it, before the transaction, and compare the returned
+    /// stat.
     Touch {
         path: ZnodePath,
         /// The expected data version.
@@ -148,15 +156,18 @@ pub enum Step {
         /// The expected data version, or -1 for any.
         version: i32,
     },
-    /// Write [`Step::REVOKE_MESSAGE`] as the znode's data. A Curator client may be listening for this message.
+    /// Write [`Step::REVOKE_MESSAGE`] as the znode's data. A Curator client may be listening for
+    /// this message.
     RequestRelease {
         path: ZnodePath,
         /// The expected data version.
         version: i32,
     },
-    /// Create and delete a consumer's lock znode in the transaction. That fails if a consumer has the item.
+    /// Create and delete a consumer's lock znode in the transaction. That fails if a consumer has
+    /// the item.
     TryLock { path: ZnodePath },
-    /// Create a sequential znode with the data and the ACL of another one, and delete the other one.
+    /// Create a sequential znode with the data and the ACL of another one, and delete the other
+    /// one.
     Move {
         /// The old znode.
         from: ZnodePath,
@@ -195,7 +206,8 @@ pub enum Step {
     },
     /// Create a znode.
     Create {
-        /// The path of the new znode. If the znode is sequential, ZooKeeper appends the sequence number.
+        /// The path of the new znode. If the znode is sequential, ZooKeeper appends the sequence
+        /// number.
         prefix: ZnodePath,
         data: Bytes,
         /// The znode whose ACL is copied to the new znode.
@@ -211,19 +223,22 @@ pub enum Step {
         path: ZnodePath,
         /// The expected data version.
         version: i32,
-        /// SHA-256 of the new data, in hexadecimal. The data is in the action, or in the audit log if it is restored.
+        /// SHA-256 of the new data, in hexadecimal. The data is in the action, or in the audit log
+        /// if it is restored.
         sha256: String,
         /// The size of the new data in bytes.
         size: u32,
     },
-    /// Replace the ACL of a znode. ZooKeeper cannot do this in a transaction, so the step is sent as a separate request.
+    /// Replace the ACL of a znode. ZooKeeper cannot do this in a transaction, so the step is sent
+    /// as a separate request.
     SetAcl {
         path: ZnodePath,
         /// The expected ACL version.
         acl_version: i32,
         acl: Vec<AclEntry>,
     },
-    /// Create and delete a child several times, so that the next sequential child gets a higher number.
+    /// Create and delete a child several times, so that the next sequential child gets a higher
+    /// number.
     RaiseCounter { path: ZnodePath, by: u32 },
     /// Create a saved or copied znode, with its data and its ACL.
     Recreate {
@@ -254,7 +269,8 @@ pub struct ExpectedZnode {
 }
 
 impl<W> OperationPlan<W> {
-    /// Returns whether the plan warns that it cannot be undone. Actions that can never be undone, such as a release, do not always have this warning.
+    /// Returns whether the plan warns that it cannot be undone. Actions that can never be undone,
+    /// such as a release, do not always have this warning.
     pub fn rules_out_undo(&self) -> bool {
         let mut warnings = self.warnings.iter();
         warnings.any(|warning| warning.code() == WarningCode::NoUndo)
@@ -301,7 +317,8 @@ impl OperationPlan {
         Some(self.clone().map_work(|_| transaction))
     }
 
-    /// Returns the number of znodes that the plan skips, including any that `excluded` does not list.
+    /// Returns the number of znodes that the plan skips, including any that `excluded` does not
+    /// list.
     pub fn excluded_count(&self) -> u32 {
         let listed = u32::try_from(self.excluded.len()).unwrap_or(u32::MAX);
         self.job().map_or(listed, |job| job.excluded_count)
@@ -332,7 +349,8 @@ impl From<JobPlan> for OperationPlan {
 }
 
 impl Plan {
-    /// Creates a plan that no person reviews or confirms, such as the plan of a batch or a plan from the audit log. Such a plan has no sentences.
+    /// Creates a plan that no person reviews or confirms, such as the plan of a batch or a plan
+    /// from the audit log. Such a plan has no sentences.
     #[cfg(feature = "facts")]
     pub fn unreviewed(digest: String, scope: ZnodePath, work: Transaction) -> Self {
         Self {
@@ -376,7 +394,8 @@ impl Transaction {
             .any(|guard| guard.code() == GuardCode::SameData)
     }
 
-    /// Returns the znode that the plan deletes although the console may not read it, if any. Such a plan has no other step.
+    /// Returns the znode that the plan deletes although the console may not read it, if any. Such a
+    /// plan has no other step.
     pub fn unreadable_znode(&self) -> Option<&ExpectedZnode> {
         let mut guards = self.guards.iter();
         let is_unreadable = guards.any(|guard| guard.code() == GuardCode::StillUnreadable);
@@ -411,7 +430,8 @@ impl Step {
     /// The version number that makes ZooKeeper skip its version check.
     pub const ANY_VERSION: i32 = -1;
 
-    /// Returns the path that the step creates, without the sequence number of a sequential znode. Returns `None` for a try-lock.
+    /// Returns the path that the step creates, without the sequence number of a sequential znode.
+    /// Returns `None` for a try-lock.
     pub fn creates(&self) -> Option<&ZnodePath> {
         match self {
             Self::Move { prefix: path, .. }
@@ -435,7 +455,8 @@ impl Step {
 }
 
 impl ExpectedZnode {
-    /// Returns false if ZooKeeper withholds the stat. In that case, `created` is the time at which the console first saw the znode.
+    /// Returns false if ZooKeeper withholds the stat. In that case, `created` is the time at which
+    /// the console first saw the znode.
     pub fn has_stat(&self) -> bool {
         self.version != Stat::UNKNOWN_VERSION
     }

@@ -21,9 +21,11 @@ pub use no_reasons::Reason;
 #[cfg(feature = "facts")]
 pub use reasons::*;
 
-/// Why a request or an action was refused. Nothing was changed. `Display` gives the reason and what to do.
+/// Why a request or an action was refused. Nothing was changed. `Display` gives the reason and what
+/// to do.
 ///
-/// In JSON it is `{"code": …, "detail": …, "fact": …}`. Like a [`Statement`], it loses its fact in postcard and in the frontend.
+/// In JSON it is `{"code": …, "detail": …, "fact": …}`. Like a [`Statement`], it loses its fact in
+/// postcard and in the frontend.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Refusal {
     pub code: RefusalCode,
@@ -36,7 +38,8 @@ impl Refusal {
         Self { code, statement }
     }
 
-    /// Returns the exact reason. The reason is `None` in the frontend, and if the refusal was decoded from postcard.
+    /// Returns the exact reason. The reason is `None` in the frontend, and if the refusal was
+    /// decoded from postcard.
     pub fn reason(&self) -> Option<&Reason> {
         self.statement.fact()
     }
@@ -74,7 +77,8 @@ struct RefusalBody {
     code: RefusalCode,
     /// The reason and what to do, for people.
     detail: String,
-    /// The exact reason, for debugging. Unstable: its names and fields may change with any version. Use `code` instead.
+    /// The exact reason, for debugging. Unstable: its names and fields may change with any version.
+    /// Use `code` instead.
     #[cfg(feature = "facts")]
     #[serde(default, with = "json_only")]
     #[cfg_attr(test, schemars(with = "Option<Reason>"))]
@@ -116,7 +120,8 @@ impl schemars::JsonSchema for Refusal {
     }
 }
 
-/// Serializes a `fact` field only in JSON. The field takes no bytes in postcard, so the frontend can decode the same frames without having the field.
+/// Serializes a `fact` field only in JSON. The field takes no bytes in postcard, so the frontend
+/// can decode the same frames without having the field.
 #[cfg(feature = "facts")]
 pub(crate) mod json_only {
     use serde::{Deserialize, Deserializer, Serialize, Serializer};

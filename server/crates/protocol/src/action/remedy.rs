@@ -15,7 +15,8 @@ use crate::{Refusal, RefusalCode, SessionId, Target, Timestamp, ZnodePath};
 pub struct HolderRemedies {
     /// The path of the holder's znode.
     pub path: ZnodePath,
-    /// The remedies, gentlest first: ask the holder to release the lock, stop its client, release the lock by force.
+    /// The remedies, gentlest first: ask the holder to release the lock, stop its client, release
+    /// the lock by force.
     pub remedies: Vec<Remedy>,
 }
 
@@ -34,11 +35,13 @@ pub struct Remedy {
     pub target: Option<Target>,
     /// For [`RemedyKind::Stop`]: the address of the client, if a server reported it.
     pub client: Option<String>,
-    /// For [`RemedyKind::Stop`]: the line to add to `zoo.cfg` so that a server lists its clients. It is set if the client's address is unknown and a server refuses to list them.
+    /// For [`RemedyKind::Stop`]: the line to add to `zoo.cfg` so that a server lists its clients.
+    /// It is set if the client's address is unknown and a server refuses to list them.
     pub whitelist: Option<String>,
     /// For [`RemedyKind::Stop`]: the shell command that stops the client's pod, if that is known.
     pub command: Option<String>,
-    /// For [`RemedyKind::Stop`]: the pod in which the client may run. Check its `evidence` before you run `command`.
+    /// For [`RemedyKind::Stop`]: the pod in which the client may run. Check its `evidence` before
+    /// you run `command`.
     pub pod: Option<ClientPod>,
     /// For [`RemedyKind::Stop`]: the server to which the client is connected, as `HOST:PORT`.
     pub server: Option<String>,
@@ -61,7 +64,8 @@ pub enum RemedyKind {
     Revoke,
     /// Stop the client, or wait until its session ends. The console cannot do that.
     Stop,
-    /// Delete the holder's znode, with the action `release`. For a claim on an item, the action is `give_back` and its target is the item.
+    /// Delete the holder's znode, with the action `release`. For a claim on an item, the action is
+    /// `give_back` and its target is the item.
     Release,
     /// Delete the znode that blocks the lock: the action `fix`.
     Fix,
@@ -82,22 +86,27 @@ pub struct ClientPod {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum PodEvidence {
-    /// The client has written the pod's address into its znode, and connects from the pod or its node.
+    /// The client has written the pod's address into its znode, and connects from the pod or its
+    /// node.
     ConfirmedAddress,
-    /// The client has written the pod's address into its znode. Its connection is not reported, or comes from a local address such as loopback.
+    /// The client has written the pod's address into its znode. Its connection is not reported, or
+    /// comes from a local address such as loopback.
     WrittenAddress,
-    /// The client has written the pod's address into its znode, but connects from neither the pod nor its node.
+    /// The client has written the pod's address into its znode, but connects from neither the pod
+    /// nor its node.
     ContradictedAddress,
     /// The client's connection comes from the pod, but the pod may be a proxy.
     Connection,
-    /// The client's connection comes from the pod, but the client has a different name, which may be the name of its real host.
+    /// The client's connection comes from the pod, but the client has a different name, which may
+    /// be the name of its real host.
     ConnectionWithOtherName,
 }
 
 already_restricted!(ClientPod);
 
 impl ClientPod {
-    /// Returns the command that deletes the pod. Returns `None` if the command might delete the wrong pod: a proxy, an unrelated pod, or a successor with the same name.
+    /// Returns the command that deletes the pod. Returns `None` if the command might delete the
+    /// wrong pod: a proxy, an unrelated pod, or a successor with the same name.
     pub fn stop_command(&self) -> Option<String> {
         let is_plausible = match self.evidence {
             PodEvidence::ConfirmedAddress
@@ -113,7 +122,9 @@ fact!(
     #[code(AdviceCode)]
     /// Describes a remedy, or explains why it is not available.
     ///
-    /// `other_ephemerals` counts the session's ephemeral znodes other than the holder's znode. `may_own_more` is true if the session may own further znodes in subtrees that are left out. `is_consumer` is true if the session has taken an item instead of a lock.
+    /// `other_ephemerals` counts the session's ephemeral znodes other than the holder's znode.
+    /// `may_own_more` is true if the session may own further znodes in subtrees that are left out.
+    /// `is_consumer` is true if the session has taken an item instead of a lock.
     pub enum Advice {
         AskToRelease {
             warnings: Vec<Warning>,
@@ -128,7 +139,8 @@ fact!(
             may_own_more: bool,
             is_consumer: bool,
         },
-        /// The session is disconnected. `expiry_known` is true if a server has reported when it expires.
+        /// The session is disconnected. `expiry_known` is true if a server has reported when it
+        /// expires.
         AwaitExpiry {
             session: SessionId,
             expiry_known: bool,
@@ -152,7 +164,8 @@ fact!(
 
 #[cfg(feature = "facts")]
 impl Remedy {
-    /// Creates an available remedy. `target` is `None` if the console has no action that carries it out.
+    /// Creates an available remedy. `target` is `None` if the console has no action that carries it
+    /// out.
     pub fn offered(kind: RemedyKind, why: Advice, target: Option<Target>) -> Self {
         Self {
             kind,

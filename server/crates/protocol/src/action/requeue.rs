@@ -1,4 +1,6 @@
-//! Translates between the one Requeue command that users see and the three actions behind it. The API, policies and the audit log use `requeue`, `give_back` or `replay`, depending on the state of the item.
+//! Translates between the one Requeue command that users see and the three actions behind it. The
+//! API, policies and the audit log use `requeue`, `give_back` or `replay`, depending on the state
+//! of the item.
 
 use std::str::FromStr;
 
@@ -7,16 +9,19 @@ use crate::tree::znode::Target;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ItemState {
-    /// The item waits for a consumer. A poison item also counts as waiting, because the action waits until no consumer has it.
+    /// The item waits for a consumer. A poison item also counts as waiting, because the action
+    /// waits until no consumer has it.
     Waiting,
-    /// A consumer has taken the item. Unless `force` is set, the item can be requeued only if that consumer is disconnected.
+    /// A consumer has taken the item. Unless `force` is set, the item can be requeued only if that
+    /// consumer is disconnected.
     Taken {
         force: bool,
     },
     Dead,
 }
 
-/// The position to which an item is requeued. Its text form is `old`, `end`, `front`, `priority=N`, `now`, or a time in RFC 3339.
+/// The position to which an item is requeued. Its text form is `old`, `end`, `front`, `priority=N`,
+/// `now`, or a time in RFC 3339.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RequeuePlace {
     Old,
@@ -34,7 +39,9 @@ impl ItemState {
         }
     }
 
-    /// Returns the action that moves an item in this state to `place`, or `None` if there is no such action. Whether the item's queue supports that place is checked later, when the action is planned.
+    /// Returns the action that moves an item in this state to `place`, or `None` if there is no
+    /// such action. Whether the item's queue supports that place is checked later, when the action
+    /// is planned.
     pub fn requeue(self, target: Target, place: RequeuePlace) -> Option<Action> {
         use RequeuePlace::{End, Front, Old, Priority};
 

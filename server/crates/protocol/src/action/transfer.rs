@@ -5,7 +5,8 @@ use serde::{Deserialize, Serialize};
 use crate::ZnodePath;
 use crate::tree::compare::TreeSource;
 
-/// Writes a source tree to a path. Znodes that exist only in the source are created. Ephemeral znodes are not transferred.
+/// Writes a source tree to a path. Znodes that exist only in the source are created. Ephemeral
+/// znodes are not transferred.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
@@ -40,7 +41,8 @@ pub enum DifferentZnodes {
 pub enum SurplusZnodes {
     #[default]
     Keep,
-    /// The znodes are deleted. A move does not allow this, because after an interruption the znodes that it has already moved exist only in the target.
+    /// The znodes are deleted. A move does not allow this, because after an interruption the znodes
+    /// that it has already moved exist only in the target.
     Delete,
 }
 
@@ -49,7 +51,8 @@ pub enum SurplusZnodes {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum AclSource {
-    /// Each znode gets its ACL from the source. If the source is a file without ACLs, the plan falls back to `inherit` and has a warning.
+    /// Each znode gets its ACL from the source. If the source is a file without ACLs, the plan
+    /// falls back to `inherit` and has a warning.
     #[default]
     Source,
     /// New znodes get the ACL of their parent. Existing ACLs are neither compared nor changed.

@@ -1,4 +1,5 @@
-//! The risks of plans. The first sentence of a warning names the risk, because a dialog with many warnings shows nothing more until its details are opened.
+//! The risks of plans. The first sentence of a warning names the risk, because a dialog with many
+//! warnings shows nothing more until its details are opened.
 
 use crate::access::redact::{Reader, Redact};
 use crate::action::ReturnPosition;
@@ -31,11 +32,13 @@ worded_fact! {
         )]
         PersistentHolder,
 
-        /// The only evidence that `lock` is a lock is that the console has seen it change hands. `usual_ms` is the median duration of its recent holds.
+        /// The only evidence that `lock` is a lock is that the console has seen it change hands.
+        /// `usual_ms` is the median duration of its recent holds.
         #[sentence(observed_lock(lock, *usual_ms))]
         ObservedLock { lock: FactPath, usual_ms: Option<u32> },
 
-        /// The only evidence that `lock` is a lock is the layout of its znodes. `contenders` counts its holders and waiters.
+        /// The only evidence that `lock` is a lock is the layout of its znodes. `contenders` counts
+        /// its holders and waiters.
         #[sentence(uncertain_lock(lock, *contenders, *usual_ms))]
         UncertainLock { lock: FactPath, contenders: u32, usual_ms: Option<u32> },
 
@@ -55,7 +58,8 @@ worded_fact! {
         )]
         MayDeleteSuccessor,
 
-        /// Clients watch a znode that the plan deletes. In this situation, an Iceberg job never got its lock again, not even after an undo.
+        /// Clients watch a znode that the plan deletes. In this situation, an Iceberg job never got
+        /// its lock again, not even after an undo.
         #[sentence(
             "A client that watches a deleted znode may not recover, even after an undo. It may \
              need a restart."
@@ -81,7 +85,8 @@ worded_fact! {
         )]
         HolderWaits,
 
-        /// The watches could not confirm the holder. `pending` is true if a later report of the watches may still confirm it.
+        /// The watches could not confirm the holder. `pending` is true if a later report of the
+        /// watches may still confirm it.
         #[sentence(holder_unchecked(*pending).into())]
         HolderUnchecked { pending: bool },
 
@@ -131,7 +136,8 @@ worded_fact! {
         )]
         AgeResets,
 
-        /// The item moves ahead of other items, but consumers do not list the queue again before each item that they take.
+        /// The item moves ahead of other items, but consumers do not list the queue again before
+        /// each item that they take.
         #[sentence(
             "A running consumer may first take the other items that it has already listed, even \
              those behind this one."
@@ -156,7 +162,8 @@ worded_fact! {
         #[sentence(in_flight_invisible(*declared).into())]
         InFlightInvisible { declared: bool },
 
-        /// Consumers may claim items, but neither the layout nor a declaration says where the claims are stored.
+        /// Consumers may claim items, but neither the layout nor a declaration says where the
+        /// claims are stored.
         #[sentence(
             "The item is processed twice if a consumer already has it. The console cannot rule \
              that out, because it does not know for certain where consumers claim items. A recipe \
@@ -164,7 +171,8 @@ worded_fact! {
         )]
         LockPathUnknown,
 
-        /// The only evidence that `queue` is a queue is the way in which its items have been removed.
+        /// The only evidence that `queue` is a queue is the way in which its items have been
+        /// removed.
         #[sentence(
             "The console does not know the code of these consumers. It takes `{queue}` for a \
              queue because it saw at least ten items leave in order. The application may depend on \
@@ -186,7 +194,8 @@ worded_fact! {
         )]
         LockMayBeReused,
 
-        /// A consumer will process the item. `restored` is true for a restored item, and false for a new one.
+        /// A consumer will process the item. `restored` is true for a restored item, and false for
+        /// a new one.
         #[sentence(match restored {
             false => "A consumer processes the item like any other, so make sure that it \
                 does no harm.".into(),
@@ -203,7 +212,8 @@ worded_fact! {
         #[sentence(processed_again(reason.text()))]
         ProcessedAgain { reason: Excerpt },
 
-        /// Some items contain several messages. `named` lists the items with the most messages, and `more` counts the rest.
+        /// Some items contain several messages. `named` lists the items with the most messages, and
+        /// `more` counts the rest.
         #[sentence(several_messages(named, *more))]
         SeveralMessages { named: Vec<ItemMessages>, more: u32 },
 
@@ -211,7 +221,8 @@ worded_fact! {
         #[sentence(protection.sentence())]
         Protection { protection: Protection },
 
-        /// An application stores its data directly below `/`, and the znode is not in any of that application's known subtrees.
+        /// An application stores its data directly below `/`, and the znode is not in any of that
+        /// application's known subtrees.
         #[sentence(
             "{application} keeps its data at the top of this tree, and this znode may be part of \
              it."
@@ -221,11 +232,13 @@ worded_fact! {
         #[sentence("Clients of {} may depend on this znode.", owner.phrase())]
         UsedByClients { owner: RecipeDirectory },
 
-        /// The subtree contains locks or queues. `named` lists some of them, and `more` counts the rest.
+        /// The subtree contains locks or queues. `named` lists some of them, and `more` counts the
+        /// rest.
         #[sentence(contains_recipes(named, *more, *change))]
         ContainsRecipes { named: Vec<RecipeDirectory>, more: u32, change: SubtreeChange },
 
-        /// The subtree contains `count` ephemeral znodes. `owners` lists some of the sessions that own them, and `more_owners` counts the rest.
+        /// The subtree contains `count` ephemeral znodes. `owners` lists some of the sessions that
+        /// own them, and `more_owners` counts the rest.
         #[sentence(ephemerals(*count, owners, *more_owners))]
         ContainsEphemerals { count: u32, owners: Vec<EphemeralOwner>, more_owners: u32 },
 
@@ -243,7 +256,9 @@ worded_fact! {
         )]
         StatWithheld,
 
-        /// The sequence counters of some directories restart, so their next sequential children get low numbers again. `recipes` and `others` list such directories, and `more` counts the rest. The console raises a counter by at most `max`.
+        /// The sequence counters of some directories restart, so their next sequential children get
+        /// low numbers again. `recipes` and `others` list such directories, and `more` counts the
+        /// rest. The console raises a counter by at most `max`.
         #[sentence(counters_restart(recipes, others, *more, *max))]
         CountersRestart {
             recipes: Vec<RecipeDirectory>,
@@ -259,7 +274,8 @@ worded_fact! {
         })]
         ZnodesLeftOut { count: u32 },
 
-        /// The znodes below `first`, and below `more` other paths, are left out of the source or the target. `first` is a path in the target.
+        /// The znodes below `first`, and below `more` other paths, are left out of the source or
+        /// the target. `first` is a path in the target.
         #[sentence(subtrees_left_out(first, *more))]
         SubtreesLeftOut { first: FactPath, more: u32 },
 
@@ -286,7 +302,8 @@ worded_fact! {
         )]
         OriginalsGone { count: u32 },
 
-        /// The undo of a copy deletes or replaces `count` znodes whose sources are in a left-out subtree.
+        /// The undo of a copy deletes or replaces `count` znodes whose sources are in a left-out
+        /// subtree.
         #[sentence(
             "The undo may remove the last copy of {}. The source of the copy is left out, so the \
              console cannot see whether it still exists.",
@@ -294,7 +311,8 @@ worded_fact! {
         )]
         OriginalsLeftOut { count: u32 },
 
-        /// A move deletes `count` sequential znodes without copying them, because the target has equal ones.
+        /// A move deletes `count` sequential znodes without copying them, because the target has
+        /// equal ones.
         #[sentence(
             "Items may be lost. For {}, the target already has one with the same name and data, \
              so the move only deletes them. This is expected if an earlier run already copied \
@@ -303,11 +321,14 @@ worded_fact! {
         )]
         EqualItemsMerge { count: u32 },
 
-        /// A move takes locks or queues away from their clients. `named` lists some of them, and `more` counts the rest. `is_in_use` is true if a client holds or waits for one of the locks, or has claimed an item.
+        /// A move takes locks or queues away from their clients. `named` lists some of them, and
+        /// `more` counts the rest. `is_in_use` is true if a client holds or waits for one of the
+        /// locks, or has claimed an item.
         #[sentence(moves_recipes(named, *more, *is_in_use))]
         MovesRecipes { named: Vec<RecipeDirectory>, more: u32, is_in_use: bool },
 
-        /// Keys or passwords of a known application are copied to paths that no mask covers. `path` is the first such copy.
+        /// Keys or passwords of a known application are copied to paths that no mask covers. `path`
+        /// is the first such copy.
         #[sentence(
             "Keys or passwords may become visible. They are masked at the source, but every user \
              will be able to read `{path}` unless the console also detects the application at the \
@@ -324,14 +345,16 @@ worded_fact! {
         )]
         MoveBetweenClusters,
 
-        /// An undo creates znodes, although there is no evidence that the original action ran on this ensemble and with this chroot.
+        /// An undo creates znodes, although there is no evidence that the original action ran on
+        /// this ensemble and with this chroot.
         #[sentence(
             "This may be another ZooKeeper. Nothing shows that the action ran on this ensemble \
              with this chroot, so the undo only creates znodes."
         )]
         EnsembleUnconfirmed,
 
-        /// `path` is the first znode that needs a raised `jute.maxbuffer`. `size` is the size of its data in bytes.
+        /// `path` is the first znode that needs a raised `jute.maxbuffer`. `size` is the size of
+        /// its data in bytes.
         #[sentence(
             "ZooKeeper may refuse this. `{path}` gets {size} bytes, and a server accepts about 1 \
              MB unless `jute.maxbuffer` is raised. All servers and all clients of this znode need \
@@ -339,7 +362,8 @@ worded_fact! {
         )]
         AboveDefaultMaxbuffer { path: FactPath, size: u32 },
 
-        /// The plan would raise the usage of the subtree at `path` to `needed`, which is above its hard quota.
+        /// The plan would raise the usage of the subtree at `path` to `needed`, which is above its
+        /// hard quota.
         #[sentence(above_hard_quota(path, *unit, *limit, *needed))]
         AboveHardQuota { path: FactPath, unit: QuotaUnit, limit: u64, needed: u64 },
 
@@ -350,7 +374,8 @@ worded_fact! {
         )]
         EphemeralsBecomePersistent,
 
-        /// The file was exported from a data directory, for a moment at which the exact tree is uncertain.
+        /// The file was exported from a data directory, for a moment at which the exact tree is
+        /// uncertain.
         #[sentence("This export may not be an exact snapshot. {}", certainty.explanation())]
         UncertainMoment { certainty: Certainty },
 
@@ -366,7 +391,8 @@ worded_fact! {
         )]
         AclsNotCompared,
 
-        /// ZooKeeper has confirmed that the new ACL denies the console these `permissions`: 1 for read, 16 for admin, or their sum.
+        /// ZooKeeper has confirmed that the new ACL denies the console these `permissions`: 1 for
+        /// read, 16 for admin, or their sum.
         #[sentence(console_loses_access(*permissions).into())]
         ConsoleLosesAccess { permissions: u32 },
 
@@ -377,7 +403,8 @@ worded_fact! {
         )]
         ConsoleMayLoseAccess,
 
-        /// The data of the znode is the lease limit of a kazoo semaphore. Before its first use, each `Semaphore` object compares this data with its own limit.
+        /// The data of the znode is the lease limit of a kazoo semaphore. Before its first use,
+        /// each `Semaphore` object compares this data with its own limit.
         #[sentence(semaphore_limit(semaphore))]
         SemaphoreLimit { semaphore: FactPath },
 
@@ -419,7 +446,8 @@ fact!(
         AboveHardQuota {
             path: FactPath,
         },
-        /// The console lacks a permission that the undo needs. `permission` is ZooKeeper's bit: 1 read, 4 create, 8 delete or 16 admin.
+        /// The console lacks a permission that the undo needs. `permission` is ZooKeeper's bit: 1
+        /// read, 4 create, 8 delete or 16 admin.
         PermissionMissing {
             path: FactPath,
             permission: u32,
@@ -427,7 +455,8 @@ fact!(
         PermissionUnknown {
             path: FactPath,
         },
-        /// The user lacks the permission `restore`, or the permission `delete` for the znodes that the plan creates.
+        /// The user lacks the permission `restore`, or the permission `delete` for the znodes that
+        /// the plan creates.
         ForbiddenByPolicy,
     }
 );

@@ -19,7 +19,8 @@ pub struct Create {
     pub mode: CreateMode,
 }
 
-/// The type of a new znode. Ephemeral znodes are not supported, because they would be deleted when the console's session ends.
+/// The type of a new znode. Ephemeral znodes are not supported, because they would be deleted when
+/// the console's session ends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
@@ -29,9 +30,11 @@ pub enum CreateMode {
     Persistent,
     /// The znode is persistent, and has a sequence number at the end of its name.
     Sequential,
-    /// ZooKeeper deletes the znode some time after its last child was deleted. From 3.10 on, ZooKeeper also deletes a container that gets no child within five minutes.
+    /// ZooKeeper deletes the znode some time after its last child was deleted. From 3.10 on,
+    /// ZooKeeper also deletes a container that gets no child within five minutes.
     Container,
-    /// ZooKeeper deletes the znode if it has no children and its data has not changed for this many milliseconds. Servers allow this only with `extendedTypesEnabled`.
+    /// ZooKeeper deletes the znode if it has no children and its data has not changed for this many
+    /// milliseconds. Servers allow this only with `extendedTypesEnabled`.
     Ttl(u64),
 }
 
@@ -56,8 +59,8 @@ pub struct SetAcl {
     pub target: Target,
     /// The version of the ACL that the operator has seen.
     pub acl_version: i32,
-    /// The new ACL. In a request, the scheme `password` with the id `user:password` stands for a `digest` entry, which the server
-    /// computes.
+    /// The new ACL. In a request, the scheme `password` with the id `user:password` stands for a
+    /// `digest` entry, which the server computes.
     pub acl: Vec<AclEntry>,
 }
 
@@ -86,7 +89,8 @@ impl SetAcl {
 impl SetData {
     /// The maximum size of the data in bytes.
     pub const MAX_DATA: usize = 16_000_000;
-    /// The maximum size of the data, in bytes, for servers with default settings, which accept requests of 1,048,575 bytes. Larger data needs a raised `jute.maxbuffer`.
+    /// The maximum size of the data, in bytes, for servers with default settings, which accept
+    /// requests of 1,048,575 bytes. Larger data needs a raised `jute.maxbuffer`.
     pub const DEFAULT_MAX_DATA: usize = 1_000_000;
 }
 

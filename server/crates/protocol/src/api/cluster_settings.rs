@@ -57,7 +57,8 @@ pub struct Tls {
     pub certificate: Option<String>,
 }
 
-/// The request body that adds, changes or tests a cluster. If a secret is omitted, the saved secret is used, as long as the address, chroot, authentication and TLS settings are unchanged.
+/// The request body that adds, changes or tests a cluster. If a secret is omitted, the saved secret
+/// is used, as long as the address, chroot, authentication and TLS settings are unchanged.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
@@ -74,7 +75,8 @@ pub struct ClusterForm {
 pub struct ClusterList {
     /// Why clusters cannot be added or changed. Removing a saved cluster is always possible.
     pub refusal: Option<Refusal>,
-    /// Whether the console was started with `--zookeeper`. If so, a cluster that is added now will be hidden the next time the console starts with that flag.
+    /// Whether the console was started with `--zookeeper`. If so, a cluster that is added now will
+    /// be hidden the next time the console starts with that flag.
     pub hides_saved: bool,
     pub items: Vec<ListedCluster>,
 }
@@ -87,7 +89,8 @@ pub struct ListedCluster {
     pub settings: ClusterSettings,
     /// Why a saved cluster is not used. `None` for a cluster that runs.
     pub unused: Option<Refusal>,
-    /// The suggested patterns that an administrator has accepted. Their subtrees are excluded from the mirror in addition to the patterns in the settings.
+    /// The suggested patterns that an administrator has accepted. Their subtrees are excluded from
+    /// the mirror in addition to the patterns in the settings.
     pub accepted_patterns: Vec<String>,
 }
 
@@ -104,7 +107,8 @@ pub enum ClusterOrigin {
 }
 
 impl ClusterSettings {
-    /// Returns whether these settings would send the secrets of `saved` to the same servers in the same way, which makes it safe to reuse them.
+    /// Returns whether these settings would send the secrets of `saved` to the same servers in the
+    /// same way, which makes it safe to reuse them.
     pub fn may_reuse_secrets_of(&self, saved: &Self) -> bool {
         self.address == saved.address
             && self.chroot == saved.chroot

@@ -1,4 +1,5 @@
-//! The writes of the HTTP API. The server, the frontend and the command line use these types, like the reads in [`request`](super::request).
+//! The writes of the HTTP API. The server, the frontend and the command line use these types, like
+//! the reads in [`request`](super::request).
 
 use serde::Serialize;
 
@@ -17,7 +18,8 @@ use crate::history::{Incident, MuteRequest};
 use crate::tree::compare::Upload;
 use crate::tree::recipe::{Declaration, RecipeTrial};
 
-/// A request with any method except `GET`. Fields named in [`Self::PATH`] fill its placeholders, and the remaining fields become query parameters.
+/// A request with any method except `GET`. Fields named in [`Self::PATH`] fill its placeholders,
+/// and the remaining fields become query parameters.
 pub trait Command: Serialize {
     const METHOD: Method;
     /// The path below `/api/v1`, such as `/clusters/{cluster}/plans/{id}/stop`.
@@ -28,7 +30,8 @@ pub trait Command: Serialize {
     /// The JSON of a successful response, [`Download`], or `()` for the status 204.
     type Answer;
 
-    /// The path below `/api/v1` with the query. `cluster` is ignored if the command is about the whole console.
+    /// The path below `/api/v1` with the query. `cluster` is ignored if the command is about the
+    /// whole console.
     fn url(&self, cluster: &str) -> String {
         request::url(Self::PATH, cluster, &request::query(self))
     }
@@ -57,7 +60,8 @@ pub fn json_body(body: &impl Serialize) -> serde_json::Result<Option<String>> {
     Ok((json != "null").then_some(json))
 }
 
-/// Declares each command as a struct that implements [`Command`]. A row is `Name { parameters }: Method(path), Body => Answer;`.
+/// Declares each command as a struct that implements [`Command`]. A row is
+/// `Name { parameters }: Method(path), Body => Answer;`.
 macro_rules! commands {
     ($(
         $(#[$meta:meta])*
@@ -85,7 +89,8 @@ commands! {
         dry_run: bool,
     }: Post(request::OperationsRequest::PATH), PlanRequest => OperationPlanBody;
 
-    /// If another user must approve the plan first, the answer is an `ApprovalRequired` with the status 202.
+    /// If another user must approve the plan first, the answer is an `ApprovalRequired` with the
+    /// status 202.
     ExecutePlan { id: String }:
         Post("/clusters/{cluster}/plans/{id}/execute"), ExecuteRequest => ExecutionBody;
 
@@ -101,7 +106,8 @@ commands! {
 
     UploadExport {}: Post("/clusters/{cluster}/uploads"), File => Upload;
 
-    /// Exports the selected subtrees without changing anything. This is a `POST` because the selection may not fit into a URL.
+    /// Exports the selected subtrees without changing anything. This is a `POST` because the
+    /// selection may not fit into a URL.
     ExportSelection {}: Post(request::ExportRequest::PATH), SelectionExport => Download;
 }
 

@@ -1,6 +1,8 @@
-//! Builds links to other tools, such as the logs of a holder, from the templates in the configuration.
+//! Builds links to other tools, such as the logs of a holder, from the templates in the
+//! configuration.
 //!
-//! The values in a link come from an answer or alert that is already redacted, so a link reveals nothing new.
+//! The values in a link come from an answer or alert that is already redacted, so a link reveals
+//! nothing new.
 
 mod template;
 
@@ -14,7 +16,8 @@ use crate::tree::location::Location;
 use crate::zookeeper::address::host_of;
 use crate::{Member, Session, SessionId, Timestamp};
 
-/// The maximum number of clients that get links. A problem may have a hundred clients, and each would get a link from every template.
+/// The maximum number of clients that get links. A problem may have a hundred clients, and each
+/// would get a link from every template.
 const MAX_CLIENTS: usize = 4;
 const MARGIN_MS: i64 = 60_000;
 const DEFAULT_PERIOD_MS: i64 = 3_600_000;
@@ -24,7 +27,8 @@ const DEFAULT_PERIOD_MS: i64 = 3_600_000;
 pub struct Link {
     /// The name of its template.
     pub name: String,
-    /// The client that the link is about. `None` if the link is the same for all clients. The text may come from a znode, so escape it.
+    /// The client that the link is about. `None` if the link is the same for all clients. The text
+    /// may come from a znode, so escape it.
     pub client: Option<String>,
     /// An `http` or `https` URL in ASCII, without spaces and without any of `"<>|\`.
     pub url: String,
@@ -50,7 +54,8 @@ pub struct Period {
 }
 
 impl Period {
-    /// Returns the period with a minute added on each side, because clocks differ and a cause precedes its effect. Without `since`, the period covers the hour before `until`.
+    /// Returns the period with a minute added on each side, because clocks differ and a cause
+    /// precedes its effect. Without `since`, the period covers the hour before `until`.
     pub fn around(since: Option<Timestamp>, until: Timestamp) -> Self {
         let since = since.map_or(until.0.saturating_sub(DEFAULT_PERIOD_MS), |since| since.0);
 
@@ -71,7 +76,9 @@ impl Link {
     }
 }
 
-/// Returns a cluster's links for the first few clients, in the order of the templates. A link is omitted if one of its values is unknown. Without clients, the result therefore has only links that need nothing but the period.
+/// Returns a cluster's links for the first few clients, in the order of the templates. A link is
+/// omitted if one of its values is unknown. Without clients, the result therefore has only links
+/// that need nothing but the period.
 pub fn links(
     templates: &[LinkTemplate],
     cluster: &str,
@@ -109,7 +116,8 @@ fn links_of(template: &LinkTemplate, clients: &[LinkClient], period: Period) -> 
 }
 
 impl LinkClient {
-    /// Curator uses a client's IP address as its name. That address is preferred to the address of the connection, which may belong to a proxy.
+    /// Curator uses a client's IP address as its name. That address is preferred to the address of
+    /// the connection, which may belong to a proxy.
     fn new(location: Option<&Location>, name: Option<&str>, connection: Option<&str>) -> Self {
         let parse = |text: &str| text.trim_matches(['[', ']']).parse::<IpAddr>().ok();
         let ip = location

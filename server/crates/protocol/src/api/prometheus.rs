@@ -2,7 +2,8 @@
 
 use strum::EnumMessage as _;
 
-/// A metric at `/metrics`. The doc comments of the variants are the help texts, and the source of `docs/reference/metrics.md`.
+/// A metric at `/metrics`. The doc comments of the variants are the help texts, and the source of
+/// `docs/reference/metrics.md`.
 #[derive(
     Debug,
     Clone,

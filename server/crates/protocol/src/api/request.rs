@@ -1,4 +1,5 @@
-//! The reads of the HTTP API, one file for each topic. The server, the frontend, the command line and the OpenAPI document use these types.
+//! The reads of the HTTP API, one file for each topic. The server, the frontend, the command line
+//! and the OpenAPI document use these types.
 
 mod applications;
 mod audit;
@@ -30,7 +31,8 @@ pub use queues::*;
 pub use sessions::*;
 pub use znodes::*;
 
-/// A `GET` request. Its fields are its query parameters, unless [`Self::PATH`] has a placeholder with their name.
+/// A `GET` request. Its fields are its query parameters, unless [`Self::PATH`] has a placeholder
+/// with their name.
 pub trait Request: Serialize {
     /// The path below `/api/v1`, such as `/clusters/{cluster}/plans/{id}`.
     const PATH: &str;
@@ -38,7 +40,8 @@ pub trait Request: Serialize {
     /// The JSON of a successful response, or [`Download`].
     type Answer;
 
-    /// The path below `/api/v1` with the query. `cluster` is ignored if the request is about the whole console.
+    /// The path below `/api/v1` with the query. `cluster` is ignored if the request is about the
+    /// whole console.
     fn url(&self, cluster: &str) -> String {
         url(Self::PATH, cluster, &query(self))
     }
@@ -48,7 +51,8 @@ pub trait Request: Serialize {
 #[derive(Debug)]
 pub enum Download {}
 
-/// Encodes a request as a query string. The result is empty if the request has a list or a map, which a query cannot express. The server's error then names the missing parameter.
+/// Encodes a request as a query string. The result is empty if the request has a list or a map,
+/// which a query cannot express. The server's error then names the missing parameter.
 pub(super) fn query(request: &(impl Serialize + ?Sized)) -> String {
     serde_urlencoded::to_string(request).unwrap_or_default()
 }
@@ -73,7 +77,8 @@ pub(super) fn url(template: &str, cluster: &str, query: &str) -> String {
     url
 }
 
-/// Converts a form-encoded value into a path segment. Form encoding writes a space as `+`, which in a path would mean a plus sign.
+/// Converts a form-encoded value into a path segment. Form encoding writes a space as `+`, which in
+/// a path would mean a plus sign.
 fn path_segment(form_encoded: &str) -> String {
     form_encoded.replace('+', "%20")
 }

@@ -1,6 +1,8 @@
-//! The types that have a JSON schema in this crate's `schemas.json`, from which the server makes its OpenAPI document.
+//! The types that have a JSON schema in this crate's `schemas.json`, from which the server makes
+//! its OpenAPI document.
 //!
-//! Deriving the schemas in a normal build would more than double the crate's machine code. So they are derived only in the tests, which keep that file current.
+//! Deriving the schemas in a normal build would more than double the crate's machine code. So they
+//! are derived only in the tests, which keep that file current.
 
 use serde_json::Value;
 
@@ -47,18 +49,21 @@ mod tests;
 /// The parameters of a route.
 #[diagnostic::on_unimplemented(note = "list `{Self}` in `schema.rs` of zooscope-protocol")]
 pub trait QuerySchema {
-    /// The key of this type under `queries` in `schemas.json`. The value there is the schema of an object, with one property for each parameter.
+    /// The key of this type under `queries` in `schemas.json`. The value there is the schema of an
+    /// object, with one property for each parameter.
     const KEY: &str;
 }
 
 /// The body of a request or a response, or the value of a header.
 #[diagnostic::on_unimplemented(note = "list `{Self}` in `schema.rs` of zooscope-protocol")]
 pub trait BodySchema {
-    /// The key of this type under `bodies` in `schemas.json`. The schema there refers to the file's `definitions` as `#/components/schemas/NAME`.
+    /// The key of this type under `bodies` in `schemas.json`. The schema there refers to the file's
+    /// `definitions` as `#/components/schemas/NAME`.
     const KEY: &str;
 }
 
-/// Implements a trait for each type. For the tests, it also lists the keys with the functions that make the schemas.
+/// Implements a trait for each type. For the tests, it also lists the keys with the functions that
+/// make the schemas.
 macro_rules! schemas {
     ($trait:ident, $list:ident, $schema:ident: $($name:ident $(<$item:ident>)?,)*) => {
         $(impl $trait for $name $(<$item>)? {

@@ -1,4 +1,5 @@
-//! What users have told the console about a cluster: the settings of paths, the mutes and the receivers of alerts.
+//! What users have told the console about a cluster: the settings of paths, the mutes and the
+//! receivers of alerts.
 
 use serde::{Deserialize, Serialize};
 
@@ -28,7 +29,8 @@ pub struct Settings {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ListedHeartbeat {
     pub host: String,
-    /// When a heartbeat call last succeeded. `None` if none has succeeded since the console started.
+    /// When a heartbeat call last succeeded. `None` if none has succeeded since the console
+    /// started.
     pub called_at: Option<Timestamp>,
     /// When the calls began to fail. The next successful call clears it.
     pub failing_since: Option<Timestamp>,
@@ -44,7 +46,8 @@ pub struct ListedHeartbeat {
 pub struct ListedGroup {
     pub name: String,
     pub role: GroupRole,
-    /// Whether this console has its znode in the group. Without that znode, other consoles do not leave the alerts to this console.
+    /// Whether this console has its znode in the group. Without that znode, other consoles do not
+    /// leave the alerts to this console.
     pub is_member: bool,
 }
 
@@ -52,7 +55,8 @@ pub struct ListedGroup {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(tag = "type", rename_all = "snake_case")]
 pub enum GroupRole {
-    /// The console has not read the group's znodes yet, and holds back its alerts for a few seconds.
+    /// The console has not read the group's znodes yet, and holds back its alerts for a few
+    /// seconds.
     Starting,
     Sends,
     /// This console stands by, and the console at the given address sends the alerts.
@@ -114,7 +118,8 @@ pub struct ReceiverTest {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ListedSetting {
     pub setting: Declaration,
-    /// Whether the setting comes from the configuration file, and therefore cannot be changed in the console.
+    /// Whether the setting comes from the configuration file, and therefore cannot be changed in
+    /// the console.
     pub is_configured: bool,
     /// Who last changed the setting in the console, if that is known.
     pub author: Option<Author>,
@@ -122,7 +127,8 @@ pub struct ListedSetting {
 }
 
 impl ListedSetting {
-    /// Returns a notice if the declared kind has no effect, because the path's recipe or another setting gives it a different kind.
+    /// Returns a notice if the declared kind has no effect, because the path's recipe or another
+    /// setting gives it a different kind.
     pub fn contradiction(&self) -> Option<&'static str> {
         let stated = self
             .setting
@@ -158,7 +164,8 @@ pub struct ListedMute {
     pub author: Option<Author>,
 }
 
-/// The default warning limits from `[thresholds]`, in seconds. They apply to paths without a history to learn from.
+/// The default warning limits from `[thresholds]`, in seconds. They apply to paths without a
+/// history to learn from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct DefaultLimits {
@@ -174,7 +181,8 @@ pub struct DefaultLimits {
 pub struct PathActivity {
     /// The number of locks and queues that currently match.
     pub matches: u32,
-    /// The kind of the first match, or of an earlier match that the console remembers: `mutex`, `election` or `queue`.
+    /// The kind of the first match, or of an earlier match that the console remembers: `mutex`,
+    /// `election` or `queue`.
     pub kind: Option<DeclaredKind>,
     /// Whether the path names exactly one lock, one queue or one family of locks.
     pub is_one_subject: bool,
@@ -184,14 +192,16 @@ pub struct PathActivity {
     pub seen: Vec<SeenValue>,
 }
 
-/// The observed values that a limit would apply to. Durations are in seconds, rounded up; the depth is in items, and shares are in percent.
+/// The observed values that a limit would apply to. Durations are in seconds, rounded up; the depth
+/// is in items, and shares are in percent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct SeenValue {
     pub limit: Limit,
     /// The highest current value.
     pub present: Option<u32>,
-    /// The highest earlier value that the console remembers. Earlier depths and waits are not remembered.
+    /// The highest earlier value that the console remembers. Earlier depths and waits are not
+    /// remembered.
     pub earlier: Option<u32>,
 }
 
@@ -201,7 +211,8 @@ pub struct SeenValue {
 pub struct PathSetting {
     /// The saved setting that has exactly this path, and that the caller would overwrite by saving.
     pub saved: Option<Declaration>,
-    /// The matching settings from the configuration file. Their fields take precedence over saved settings.
+    /// The matching settings from the configuration file. Their fields take precedence over saved
+    /// settings.
     pub configured: Vec<Declaration>,
     pub activity: PathActivity,
     /// The resolved incidents that were raised because a limit was exceeded, the newest first.
@@ -224,11 +235,13 @@ pub struct PastIncident {
 #[derive(Debug, Clone, Copy)]
 pub struct ActivityQuery<'a> {
     pub pattern: &'a crate::PathPattern,
-    /// The current time. The time of the revision is no substitute, because in a quiet cluster it may be much older.
+    /// The current time. The time of the revision is no substitute, because in a quiet cluster it
+    /// may be much older.
     pub now: Timestamp,
 }
 
-// These answers are built from restricted revisions and redacted incidents, so they need no further redaction.
+// These answers are built from restricted revisions and redacted incidents, so they need no further
+// redaction.
 already_restricted!(Settings, PathSetting, PathActivity);
 
 /// A statement about a path, in three parts so that its value can be emphasised.

@@ -1,4 +1,5 @@
-//! The result of a connection test. It has numbers, codes and the caller's own input, but no text that a server has sent.
+//! The result of a connection test. It has numbers, codes and the caller's own input, but no text
+//! that a server has sent.
 
 use serde::{Deserialize, Serialize};
 
@@ -19,7 +20,8 @@ pub struct ConnectionTest {
     schemars(rename = "ConnectionCheckResult")
 )]
 pub struct CheckResult {
-    /// The severity of a failed check, or `None` if the check has passed. `critical` means that the console cannot show the cluster.
+    /// The severity of a failed check, or `None` if the check has passed. `critical` means that the
+    /// console cannot show the cluster.
     pub severity: Option<Severity>,
     pub title: String,
     pub detail: Statement<ConnectionCheck>,
@@ -29,7 +31,8 @@ fact!(
     #[code(ConnectionCheckCode)]
     /// One observation of a connection test.
     pub enum ConnectionCheck {
-        /// `count` of `total` servers have opened a session. `version` is empty if they don't report it.
+        /// `count` of `total` servers have opened a session. `version` is empty if they don't
+        /// report it.
         ServersAnswer {
             count: u32,
             total: u32,
@@ -37,7 +40,8 @@ fact!(
             round_trip_ms: u64,
             leader: Option<Verbatim>,
         },
-        /// Some servers did not open a session. `is_fatal` is true if no other server opened one either.
+        /// Some servers did not open a session. `is_fatal` is true if no other server opened one
+        /// either.
         ServersFail {
             servers: Vec<Verbatim>,
             cause: ConnectCause,
@@ -59,7 +63,8 @@ fact!(
         ChrootUnreadable {
             chroot: Verbatim,
         },
-        /// The tree was read. `applications` lists the known applications in it, by the console's own names for them.
+        /// The tree was read. `applications` lists the known applications in it, by the console's
+        /// own names for them.
         TreeRead {
             znodes: u64,
             locks: u32,
@@ -75,7 +80,8 @@ fact!(
         PrivateZnodes,
         /// The four-letter word `cons` is not in the whitelist.
         ClientsUnknown,
-        /// The address leads to the same ensemble as the existing cluster `cluster`, and one chroot contains the other.
+        /// The address leads to the same ensemble as the existing cluster `cluster`, and one chroot
+        /// contains the other.
         KnownCluster {
             cluster: Verbatim,
         },

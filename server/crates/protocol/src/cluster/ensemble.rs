@@ -32,30 +32,37 @@ pub struct Ensemble {
     /// The number of voting members in `/zookeeper/config`. 1 for a standalone server.
     pub voters: Option<u32>,
     pub count: ServerCount,
-    /// The servers, each listed once. They are sorted by id if the members are known, and otherwise follow the connect string.
+    /// The servers, each listed once. They are sorted by id if the members are known, and otherwise
+    /// follow the connect string.
     pub servers: Vec<EnsembleServer>,
     /// The findings about the ensemble, the most severe first.
     pub findings: Vec<Finding>,
     /// The evidence for `health`, with everything that could not be checked.
     pub checks: Vec<HealthCheck>,
-    /// The line for `zoo.cfg` that allows the missing values and checks. `None` if no server refuses a query.
+    /// The line for `zoo.cfg` that allows the missing values and checks. `None` if no server
+    /// refuses a query.
     pub whitelist: Option<String>,
     /// The paused queries by address. An address is the name of a server or of a load balancer.
     pub paused: BTreeMap<String, Vec<PausedQuery>>,
     pub console: ConsoleLoad,
 }
 
-/// The number of members in each state. The first three numbers add up to the number of members, or of addresses if the members are unknown.
+/// The number of members in each state. The first three numbers add up to the number of members, or
+/// of addresses if the members are unknown.
 ///
-/// These counts can be more informative than the roles of the servers: behind a load balancer, the console may know how many servers are serving, but not which.
+/// These counts can be more informative than the roles of the servers: behind a load balancer, the
+/// console may know how many servers are serving, but not which.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ServerCount {
     pub serving: u32,
     pub out: u32,
-    /// The number of members that were not seen in the last few seconds. They may or may not be serving.
+    /// The number of members that were not seen in the last few seconds. They may or may not be
+    /// serving.
     pub unknown: u32,
-    /// How many more servers can fail in the worst case without losing the quorum, given the groups and weights in `/zookeeper/config`. `None` without a quorum, for a standalone server, and if the answer depends on unknown servers.
+    /// How many more servers can fail in the worst case without losing the quorum, given the groups
+    /// and weights in `/zookeeper/config`. `None` without a quorum, for a standalone server, and if
+    /// the answer depends on unknown servers.
     pub tolerated_losses: Option<u32>,
 }
 
@@ -67,9 +74,11 @@ pub enum EnsembleHealth {
     /// The console cannot query any server.
     #[default]
     Unknown,
-    /// Every member serves and answers the console, and no check has failed. Some checks may not be possible.
+    /// Every member serves and answers the console, and no check has failed. Some checks may not be
+    /// possible.
     Healthy,
-    /// Nothing is wrong with the servers that the console can query, but there are or may be others.
+    /// Nothing is wrong with the servers that the console can query, but there are or may be
+    /// others.
     PartlyKnown,
     /// A check has failed.
     Degraded,
@@ -92,13 +101,16 @@ pub struct EnsembleServer {
     pub blind_spot: Option<BlindSpot>,
     /// Whether the console's session is on this server.
     pub has_console: bool,
-    /// How far the server lags behind the leader: the age of the oldest transaction that it lacks. The value can be up to two seconds too low. `None` for the leader itself.
+    /// How far the server lags behind the leader: the age of the oldest transaction that it lacks.
+    /// The value can be up to two seconds too low. `None` for the leader itself.
     pub lag_ms: Option<u64>,
-    /// The mean latency of requests since the previous query, in microseconds. `None` also if there was no request. Needs `mntr`.
+    /// The mean latency of requests since the previous query, in microseconds. `None` also if there
+    /// was no request. Needs `mntr`.
     pub latency_us: Option<u64>,
     /// The mean latency since the server started, in microseconds.
     pub lifetime_latency_us: Option<u64>,
-    /// The mean time to sync the transaction log since the previous query, in microseconds. Needs `mntr` and ZooKeeper 3.6.
+    /// The mean time to sync the transaction log since the previous query, in microseconds. Needs
+    /// `mntr` and ZooKeeper 3.6.
     pub fsync_us: Option<u64>,
     /// The number of requests that the server has received and not yet answered.
     pub outstanding: Option<u64>,
@@ -107,7 +119,8 @@ pub struct EnsembleServer {
     pub connections: Option<u64>,
     /// The number of watches on the server. Needs `mntr`.
     pub watches: Option<u64>,
-    /// Counts all znodes, including those outside the chroot. `None` if the user may not see all of them.
+    /// Counts all znodes, including those outside the chroot. `None` if the user may not see all of
+    /// them.
     pub znodes: Option<u64>,
     /// The number of open file descriptors. Needs `mntr`.
     pub open_files: Option<u64>,
@@ -115,14 +128,18 @@ pub struct EnsembleServer {
     pub max_files: Option<u64>,
     /// The ZooKeeper version, such as `3.9.5`.
     pub version: Option<String>,
-    /// The time since its start or the last election, which ZooKeeper calls its uptime. Needs `mntr` and ZooKeeper 3.6.
+    /// The time since its start or the last election, which ZooKeeper calls its uptime. Needs
+    /// `mntr` and ZooKeeper 3.6.
     pub serving_ms: Option<u64>,
-    /// The total length of the server's snapshots and logs, measured up to a minute ago. The actual disk usage can be much lower, because ZooKeeper extends each log by 64 MiB at a time as a sparse file. Needs `dirs`.
+    /// The total length of the server's snapshots and logs, measured up to a minute ago. The actual
+    /// disk usage can be much lower, because ZooKeeper extends each log by 64 MiB at a time as a
+    /// sparse file. Needs `dirs`.
     pub disk_bytes: Option<u64>,
     pub disk_low: Option<DiskLow>,
 }
 
-/// The size of a server's files after the last purge that the console has seen, or else when the console began to watch the server.
+/// The size of a server's files after the last purge that the console has seen, or else when the
+/// console began to watch the server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct DiskLow {
@@ -140,14 +157,16 @@ pub enum ServerRole {
     Follower,
     Observer,
     Standalone,
-    /// The console cannot query the server, but its own session or the answers of other servers prove that the server is serving.
+    /// The console cannot query the server, but its own session or the answers of other servers
+    /// prove that the server is serving.
     Serving,
     /// The server has no quorum, and serves old data to read-only clients.
     ReadOnly,
     /// The server is running, but is not part of a quorum.
     NotServing,
     NoAnswer,
-    /// The server is in the connect string, but not in `/zookeeper/config`. It counts neither as serving nor as down.
+    /// The server is in the connect string, but not in `/zookeeper/config`. It counts neither as
+    /// serving nor as down.
     Removed,
     /// The console cannot query the server, which may still be healthy.
     #[default]
@@ -165,9 +184,11 @@ pub enum BlindSpot {
     NeverReached,
     /// Four-letter words are turned off, and its AdminServer is not available.
     NoInterface,
-    /// The server gives no valid answer to `srvr`, although it serves the console's session or something answers at its address.
+    /// The server gives no valid answer to `srvr`, although it serves the console's session or
+    /// something answers at its address.
     NoStatistics,
-    /// The server's only address also leads to other servers, so successive answers cannot be compared.
+    /// The server's only address also leads to other servers, so successive answers cannot be
+    /// compared.
     LoadBalanced,
     /// The server is a leader with `leaderServes=no`, which answers no queries.
     TakesNoClients,
@@ -177,11 +198,13 @@ pub enum BlindSpot {
     NotListed,
     /// The cluster's SOCKS proxy is down, or refuses the console.
     ProxyFailed,
-    /// Something answers at the server's address, but a certificate was refused, or the port does not speak TLS.
+    /// Something answers at the server's address, but a certificate was refused, or the port does
+    /// not speak TLS.
     TlsFailed,
 }
 
-/// The load that the console itself causes. It is not recorded, so all values are unknown for past moments.
+/// The load that the console itself causes. It is not recorded, so all values are unknown for past
+/// moments.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ConsoleLoad {
@@ -189,16 +212,18 @@ pub struct ConsoleLoad {
     pub requests_per_second: Option<u64>,
     /// The console's share of all requests that its server has received, in percent.
     pub percent_of_server: Option<u64>,
-    /// The rate of four-letter words and AdminServer commands that the console sends to all servers to collect this information.
+    /// The rate of four-letter words and AdminServer commands that the console sends to all servers
+    /// to collect this information.
     pub queries_per_minute: Option<u64>,
-    /// The console's network traffic. `None` in the first seconds, and if the user may not see all znodes.
+    /// The console's network traffic. `None` in the first seconds, and if the user may not see all
+    /// znodes.
     pub traffic: Option<ConsoleTraffic>,
     /// The console's memory use. `None` if the user may not see all znodes.
     pub memory: Option<MemoryUse>,
 }
 
-/// The console's traffic with all servers of a cluster: sessions, events, four-letter words and the AdminServer, without the overhead
-/// of TLS and TCP.
+/// The console's traffic with all servers of a cluster: sessions, events, four-letter words and the
+/// AdminServer, without the overhead of TLS and TCP.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ConsoleTraffic {
@@ -253,7 +278,8 @@ pub enum MarkKind {
 }
 
 impl EnsembleServer {
-    /// Returns whether the server is a member whose own statistics the console has not seen, even if other evidence proves that it is serving.
+    /// Returns whether the server is a member whose own statistics the console has not seen, even
+    /// if other evidence proves that it is serving.
     pub fn is_unchecked(&self) -> bool {
         self.role == ServerRole::Serving
             || self.role != ServerRole::Removed && self.blind_spot.is_some()
@@ -269,13 +295,15 @@ impl ServerRole {
         )
     }
 
-    /// Returns whether the server is known not to be serving. An unknown server is neither serving nor out.
+    /// Returns whether the server is known not to be serving. An unknown server is neither serving
+    /// nor out.
     pub fn is_out(self) -> bool {
         matches!(self, Self::ReadOnly | Self::NotServing | Self::NoAnswer)
     }
 }
 
-/// Only the findings need redaction, because nothing else contains paths. The health is the same for all readers.
+/// Only the findings need redaction, because nothing else contains paths. The health is the same
+/// for all readers.
 impl Redact for Ensemble {
     fn redact(&mut self, reader: &dyn Reader) {
         self.findings.redact(reader);

@@ -19,11 +19,13 @@ pub struct FilesInfo {
     /// The last transaction in the shown tree.
     pub zxid: Zxid,
     pub certainty: Certainty,
-    /// Whether the files end in a gap, and `until` is the last good moment before it. Later changes are listed, but the tree cannot be shown for them.
+    /// Whether the files end in a gap, and `until` is the last good moment before it. Later changes
+    /// are listed, but the tree cannot be shown for them.
     pub ends_before_gap: bool,
     /// The earliest time for which timelines and problems are computed.
     pub computed_from: Timestamp,
-    /// Whether ZooKeeper would refuse to start from one of the folders or lose transactions, or the members disagree.
+    /// Whether ZooKeeper would refuse to start from one of the folders or lose transactions, or the
+    /// members disagree.
     pub has_start_problem: bool,
 }
 
@@ -136,9 +138,11 @@ pub struct FilesSummary {
     pub logs: u64,
     /// The disk space that the snapshots use.
     pub snapshot_bytes: u64,
-    /// The disk space that the logs use. They are sparse files, so their length can be much greater.
+    /// The disk space that the logs use. They are sparse files, so their length can be much
+    /// greater.
     pub log_bytes: u64,
-    /// Whether only some files were read. The period and the following fields then describe only the files that were read.
+    /// Whether only some files were read. The period and the following fields then describe only
+    /// the files that were read.
     pub is_partial: bool,
     pub transactions: u64,
     /// The number of logged digests that were compared with the tree. 0 before ZooKeeper 3.6.
@@ -206,7 +210,8 @@ nothing_to_redact!(
 
 #[cfg(feature = "facts")]
 impl FilesSummary {
-    /// Returns notes on the period of the files, the result of the digest check, and each reason to doubt the data.
+    /// Returns notes on the period of the files, the result of the digest check, and each reason to
+    /// doubt the data.
     pub fn notes(&self) -> Vec<Statement<FilesNote>> {
         let period = FilesNote::Period {
             first: self.first,
@@ -285,7 +290,8 @@ fn sum_up(mut similar: impl Iterator<Item = FilesNote>) -> Vec<FilesNote> {
     notes
 }
 
-/// A range of transactions that are uncertain for the same reason. Both ends are inclusive. For a gap, the ends are the transactions before and after it.
+/// A range of transactions that are uncertain for the same reason. Both ends are inclusive. For a
+/// gap, the ends are the transactions before and after it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct UncertainRange {
@@ -294,7 +300,8 @@ pub struct UncertainRange {
     pub until: LogMoment,
 }
 
-/// Transactions that a former leader logged, but that the next epoch discarded. They do not appear in any tree, list or total.
+/// Transactions that a former leader logged, but that the next epoch discarded. They do not appear
+/// in any tree, list or total.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct UncommittedRange {
@@ -317,7 +324,8 @@ pub struct Damage {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum DamageKind {
-    /// The file ends inside a record or before its final checksum, which can happen in a copy from a running server.
+    /// The file ends inside a record or before its final checksum, which can happen in a copy from
+    /// a running server.
     Cut,
     WrongChecksum,
     /// The bytes are not in ZooKeeper's format.
@@ -354,7 +362,8 @@ pub enum ChangeKind {
     Removed,
 }
 
-/// A change of one znode. A multi or the end of a session causes several changes with the same zxid.
+/// A change of one znode. A multi or the end of a session causes several changes with the same
+/// zxid.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct LoggedChange {
@@ -368,9 +377,11 @@ pub struct LoggedChange {
     pub path: ZnodePath,
     /// The size of the written data in bytes.
     pub size: u64,
-    /// The first [`LoggedChange::DATA_BYTES`] bytes of the earlier data. `null` if there was none, or it is unknown or masked.
+    /// The first [`LoggedChange::DATA_BYTES`] bytes of the earlier data. `null` if there was none,
+    /// or it is unknown or masked.
     pub before: Option<Bytes>,
-    /// The first [`LoggedChange::DATA_BYTES`] bytes of the written data. `null` if there is none, or it is unknown or masked.
+    /// The first [`LoggedChange::DATA_BYTES`] bytes of the written data. `null` if there is none,
+    /// or it is unknown or masked.
     pub after: Option<Bytes>,
 }
 
@@ -422,7 +433,8 @@ pub struct Deletion {
     pub session: SessionId,
     /// The name that this session has written into a lock, if it is known.
     pub client: Option<String>,
-    /// The last transaction before the deletion began. An export at this transaction contains all deleted znodes.
+    /// The last transaction before the deletion began. An export at this transaction contains all
+    /// deleted znodes.
     pub before: LogMoment,
     /// How reliable the tree at `before` is.
     pub certainty: Certainty,
@@ -432,7 +444,8 @@ pub struct Deletion {
     pub last: LogMoment,
     /// The number of deleted znodes.
     pub znodes: u64,
-    /// Set if the subtree shrank in the hour before `before`, for example by a first attempt to delete it.
+    /// Set if the subtree shrank in the hour before `before`, for example by a first attempt to
+    /// delete it.
     pub peak: Option<SubtreePeak>,
 }
 
@@ -466,7 +479,9 @@ pub struct FilesActivity {
     pub writers: Vec<Total>,
 }
 
-/// How much a subtree has grown, including its root. The subtree is a child of `/`, or a grandchild if a few grandchildren account for nearly all the growth. The subtrees of different rows don't overlap.
+/// How much a subtree has grown, including its root. The subtree is a child of `/`, or a grandchild
+/// if a few grandchildren account for nearly all the growth. The subtrees of different rows don't
+/// overlap.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Growth {

@@ -48,7 +48,8 @@ pub enum Oversize {
     Measured {
         sizes: Box<TreeSizes>,
     },
-    /// The sizes and patterns are withheld, because they would reveal znodes that are hidden from the caller.
+    /// The sizes and patterns are withheld, because they would reveal znodes that are hidden from
+    /// the caller.
     Withheld,
 }
 
@@ -65,7 +66,8 @@ pub struct TreeSizes {
     pub total: SubtreeSize,
     /// The largest subtrees, in descending order. One subtree may be inside another.
     pub largest: Vec<LargeSubtree>,
-    /// The patterns of subtrees to leave out so that the rest of the tree fits. Empty if the console has found no such patterns.
+    /// The patterns of subtrees to leave out so that the rest of the tree fits. Empty if the
+    /// console has found no such patterns.
     pub suggestion: Vec<SuggestedPattern>,
 }
 
@@ -76,11 +78,13 @@ pub struct SubtreeSize {
     pub znodes: u64,
     /// An estimate of the memory that these znodes need in the console.
     pub memory_bytes: u64,
-    /// The number of locks, elections and queues. Those without members cannot be recognised and are not counted.
+    /// The number of locks, elections and queues. Those without members cannot be recognised and
+    /// are not counted.
     pub locks: u64,
     pub ephemerals: u64,
-    /// The znodes in directories that are too large to list. They count in `znodes` and `memory_bytes`, but nothing else is known
-    /// about them or their children. Unless this is 0, the other totals are lower bounds.
+    /// The znodes in directories that are too large to list. They count in `znodes` and
+    /// `memory_bytes`, but nothing else is known about them or their children. Unless this is 0,
+    /// the other totals are lower bounds.
     pub unlisted: u64,
 }
 
@@ -98,7 +102,8 @@ pub struct SuggestedPattern {
     pub pattern: String,
     /// The size of what this pattern excludes beyond the earlier patterns.
     pub size: SubtreeSize,
-    /// Whether the pattern may also match small directories that the measurement did not keep track of. `size` is then a lower bound.
+    /// Whether the pattern may also match small directories that the measurement did not keep track
+    /// of. `size` is then a lower bound.
     pub may_match_more: bool,
     /// Whether the small directories of `may_match_more` contain locks.
     pub may_match_more_locks: bool,

@@ -10,7 +10,8 @@ pub const LEFT_OUT_SUBTREES_IN_PAST: &str = "Some subtrees are left out now. If 
 pub const EVENTS_WITHOUT_WATCH: &str = "Without a recursive watch, the console finds changes by reading the tree again. It misses \
     short-lived znodes and repeated changes, and the times and the order may be wrong.";
 
-/// The sentence that is shown after [`fallback_cause`], and explains what the fallback means for the user.
+/// The sentence that is shown after [`fallback_cause`], and explains what the fallback means for
+/// the user.
 pub const FALLBACK_EFFECT: &str = "Known locks and queues are watched. Everything else, also a new lock, appears with the next scan.";
 pub const KEEPER_ACTIONS: &str = "Actions are disabled on ClickHouse Keeper.";
 
@@ -32,7 +33,8 @@ pub fn rollback(rollback: &Rollback) -> String {
     )
 }
 
-/// The recommended line for `zoo.cfg`. It omits `wchp`, because any client could use that command to block a server's writes.
+/// The recommended line for `zoo.cfg`. It omits `wchp`, because any client could use that command
+/// to block a server's writes.
 pub const WHITELIST: &str = "4lw.commands.whitelist=srvr,mntr,conf,cons,dirs,dump";
 
 /// The sentence that introduces [`WHITELIST`].

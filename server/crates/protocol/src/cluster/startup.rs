@@ -9,7 +9,8 @@ use crate::{SessionId, Severity, Zxid};
 /// The version of ZooKeeper whose behaviour a [`StartCheck`] predicts, assuming default settings.
 pub const CHECKED_VERSION: &str = "3.9.6";
 
-/// The longest record or field that ZooKeeper loads by default: `jute.maxbuffer`, plus an extra allowance of the same size.
+/// The longest record or field that ZooKeeper loads by default: `jute.maxbuffer`, plus an extra
+/// allowance of the same size.
 pub const MAX_LOADED_BYTES: u64 = 2 * 0xf_ffff;
 
 /// Whether ZooKeeper would start from the files of one server.
@@ -20,7 +21,8 @@ pub struct StartCheck {
     pub folder: String,
     pub verdict: StartVerdict,
     pub headline: Statement<StartHeadline>,
-    /// The obstacles, in the order in which their fixes must be applied. Empty if the verdict is `starts`.
+    /// The obstacles, in the order in which their fixes must be applied. Empty if the verdict is
+    /// `starts`.
     pub obstacles: Vec<StartObstacle>,
 }
 
@@ -39,18 +41,21 @@ pub enum StartVerdict {
     Unknown,
 }
 
-/// A defect that keeps a server from starting with all its transactions, or from joining the same ensemble.
+/// A defect that keeps a server from starting with all its transactions, or from joining the same
+/// ensemble.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct StartObstacle {
     /// The path of the file or folder that cause and fix refer to.
     pub file: String,
     pub cause: Statement<StartCause>,
-    /// The fix to use if the other servers have a leader. `null` for a standalone server, or if `fix` is also the best fix for an ensemble member.
+    /// The fix to use if the other servers have a leader. `null` for a standalone server, or if
+    /// `fix` is also the best fix for an ensemble member.
     pub member_fix: Option<Statement<StartFix>>,
     /// The fix if this is the only server.
     pub fix: Statement<StartFix>,
-    /// The last transaction before the lost ones. `null` if this obstacle loses no transactions, or all of them.
+    /// The last transaction before the lost ones. `null` if this obstacle loses no transactions, or
+    /// all of them.
     pub last_good: Option<Zxid>,
 }
 
@@ -116,7 +121,8 @@ fact!(
             path: Option<FactPath>,
             bytes: u64,
         },
-        /// The largest record. The path belongs to the largest part of the record. If the record closes a session, the path is one of the session's ephemeral znodes.
+        /// The largest record. The path belongs to the largest part of the record. If the record
+        /// closes a session, the path is one of the session's ephemeral znodes.
         LargeRecord {
             zxid: Zxid,
             session: SessionId,
@@ -154,7 +160,8 @@ fact!(
             accepted: Option<i64>,
             current: i64,
         },
-        /// The server ids in `/zookeeper/config` differ between this snapshot and another member's snapshot.
+        /// The server ids in `/zookeeper/config` differ between this snapshot and another member's
+        /// snapshot.
         ServersDiffer {
             servers: Excerpt,
             other_snapshot: Verbatim,
@@ -165,7 +172,8 @@ fact!(
 
 fact!(
     #[code(StartFixCode)]
-    /// A change of an obstacle's file or of a setting. Offsets are in bytes, and assume that the earlier fixes were applied.
+    /// A change of an obstacle's file or of a setting. Offsets are in bytes, and assume that the
+    /// earlier fixes were applied.
     pub enum StartFix {
         LoadFromLeader,
         MoveLogs,
@@ -189,7 +197,8 @@ fact!(
             length: u64,
             is_lossless: bool,
         },
-        /// Truncate the log as in `cut_log`, and remove all later logs. `intact` is the number of readable transactions that are lost.
+        /// Truncate the log as in `cut_log`, and remove all later logs. `intact` is the number of
+        /// readable transactions that are lost.
         RollBack {
             length: u64,
             last_good: Zxid,

@@ -1,4 +1,5 @@
-//! Why a recording has gaps, and which holds are missing from a period whose recording was thinned out.
+//! Why a recording has gaps, and which holds are missing from a period whose recording was thinned
+//! out.
 
 use serde::{Deserialize, Serialize};
 
@@ -34,7 +35,8 @@ worded_fact! {
         #[sentence("The console had too little memory for the tree.")]
         MemoryShort,
 
-        /// The data directory lacks some transactions, or the tree that was rebuilt from it may never have existed.
+        /// The data directory lacks some transactions, or the tree that was rebuilt from it may
+        /// never have existed.
         #[sentence("The files do not show the exact tree of this time.")]
         FilesNotExact,
 
@@ -42,7 +44,8 @@ worded_fact! {
         #[sentence("This time is still being computed.")]
         NotComputedYet,
 
-        /// The disk was too slow for the recording. `revisions` is the number of revisions that were dropped.
+        /// The disk was too slow for the recording. `revisions` is the number of revisions that
+        /// were dropped.
         #[sentence("The disk was too slow to record {revisions} revisions.")]
         DiskTooSlow { revisions: u64 },
 
@@ -62,7 +65,8 @@ worded_fact! {
         )]
         OlderFormat,
 
-        /// The lock or queue was in a left-out subtree. This cause occurs only in the history of a single lock or queue.
+        /// The lock or queue was in a left-out subtree. This cause occurs only in the history of a
+        /// single lock or queue.
         #[sentence("This path was in a subtree that the console left out.")]
         LeftOut,
 
@@ -70,25 +74,29 @@ worded_fact! {
         #[sentence("ZooKeeper went back to an earlier state.")]
         Rollback,
 
-        /// `drift_ms` is negative if the console's clock was set back. A suspended machine looks like a clock that was set forward.
+        /// `drift_ms` is negative if the console's clock was set back. A suspended machine looks
+        /// like a clock that was set forward.
         #[sentence(clock_set(*drift_ms))]
         ClockSet { drift_ms: i64 },
     }
 }
 
-/// Which holds are kept when the recording of a period is thinned out. Each hold is kept with the clients that waited during it. Members of groups are not kept.
+/// Which holds are kept when the recording of a period is thinned out. Each hold is kept with the
+/// clients that waited during it. Members of groups are not kept.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum KeptHolds {
-    /// Holds and waits are kept if they lasted at least ten seconds, or were ended by an action or an expired session.
+    /// Holds and waits are kept if they lasted at least ten seconds, or were ended by an action or
+    /// an expired session.
     Long,
     /// In addition to the long holds, every hold for which a client waited is kept.
     Contended,
 }
 
 impl KeptHolds {
-    /// The minimum duration of a long hold or wait, measured from the arrival of the client until it leaves. Every incident lasts at least this long.
+    /// The minimum duration of a long hold or wait, measured from the arrival of the client until
+    /// it leaves. Every incident lasts at least this long.
     pub const LONG_MS: u64 = 10_000;
 
     /// Returns a sentence that explains what a thinned-out period shows and what it lacks.

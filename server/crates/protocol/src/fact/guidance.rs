@@ -1,13 +1,19 @@
-//! The console's statements about other software, each marked with whether a run of that software has confirmed it.
+//! The console's statements about other software, each marked with whether a run of that software
+//! has confirmed it.
 
 use std::fmt;
 
-/// A statement about other software, and the only way to create a [`RecipeText`](super::RecipeText). It holds only constants, so it cannot contain a path or the data of a znode.
+/// A statement about other software, and the only way to create a
+/// [`RecipeText`](super::RecipeText). It holds only constants, so it cannot contain a path or the
+/// data of a znode.
 ///
-/// `known` holds sentences that say what the znode is, what a run showed, or what may be at risk. It may be empty. `check` completes the sentence "Check …" by naming one of the application's own tools, and must not ask for a change.
+/// `known` holds sentences that say what the znode is, what a run showed, or what may be at risk.
+/// It may be empty. `check` completes the sentence "Check …" by naming one of the application's own
+/// tools, and must not ask for a change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Guidance {
-    /// Every effect and every step in the text was observed in a run of the real software, in this mode.
+    /// Every effect and every step in the text was observed in a run of the real software, in this
+    /// mode.
     Tried(&'static str),
     Untried {
         known: &'static str,
@@ -20,7 +26,8 @@ pub enum Guidance {
         known: &'static str,
         check: &'static str,
     },
-    /// The text describes a layout or a limitation of the console. It does not predict what other software does, and does not ask for a change.
+    /// The text describes a layout or a limitation of the console. It does not predict what other
+    /// software does, and does not ask for a change.
     Description(&'static str),
 }
 

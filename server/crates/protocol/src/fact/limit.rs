@@ -1,15 +1,18 @@
-//! The limits after which a hold, a claim or a pause counts as too long, and where these limits come from.
+//! The limits after which a hold, a claim or a pause counts as too long, and where these limits
+//! come from.
 
 use serde::{Deserialize, Serialize};
 
 use crate::text::duration::format_duration;
 
-/// The durations after which a lock or queue gets a warning, and after which that warning can become critical.
+/// The durations after which a lock or queue gets a warning, and after which that warning can
+/// become critical.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct TimeLimit {
     pub warn_ms: u64,
-    /// The duration after which the problem can become critical. `None` if it never becomes critical.
+    /// The duration after which the problem can become critical. `None` if it never becomes
+    /// critical.
     pub critical_ms: Option<u64>,
     pub basis: LimitBasis,
 }
@@ -23,17 +26,21 @@ pub enum LimitBasis {
     Default,
     /// The limit is the lowest one allowed, because the ordinary durations are short.
     Minimum,
-    /// The limit is twice the second-longest duration that ended without intervention in the last three days of use. All durations of one incident count as one.
+    /// The limit is twice the second-longest duration that ended without intervention in the last
+    /// three days of use. All durations of one incident count as one.
     Ordinary,
-    /// The limit is computed as for `ordinary`, but from the runs of a scheduled job that is due now.
+    /// The limit is computed as for `ordinary`, but from the runs of a scheduled job that is due
+    /// now.
     TimeOfDay,
-    /// The limit is twice the mean hold time, as estimated from the counters of the lock's directory.
+    /// The limit is twice the mean hold time, as estimated from the counters of the lock's
+    /// directory.
     Estimate,
     /// The limit comes from a setting for the path.
     Stated,
 }
 
-/// A time limit that the console raises after an incident, because the long durations in that incident ended without intervention, as earlier ones did.
+/// A time limit that the console raises after an incident, because the long durations in that
+/// incident ended without intervention, as earlier ones did.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Lesson {
@@ -55,7 +62,8 @@ pub struct Lesson {
 pub enum LessonState {
     /// The limit rises only if the holder takes another turn, or if the consumers catch up.
     Unconfirmed,
-    /// The limit rises when the incident is over. That takes one duration of usual length, and up to ten minutes in which no duration is overdue.
+    /// The limit rises when the incident is over. That takes one duration of usual length, and up
+    /// to ten minutes in which no duration is overdue.
     Pending,
     Learned,
     /// An operator has marked the incident as a fault, so the incident does not raise the limit.
@@ -85,7 +93,8 @@ impl Limit {
         Self::Wait,
         Self::GiveUps,
     ];
-    /// The longest time limit that an operator may set, in seconds. Only an administrator may set a longer one.
+    /// The longest time limit that an operator may set, in seconds. Only an administrator may set a
+    /// longer one.
     pub const MAX_OPERATOR_S: u32 = 86_400;
 
     /// Returns the name of this limit's field in a setting.
@@ -109,7 +118,8 @@ impl Limit {
         matches!(self, Self::Hold | Self::GiveUps)
     }
 
-    /// Formats a value of this limit without rounding, such as `500 items`, `30%` or `20 minutes`. [`Self::parse`] reads this format.
+    /// Formats a value of this limit without rounding, such as `500 items`, `30%` or `20 minutes`.
+    /// [`Self::parse`] reads this format.
     pub fn format(self, value: u32) -> String {
         const UNITS: [(u32, &str); 3] = [(86_400, "day"), (3_600, "hour"), (60, "minute")];
 
@@ -205,7 +215,8 @@ impl Lesson {
 }
 
 impl TimeLimit {
-    /// Returns two sentences that state the limit and where it comes from. `subject` starts the first sentence, for example `A claim`.
+    /// Returns two sentences that state the limit and where it comes from. `subject` starts the
+    /// first sentence, for example `A claim`.
     pub fn explanation(&self, subject: &str) -> String {
         let warn = format_duration(self.warn_ms);
         let critical = match self.critical_ms {

@@ -44,7 +44,8 @@ worded_fact! {
         #[sentence("The console was suspended or overloaded, so changes arrive late.")]
         Paused { since: Timestamp },
 
-        /// A long-running task of the cluster has panicked or ended. The cluster restarts after a pause.
+        /// A long-running task of the cluster has panicked or ended. The cluster restarts after a
+        /// pause.
         #[sentence(
             "The console's task `{task}` has crashed, and restarts by itself. Please report this \
              bug with the console's log."

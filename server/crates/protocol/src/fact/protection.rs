@@ -11,7 +11,8 @@ worded_fact! {
         #[sentence(fix.text().to_owned())]
         OtherApplication { application: Verbatim, fix: RecipeText },
 
-        /// The console cannot tell whether an application owns the znode, because the znodes below `top` are left out. `application` is `None` if the owner could be any application.
+        /// The console cannot tell whether an application owns the znode, because the znodes below
+        /// `top` are left out. `application` is `None` if the owner could be any application.
         #[sentence(
             "It may belong to {}. The console cannot tell, because the znodes below `{top}` are \
              left out.",
@@ -23,11 +24,13 @@ worded_fact! {
         #[sentence(description.text().to_owned())]
         ProtectedRecipe { description: RecipeText },
 
-        /// The subtree contains the protected znode `path`. `protection` says why that znode is protected.
+        /// The subtree contains the protected znode `path`. `protection` says why that znode is
+        /// protected.
         #[sentence("The subtree contains `{path}`. {}", protection.sentence())]
         ContainsProtected { path: FactPath, protection: Box<Protection> },
 
-        /// The znode is a member of a directory that only looks like a lock or queue: its recipe is likely, but not certain.
+        /// The znode is a member of a directory that only looks like a lock or queue: its recipe is
+        /// likely, but not certain.
         #[sentence(
             "`{}` only looks like a {}, and its clients may fail if a member changes.",
             owner.path.text(),
@@ -63,7 +66,8 @@ worded_fact! {
 }
 
 fact!(
-    /// The policy rules that would lift a protection in one cluster. One rule is needed for each path, and each rule must allow all of the permissions.
+    /// The policy rules that would lift a protection in one cluster. One rule is needed for each
+    /// path, and each rule must allow all of the permissions.
     pub struct MissingRules {
         pub cluster: Verbatim,
         pub permissions: Vec<Permission>,
@@ -72,7 +76,8 @@ fact!(
 );
 
 fact!(
-    /// The pattern of a rule: `top`, then `/*` for each of the `levels`, then `/**` if it is `recursive`.
+    /// The pattern of a rule: `top`, then `/*` for each of the `levels`, then `/**` if it is
+    /// `recursive`.
     pub struct RulePath {
         pub top: FactPath,
         pub levels: u32,

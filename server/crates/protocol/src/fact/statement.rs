@@ -12,14 +12,17 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use super::Fact;
 use crate::access::redact::{Reader, Redact};
 
-/// The text that a restricted reader gets instead of a sentence whose fact is unknown. Without its fact, a sentence cannot be redacted.
+/// The text that a restricted reader gets instead of a sentence whose fact is unknown. Without its
+/// fact, a sentence cannot be redacted.
 pub(crate) const OMITTED: &str =
     "Details are omitted, because they may contain data that you may not see.";
 
-/// A fact with its code. Its sentence is made when it is displayed or serialized, from the fields that redaction has left.
+/// A fact with its code. Its sentence is made when it is displayed or serialized, from the fields
+/// that redaction has left.
 ///
-/// In JSON it is `{"code": …, "sentence": …, "fact": …}`. Postcard has only code and sentence. Without the feature `facts`, the fact
-/// is ignored, so that the frontend contains neither the decoders of facts nor their wording.
+/// In JSON it is `{"code": …, "sentence": …, "fact": …}`. Postcard has only code and sentence.
+/// Without the feature `facts`, the fact is ignored, so that the frontend contains neither the
+/// decoders of facts nor their wording.
 #[derive(Debug, Clone)]
 pub struct Statement<F: Fact> {
     code: F::Code,
@@ -28,16 +31,19 @@ pub struct Statement<F: Fact> {
 
 #[derive(Debug, Clone)]
 enum Body<F> {
-    /// The fact is behind an `Arc`, so that types that contain a statement need no code to clone and drop each variant of the fact.
+    /// The fact is behind an `Arc`, so that types that contain a statement need no code to clone
+    /// and drop each variant of the fact.
     #[cfg(feature = "facts")]
     Fact(Arc<F>),
     Sentence(String, std::marker::PhantomData<F>),
 }
 
 impl<F: Fact> Statement<F> {
-    /// Creates a statement whose fact is unknown, because the statement was received over the stream or its saved fact cannot be decoded.
+    /// Creates a statement whose fact is unknown, because the statement was received over the
+    /// stream or its saved fact cannot be decoded.
     ///
-    /// The paths and names in such a sentence cannot be redacted, so a reader with any restriction does not get the sentence.
+    /// The paths and names in such a sentence cannot be redacted, so a reader with any restriction
+    /// does not get the sentence.
     pub fn without_fact(code: F::Code, sentence: String) -> Self {
         let body = Body::Sentence(sentence, std::marker::PhantomData);
         Self { code, body }

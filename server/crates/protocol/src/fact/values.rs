@@ -1,4 +1,5 @@
-//! The values in facts that a reader may not be allowed to see. These types do not implement `Display`, and no other crate can read their contents.
+//! The values in facts that a reader may not be allowed to see. These types do not implement
+//! `Display`, and no other crate can read their contents.
 
 use serde::{Deserialize, Serialize};
 
@@ -35,23 +36,26 @@ pub struct Client {
     name_sources: NameSources,
     /// The client's session. `null` if the znode is persistent, or its owner is unknown.
     session: Option<SessionId>,
-    /// The `HOST:PORT` of the client's connection, if a server reported it. Sentences use this address for a client that has no name.
+    /// The `HOST:PORT` of the client's connection, if a server reported it. Sentences use this
+    /// address for a client that has no name.
     #[serde(default)]
     address: Option<Verbatim>,
 }
 
-/// The additional znodes from which a client's name is taken, such as the client's registration. A reader gets the name only if none of these znodes is masked or hidden.
+/// The additional znodes from which a client's name is taken, such as the client's registration. A
+/// reader gets the name only if none of these znodes is masked or hidden.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct NameSources(Box<[ZnodePath]>);
 
-/// Text that is not part of the wording and does not come from a znode: a name, a user's reason, a setting, a server's address, the
-/// message of an error. Every reader gets it unchanged.
+/// Text that is not part of the wording and does not come from a znode: a name, a user's reason, a
+/// setting, a server's address, the message of an error. Every reader gets it unchanged.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Verbatim(String);
 
-/// English sentences from the description of a built-in recipe or application. Every reader gets them unchanged.
+/// English sentences from the description of a built-in recipe or application. Every reader gets
+/// them unchanged.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct RecipeText(String);
@@ -145,10 +149,12 @@ impl Client {
         }
     }
 
-    /// Returns the client's name or address together with its session, for use at the start of a sentence.
+    /// Returns the client's name or address together with its session, for use at the start of a
+    /// sentence.
     pub(crate) fn text(&self) -> String {
         match (self.name_or_address(), self.session) {
-            // A name that all clients share already includes the session, so don't repeat the session.
+            // A name that all clients share already includes the session, so don't repeat the
+            // session.
             (Some(name), Some(session)) if name.contains(&session.to_string()) => name.to_owned(),
             (Some(name), Some(session)) => format!("{name} (session {session})"),
             (None, Some(session)) => format!("Session {session}"),
@@ -165,7 +171,8 @@ impl Client {
         }
     }
 
-    /// Returns the client's name or address, for the start of a line in a list of changes. Falls back to the session if the client has neither.
+    /// Returns the client's name or address, for the start of a line in a list of changes. Falls
+    /// back to the session if the client has neither.
     pub(crate) fn subject(&self) -> String {
         match self.name_or_address() {
             Some(name) => name.to_owned(),
@@ -180,7 +187,8 @@ impl Client {
             .is_some_and(|path| reader.can_see(path))
     }
 
-    /// Returns the client's label for the start of a finding's sentence, if that sentence names no other client.
+    /// Returns the client's label for the start of a finding's sentence, if that sentence names no
+    /// other client.
     pub(crate) fn label(&self) -> String {
         self.label_among(&[])
     }
@@ -195,7 +203,9 @@ impl Client {
         client.map_or_else(|| format!("Session {session}"), Self::label)
     }
 
-    /// Returns a label that tells this client apart from the other `clients` in a sentence. The label is just the client's name, unless the name is unknown, masked, or shared with another session.
+    /// Returns a label that tells this client apart from the other `clients` in a sentence. The
+    /// label is just the client's name, unless the name is unknown, masked, or shared with another
+    /// session.
     pub(crate) fn label_among(&self, clients: &[&Self]) -> String {
         let is_namesake = |other: &&Self| {
             other.session != self.session && other.visible_name() == self.visible_name()
@@ -208,7 +218,8 @@ impl Client {
         }
     }
 
-    /// Like [`Self::label_among`], but for the middle of a sentence, where "session" is in lower case.
+    /// Like [`Self::label_among`], but for the middle of a sentence, where "session" is in lower
+    /// case.
     pub(crate) fn label_in_sentence(&self, clients: &[&Self]) -> String {
         match (self.name_or_address(), self.session) {
             (None, Some(session)) => format!("session {session}"),
@@ -220,7 +231,8 @@ impl Client {
         self.session
     }
 
-    /// Returns the client's name, or its address if it has no name. Returns `None` if the name is masked.
+    /// Returns the client's name, or its address if it has no name. Returns `None` if the name is
+    /// masked.
     pub(crate) fn visible_name_or_address(&self) -> Option<&str> {
         match self.name {
             Some(_) => self.visible_name(),
@@ -264,7 +276,8 @@ impl NameSources {
         &self.0
     }
 
-    /// Removes a name that is shown at `znode`, unless the reader may see the data of that znode and of all sources.
+    /// Removes a name that is shown at `znode`, unless the reader may see the data of that znode
+    /// and of all sources.
     pub fn redact_name(
         &mut self,
         name: &mut Option<String>,

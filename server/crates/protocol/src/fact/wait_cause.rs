@@ -37,7 +37,8 @@ fact!(
             key: FactPath,
             percent: u32,
         },
-        /// The holders also take another lock, and spend `percent` of their holding time waiting for it.
+        /// The holders also take another lock, and spend `percent` of their holding time waiting
+        /// for it.
         NestedLock {
             lock: InnerLock,
             percent: u32,
@@ -72,7 +73,8 @@ pub struct InnerLock(pub Option<ZnodePath>);
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct SlowerLocks {
-    /// The number of slower locks, followed by the number of all busy locks. `null` if the counts may include hidden locks.
+    /// The number of slower locks, followed by the number of all busy locks. `null` if the counts
+    /// may include hidden locks.
     pub counts: Option<(u32, u32)>,
 }
 

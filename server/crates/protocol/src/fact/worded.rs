@@ -5,9 +5,11 @@ use std::ops::Deref;
 
 use super::{Client, Excerpt, FactPath, RecipeText, Verbatim};
 
-/// Declares an enum like `fact!`, and implements `Wording` from the `#[sentence(…)]` of each variant.
+/// Declares an enum like `fact!`, and implements `Wording` from the `#[sentence(…)]` of each
+/// variant.
 ///
-/// The attribute holds either the arguments of `format!`, or an expression that makes a `String`. The fields of the variant are in scope in both.
+/// The attribute holds either the arguments of `format!`, or an expression that makes a `String`.
+/// The fields of the variant are in scope in both.
 ///
 /// ```text
 /// #[sentence("`{path}` does not exist.")]
@@ -48,7 +50,8 @@ macro_rules! worded_fact {
 }
 pub(crate) use worded_fact;
 
-/// Evaluates one `#[sentence(…)]`. A format string sees each field as a [`Field`], and an expression sees it as a reference.
+/// Evaluates one `#[sentence(…)]`. A format string sees each field as a [`Field`], and an
+/// expression sees it as a reference.
 macro_rules! sentence {
     ([$($field:ident),*] $format:literal $(, $($arguments:tt)*)?) => {{
         $(let $field = $crate::fact::Field { value: $field };)*
@@ -60,7 +63,8 @@ macro_rules! sentence {
 }
 pub(crate) use sentence;
 
-/// Wraps a field of a fact for use in the fact's sentence. This wrapper is the only way to display paths and excerpts, which do not implement `Display` themselves.
+/// Wraps a field of a fact for use in the fact's sentence. This wrapper is the only way to display
+/// paths and excerpts, which do not implement `Display` themselves.
 pub(crate) struct Field<'a, T> {
     pub(crate) value: &'a T,
 }

@@ -73,7 +73,8 @@ impl FindingType for NoLeader {
 }
 
 fact!(
-    /// The session that has published itself as the leader of an application is not the first candidate of the election.
+    /// The session that has published itself as the leader of an application is not the first
+    /// candidate of the election.
     pub struct PublishedLeaderDiffers {
         pub application: Verbatim,
         /// The application's name for its leader.
@@ -229,7 +230,8 @@ impl FindingType for SecondLeader {
 }
 
 fact!(
-    /// Candidates win the election of an application, but none of them replaces the previous leader.
+    /// Candidates win the election of an application, but none of them replaces the previous
+    /// leader.
     pub struct FailedTakeover {
         pub application: Verbatim,
         /// The application's name for its leader.

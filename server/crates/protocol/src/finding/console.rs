@@ -1,4 +1,5 @@
-//! Findings about the console itself: whether it still watches a cluster, can save its data, and can deliver its alerts.
+//! Findings about the console itself: whether it still watches a cluster, can save its data, and
+//! can deliver its alerts.
 
 use super::definition::{FindingType, Names, Tense};
 #[cfg(test)]
@@ -9,7 +10,8 @@ use crate::fact::mirror_error::MirrorError;
 use crate::fact::{Verbatim, Wording as _, fact};
 use crate::finding::summary::Summary;
 
-/// The profile of problems in the console itself. These problems are detected even while the mirror is not live, and say nothing about ZooKeeper's health.
+/// The profile of problems in the console itself. These problems are detected even while the mirror
+/// is not live, and say nothing about ZooKeeper's health.
 const CONSOLE_FAULT: Profile = Profile::new(FindingRole::Fault, Evidence::Ensemble(None));
 
 fact!(
@@ -274,7 +276,8 @@ impl FindingType for LowDiskSpace {
 }
 
 fact!(
-    /// A delivery to an alert receiver failed at least five minutes ago, and the receiver has accepted no alert since.
+    /// A delivery to an alert receiver failed at least five minutes ago, and the receiver has
+    /// accepted no alert since.
     pub struct ReceiverFailing {
         /// The host of the receiver. The rest of its URL is omitted, because it may be secret.
         pub host: Verbatim,

@@ -136,7 +136,8 @@ impl Deadlock {
         }
     }
 
-    /// Names both clients of the cycle. For a longer cycle, names the first client and counts the others.
+    /// Names both clients of the cycle. For a longer cycle, names the first client and counts the
+    /// others.
     fn clients(&self) -> String {
         let clients: Vec<&Client> = self.cycle.iter().map(|wait| &wait.client).collect();
 
@@ -189,7 +190,8 @@ fact!(
             lock: FactPath,
             holder: Client,
             next_holder: Option<Box<Client>>,
-            /// Whether this lock was chosen to avoid releasing another lock of the cycle that may be an election.
+            /// Whether this lock was chosen to avoid releasing another lock of the cycle that may
+            /// be an election.
             #[serde(default)]
             avoids_election: bool,
         },

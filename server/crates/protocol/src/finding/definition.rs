@@ -6,7 +6,8 @@ use crate::finding::summary::Summary;
 
 /// The definition of one type of finding, implemented by the struct that holds its evidence.
 ///
-/// The evidence contains start times and rounded numbers, so that it does not change every second. The evidence is redacted before any of these methods is called.
+/// The evidence contains start times and rounded numbers, so that it does not change every second.
+/// The evidence is redacted before any of these methods is called.
 pub(super) trait FindingType: Sized {
     const PROFILE: Profile;
     const NAMES: Names;
@@ -15,20 +16,24 @@ pub(super) trait FindingType: Sized {
     /// What an operator should do, the safest way first.
     const FIX: &str;
 
-    /// Returns a text that says who is doing what, what the consequence is, and what to do about it.
+    /// Returns a text that says who is doing what, what the consequence is, and what to do about
+    /// it.
     fn sentence(&self) -> String;
 
-    /// Returns the facts in at most 25 words, without advice. An implementation can simply return one sentence as a `String`.
+    /// Returns the facts in at most 25 words, without advice. An implementation can simply return
+    /// one sentence as a `String`.
     ///
     /// A summary in the past tense says what happened, and contains no running clock.
     fn summary(&self, tense: Tense) -> impl Into<Summary>;
 
-    /// Returns what happened. Override this only if the past tense of the summary is not the right wording.
+    /// Returns what happened. Override this only if the past tense of the summary is not the right
+    /// wording.
     fn past_sentence(&self) -> Option<String> {
         None
     }
 
-    /// Returns the name of the client, item or server that causes the problem. A client that only waits does not count as a blocker.
+    /// Returns the name of the client, item or server that causes the problem. A client that only
+    /// waits does not count as a blocker.
     fn blocker(&self) -> Option<String> {
         None
     }
@@ -38,12 +43,14 @@ pub(super) trait FindingType: Sized {
         None
     }
 
-    /// Returns one example for each form that the finding's texts can take. The snapshot tests list these texts.
+    /// Returns one example for each form that the finding's texts can take. The snapshot tests list
+    /// these texts.
     #[cfg(test)]
     fn examples() -> Vec<Self>;
 }
 
-/// The names that screens use for a type of problem. The names start in lower case, except for proper nouns.
+/// The names that screens use for a type of problem. The names start in lower case, except for
+/// proper nouns.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Names {
     /// The name for titles and counts, in at most six words.

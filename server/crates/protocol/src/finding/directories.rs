@@ -436,7 +436,8 @@ fact!(
     pub struct SequenceEnd {
         pub next: u32,
         pub last: u32,
-        /// The number of contenders that hold the lock at the same time because the sequence numbers ran out. 0 if the lock has at most one holder.
+        /// The number of contenders that hold the lock at the same time because the sequence
+        /// numbers ran out. 0 if the lock has at most one holder.
         pub holder_count: u32,
     }
 );

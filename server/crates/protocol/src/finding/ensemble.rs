@@ -82,12 +82,14 @@ impl OutageDoubt {
 }
 
 impl EnsembleDown {
-    /// Whether there is a sign of a fault between the console and the servers, rather than of a lost quorum.
+    /// Whether there is a sign of a fault between the console and the servers, rather than of a
+    /// lost quorum.
     pub fn points_to_console(&self) -> bool {
         !matches!(self.doubt, None | Some(OutageDoubt::UnseenServers))
     }
 
-    /// Returns whether the console sees no server that serves clients. Other problems of the servers can then be neither detected nor ruled out.
+    /// Returns whether the console sees no server that serves clients. Other problems of the
+    /// servers can then be neither detected nor ruled out.
     pub fn hides_servers(&self) -> bool {
         self.answering == 0 || !self.points_to_console()
     }
@@ -184,7 +186,8 @@ impl FindingType for EnsembleDown {
 fact!(
     /// A voting server is out, and the loss of one more ends the quorum.
     pub struct QuorumAtRisk {
-        /// The number of voting servers that are available. `None` if the console could not see some voters, whose state makes no difference to the finding.
+        /// The number of voting servers that are available. `None` if the console could not see
+        /// some voters, whose state makes no difference to the finding.
         pub available: Option<u32>,
         pub voters: u32,
         /// Whether five minutes have passed without any missing voter returning.
@@ -313,7 +316,9 @@ fact!(
         pub is_running: bool,
         #[serde(default)]
         pub was_leader: bool,
-        /// How long the ensemble may have had no leader: the time from the last sample in which this server was the leader to the first sample with another leader, rounded up to whole seconds.
+        /// How long the ensemble may have had no leader: the time from the last sample in which
+        /// this server was the leader to the first sample with another leader, rounded up to whole
+        /// seconds.
         pub leaderless_ms: Option<u64>,
     }
 );
@@ -328,7 +333,8 @@ impl ServerUnavailable {
         }
     }
 
-    /// Returns a sentence, with a leading space, that says that the server was the leader. Returns an empty string if it was not.
+    /// Returns a sentence, with a leading space, that says that the server was the leader. Returns
+    /// an empty string if it was not.
     fn leadership(&self) -> String {
         match self.leaderless_ms {
             Some(millis) => format!(
@@ -604,7 +610,8 @@ fact!(
         Standalone,
         /// Each of the servers is a leader.
         Leaders,
-        /// The servers are followers, but their IDs or zxids don't fit the ensemble of the other servers.
+        /// The servers are followers, but their IDs or zxids don't fit the ensemble of the other
+        /// servers.
         OtherEnsemble,
     }
 );
@@ -612,7 +619,8 @@ fact!(
 fact!(
     /// Members with the same version count different numbers of znodes at the same zxid.
     pub struct ServersDisagree {
-        /// The servers that differ from a majority of the voters. Empty if no majority is seen to agree.
+        /// The servers that differ from a majority of the voters. Empty if no majority is seen to
+        /// agree.
         pub outliers: Vec<Verbatim>,
         pub since: Timestamp,
     }
@@ -747,7 +755,8 @@ fact!(
 );
 
 impl ZxidWentBack {
-    /// Describes how far ZooKeeper went back. The zxid may have advanced even though the znodes went back, and the text then names only the old zxid.
+    /// Describes how far ZooKeeper went back. The zxid may have advanced even though the znodes
+    /// went back, and the text then names only the old zxid.
     fn states(&self) -> String {
         let Self { from, to, .. } = *self;
         if to < from {

@@ -30,7 +30,8 @@ pub enum HarmLevel {
 }
 
 impl HarmLevel {
-    /// Returns whether the level counts as a problem. `Info` does not, because such findings come and go under normal load.
+    /// Returns whether the level counts as a problem. `Info` does not, because such findings come
+    /// and go under normal load.
     pub fn is_problem(self) -> bool {
         self >= Self::Warn
     }
@@ -45,7 +46,8 @@ impl HarmLevel {
         Self::at_severity(finding, finding.severity)
     }
 
-    /// Like [`Self::of`], but with the given severity, for a finding whose symptoms raise its severity.
+    /// Like [`Self::of`], but with the given severity, for a finding whose symptoms raise its
+    /// severity.
     pub fn at_severity(finding: &Finding, severity: Severity) -> Self {
         match (finding.profile().role, severity) {
             (FindingRole::Outage, Severity::Critical) => Self::EnsembleDown,

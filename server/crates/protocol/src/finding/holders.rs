@@ -176,7 +176,8 @@ impl FindingType for PersistentContender {
 }
 
 fact!(
-    /// The console has taken a lock from a holder or leader whose session has not ended. Most libraries do not notice that.
+    /// The console has taken a lock from a holder or leader whose session has not ended. Most
+    /// libraries do not notice that.
     pub struct ReleasedHolderAlive {
         pub lock: FactPath,
         pub kind: LockKind,
@@ -187,7 +188,8 @@ fact!(
         /// Whether the session has requested and held the lock again since the release.
         #[serde(default)]
         pub has_reacquired: bool,
-        /// For how many seconds the lock must stay free to end a chain of late unlocks. `null` unless the holder may have started one.
+        /// For how many seconds the lock must stay free to end a chain of late unlocks. `null`
+        /// unless the holder may have started one.
         #[serde(default)]
         pub pause_s: Option<u64>,
     }
@@ -477,9 +479,11 @@ fact!(
     /// Why a writer and a reader hold a lock together.
     #[derive(Copy)]
     pub enum Overlap {
-        /// A Curator reader remains after the writer of the same session has gone, and does not watch any other writer.
+        /// A Curator reader remains after the writer of the same session has gone, and does not
+        /// watch any other writer.
         Downgrade,
-        /// The lock looks like a downgrade, but the reader's watches are unknown. The reader may instead belong to another thread and still be waiting.
+        /// The lock looks like a downgrade, but the reader's watches are unknown. The reader may
+        /// instead belong to another thread and still be waiting.
         PossibleDowngrade,
         /// A kazoo contender does not watch the reader ahead of it.
         ReadersIgnored,
@@ -585,9 +589,11 @@ fact!(
     pub enum Exclusion {
         /// The later contender waits, as shown by its watch or by the source code of its library.
         Waits,
-        /// Both contenders hold the lock: two successive reports from the later contender's server show that it watches no other contender.
+        /// Both contenders hold the lock: two successive reports from the later contender's server
+        /// show that it watches no other contender.
         BothHold,
-        /// The first contender holds Curator's mutex, and the second holds a lease of Curator's semaphore.
+        /// The first contender holds Curator's mutex, and the second holds a lease of Curator's
+        /// semaphore.
         MutexAndSemaphore,
         Unknown,
     }

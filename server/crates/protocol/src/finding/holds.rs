@@ -164,7 +164,8 @@ impl FindingType for HeldLong {
 }
 
 fact!(
-    /// A hold has lasted long, but the console cannot tell whether this is a stuck lock or a healthy election.
+    /// A hold has lasted long, but the console cannot tell whether this is a stuck lock or a
+    /// healthy election.
     pub struct HeldLongOrElection {
         pub hold: LongHold,
     }
@@ -255,24 +256,30 @@ pub enum Demand {
     /// Other clients wait in line, or have waited and given up.
     #[default]
     Waiters,
-    /// Other clients try the lock and give up at once. Only the counters of the lock's directory show these attempts.
+    /// Other clients try the lock and give up at once. Only the counters of the lock's directory
+    /// show these attempts.
     Attempts,
-    /// The console does not know whether other clients want the lock. Either the lock is a single znode without known watchers, or its contenders may be sharing it.
+    /// The console does not know whether other clients want the lock. Either the lock is a single
+    /// znode without known watchers, or its contenders may be sharing it.
     Unknown,
-    /// The lock is a single znode, and the servers report that previous holders are watching it now.
+    /// The lock is a single znode, and the servers report that previous holders are watching it
+    /// now.
     Watchers,
 }
 
-/// Why a long hold may not be blocking any client. With such a doubt, the finding is at most a warning, and no release is proposed.
+/// Why a long hold may not be blocking any client. With such a doubt, the finding is at most a
+/// warning, and no release is proposed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum HoldDoubt {
-    /// Only the behaviour of the clients suggests that this is a lock. No library, name or declaration confirms it.
+    /// Only the behaviour of the clients suggests that this is a lock. No library, name or
+    /// declaration confirms it.
     Guess,
     /// The contenders have different labels, which may stand for different resources.
     Labels,
-    /// Contenders have repeatedly finished before the one ahead of them, so they may not be waiting.
+    /// Contenders have repeatedly finished before the one ahead of them, so they may not be
+    /// waiting.
     Sharing,
 }
 
@@ -295,17 +302,21 @@ impl HoldDoubt {
 #[serde(rename_all = "snake_case")]
 pub enum HoldStart {
     Acquired,
-    /// The start is the time at which the holder joined the line. The holder may have acquired the lock later.
+    /// The start is the time at which the holder joined the line. The holder may have acquired the
+    /// lock later.
     #[default]
     Queued,
-    /// The start is the time at which the console found the holder's znode, whose stat is withheld. The holder may have acquired the lock earlier.
+    /// The start is the time at which the console found the holder's znode, whose stat is withheld.
+    /// The holder may have acquired the lock earlier.
     Found,
-    /// The start is the time at which the console began to track this holder of a shared lock. The holder may have acquired the lock earlier.
+    /// The start is the time at which the console began to track this holder of a shared lock. The
+    /// holder may have acquired the lock earlier.
     Oldest,
 }
 
 impl HoldStart {
-    /// Classifies the start of a hold. `is_seen` is true if the console saw the holder acquire the lock.
+    /// Classifies the start of a hold. `is_seen` is true if the console saw the holder acquire the
+    /// lock.
     pub fn new(is_seen: bool, has_stat: bool) -> Self {
         match (is_seen, has_stat) {
             (true, _) => Self::Acquired,
@@ -314,7 +325,8 @@ impl HoldStart {
         }
     }
 
-    /// Like [`Self::new`], but for the first holder of a lock that may have many. The console tracks only the first few holders, so it may have noticed this one late.
+    /// Like [`Self::new`], but for the first holder of a lock that may have many. The console
+    /// tracks only the first few holders, so it may have noticed this one late.
     pub fn of_first(kind: LockKind, is_seen: bool, has_stat: bool) -> Self {
         match is_seen && kind.has_shared_holds() {
             true => Self::Oldest,
@@ -322,7 +334,8 @@ impl HoldStart {
         }
     }
 
-    /// The duration of a hold that still lasts. `None` if the console only knows when it first saw the znode.
+    /// The duration of a hold that still lasts. `None` if the console only knows when it first saw
+    /// the znode.
     pub fn time_held(self, since: Timestamp) -> Option<Elapsed> {
         match self {
             Self::Acquired => Some(Elapsed::running(since, Bound::Exact)),
@@ -347,12 +360,15 @@ fact!(
         /// What happened at the time `since`.
         #[serde(default)]
         pub start: HoldStart,
-        /// The median of the lock's last holds. `null` if too few were recorded and there is no estimate.
+        /// The median of the lock's last holds. `null` if too few were recorded and there is no
+        /// estimate.
         pub usual_ms: Option<u32>,
-        /// Whether `usual_ms` is an estimate instead of a median. The estimate is an upper bound for the mean hold, computed from the age and the counters of the directory.
+        /// Whether `usual_ms` is an estimate instead of a median. The estimate is an upper bound
+        /// for the mean hold, computed from the age and the counters of the directory.
         #[serde(default)]
         pub is_usual_estimated: bool,
-        /// The number of clients in line, or the number of clients that have timed out if that is higher.
+        /// The number of clients in line, or the number of clients that have timed out if that is
+        /// higher.
         pub waiter_count: u32,
         /// Whether clients have waited for this holder and given up.
         #[serde(default)]
@@ -363,7 +379,8 @@ fact!(
         #[serde(default)]
         pub has_own_waiters: bool,
         pub doubt: Option<HoldDoubt>,
-        /// The ordinary hold time of the lock. It is set only while this hold has lasted less than twice as long.
+        /// The ordinary hold time of the lock. It is set only while this hold has lasted less than
+        /// twice as long.
         pub ordinary_ms: Option<u64>,
     }
 );
@@ -504,7 +521,8 @@ fact!(
     pub struct WaitingLong {
         pub waiter: Client,
         pub since: Timestamp,
-        /// Whether ZooKeeper withholds the stat of the waiter's znode. If so, `since` is the time at which the console first saw the znode.
+        /// Whether ZooKeeper withholds the stat of the waiter's znode. If so, `since` is the time
+        /// at which the console first saw the znode.
         #[serde(default)]
         pub is_private: bool,
     }

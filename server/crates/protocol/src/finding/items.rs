@@ -13,7 +13,8 @@ fact!(
     /// An item has been taken for longer than the threshold.
     pub struct TakenLong {
         pub claim: ItemClaim,
-        /// The median duration of recent claims in the queue. `null` while too few claims are known.
+        /// The median duration of recent claims in the queue. `null` while too few claims are
+        /// known.
         pub usual_ms: Option<u32>,
     }
 );
@@ -425,7 +426,8 @@ fact!(
     pub enum RetryEvidence {
         /// The same znode was claimed again.
         Claims,
-        /// The same znode was claimed again, in a queue that stores its claims in the directory of the items. The console does not move the items of such a queue.
+        /// The same znode was claimed again, in a queue that stores its claims in the directory of
+        /// the items. The console does not move the items of such a queue.
         ClaimsBesideItem,
         /// An item with the same data was added right after the item had left the queue.
         SameDataAtOnce,

@@ -10,7 +10,8 @@ use crate::access::redact::{Reader, Redact};
 use crate::fact::{Fact, Wording, serde_methods};
 use crate::finding::summary::Summary;
 
-/// Declares the enums [`FindingFact`] and [`FindingCode`] with one variant for each struct, and forwards their methods to that struct.
+/// Declares the enums [`FindingFact`] and [`FindingCode`] with one variant for each struct, and
+/// forwards their methods to that struct.
 macro_rules! findings {
     ($($topic:ident::$name:ident,)*) => {
         /// A problem with its evidence.
@@ -35,7 +36,8 @@ macro_rules! findings {
                 match self { $(Self::$name => super::$topic::$name::NAMES),* }
             }
 
-            /// Returns the documentation of this code. The text is the same for all findings with the code, so it needs no redaction.
+            /// Returns the documentation of this code. The text is the same for all findings with
+            /// the code, so it needs no redaction.
             pub fn explanation(self) -> Explanation {
                 match self {
                     $(Self::$name => Explanation {
@@ -45,7 +47,8 @@ macro_rules! findings {
                 }
             }
 
-            /// Returns the inline schema of the finding's struct, instead of a reference to that schema.
+            /// Returns the inline schema of the finding's struct, instead of a reference to that
+            /// schema.
             #[cfg(test)]
             fn evidence_schema(self, generator: &mut schemars::SchemaGenerator) -> schemars::Schema {
                 use schemars::JsonSchema as _;
@@ -190,7 +193,8 @@ findings! {
     ensemble::ZxidWentBack,
 }
 
-/// A derived schema would give each struct a name of its own in the API, where `Deadlock` already means something else.
+/// A derived schema would give each struct a name of its own in the API, where `Deadlock` already
+/// means something else.
 #[cfg(test)]
 impl schemars::JsonSchema for FindingFact {
     fn schema_name() -> std::borrow::Cow<'static, str> {

@@ -405,7 +405,8 @@ fact!(
     pub struct SlowWrites {
         pub servers: Vec<Verbatim>,
         pub since: Timestamp,
-        /// The write time in seconds, rounded down. It is the highest mean that was measured between two queries of a server.
+        /// The write time in seconds, rounded down. It is the highest mean that was measured
+        /// between two queries of a server.
         pub seconds: u64,
         /// Whether `seconds` is the time that it takes to sync the transaction log.
         pub is_disk: bool,
@@ -476,7 +477,8 @@ impl FindingType for SlowWrites {
 }
 
 fact!(
-    /// Many sessions have expired within half a minute. Sessions that their clients close are not counted.
+    /// Many sessions have expired within half a minute. Sessions that their clients close are not
+    /// counted.
     pub struct SessionsLost {
         pub since: Timestamp,
         pub count: u64,

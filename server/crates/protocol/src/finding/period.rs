@@ -12,7 +12,8 @@ fact!(
     }
 );
 
-/// Returns a sentence, with a leading space, that says how soon the limit will be reached. Returns an empty string if there is no estimate.
+/// Returns a sentence, with a leading space, that says how soon the limit will be reached. Returns
+/// an empty string if there is no estimate.
 pub(super) fn time_to_limit(estimate: Option<Period>) -> &'static str {
     match estimate {
         Some(Period::Hour) => " At the current rate, the limit will be reached within an hour.",

@@ -7,7 +7,8 @@ use serde::{Deserialize, Serialize};
 pub struct Profile {
     pub role: FindingRole,
     pub evidence: Evidence,
-    /// The fix that ends the problem, usually an action on the first znode of the evidence. If a lock has a known blockage, that blockage is fixed first, regardless of this field.
+    /// The fix that ends the problem, usually an action on the first znode of the evidence. If a
+    /// lock has a known blockage, that blockage is fixed first, regardless of this field.
     pub fix: Option<FixKind>,
     /// The figure that a page highlights in the finding's colour.
     pub figure: Option<Figure>,
@@ -40,15 +41,19 @@ impl Profile {
 pub enum FindingRole {
     /// ZooKeeper serves no client. The finding outranks all others.
     Outage,
-    /// The finding explains the waits at all locks in the deadlock, and outranks every other fault of a lock or queue.
+    /// The finding explains the waits at all locks in the deadlock, and outranks every other fault
+    /// of a lock or queue.
     Deadlock,
-    /// The finding explains why a lock or queue makes no progress, so it is the main finding of that lock or queue.
+    /// The finding explains why a lock or queue makes no progress, so it is the main finding of
+    /// that lock or queue.
     ExplainsStall,
-    /// A holder keeps its lock. The finding takes precedence over the findings about waits at that lock.
+    /// A holder keeps its lock. The finding takes precedence over the findings about waits at that
+    /// lock.
     Hold,
     /// A lock does not change hands, for an unknown reason.
     Wait,
-    /// Every busy lock has this finding now and then. At the severity `info` it does not count as a problem.
+    /// Every busy lock has this finding now and then. At the severity `info` it does not count as a
+    /// problem.
     Routine,
     /// The clients that seem to hold the lock may not be its holders.
     DoubtsHolders,
@@ -60,18 +65,21 @@ pub enum FindingRole {
     Fault,
 }
 
-/// The data from which a finding is detected. The source determines how long the finding takes to reappear after an interruption.
+/// The data from which a finding is detected. The source determines how long the finding takes to
+/// reappear after an interruption.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Evidence {
     /// The current state of the znodes.
     Tree,
-    /// The changes of the znodes since the console started. They must be observed for as long as the threshold says.
+    /// The changes of the znodes since the console started. They must be observed for as long as
+    /// the threshold says.
     Changes(Threshold),
     /// The servers' lists of sessions and connections.
     Sessions,
     /// The servers' lists of watches.
     Watches,
-    /// The samples of the ensemble, which are taken even while the mirror is not live. The value is the health check that fails because of the finding, if any.
+    /// The samples of the ensemble, which are taken even while the mirror is not live. The value is
+    /// the health check that fails because of the finding, if any.
     Ensemble(Option<CheckTopic>),
 }
 
@@ -81,7 +89,8 @@ pub enum Evidence {
 #[derive(strum::VariantArray)]
 #[serde(rename_all = "snake_case")]
 pub enum CheckTopic {
-    /// Every member serves, keeps up with the leader, and has the same version. None is seen to have a different tree.
+    /// Every member serves, keeps up with the leader, and has the same version. None is seen to
+    /// have a different tree.
     Servers,
     OneEnsemble,
     WriteSpeed,

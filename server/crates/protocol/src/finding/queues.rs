@@ -162,7 +162,8 @@ impl FindingType for QueueGrows {
 }
 
 impl QueueGrows {
-    /// Formats the growth, such as `6 items per minute: 60 in, 54 out`. Slow growth is given in a longer unit of time.
+    /// Formats the growth, such as `6 items per minute: 60 in, 54 out`. Slow growth is given in a
+    /// longer unit of time.
     fn rate(&self) -> String {
         let (growth, flow) = self.growth_and_flow();
         format!("{growth}: {flow}")
@@ -197,7 +198,8 @@ fact!(
         pub since: Timestamp,
         /// Why the queue should be left alone, if it belongs to another application.
         pub protection: Option<Protection>,
-        /// Whether only older items have left the queue. In that case, it is possible that no consumer has listed the queue since this item arrived.
+        /// Whether only older items have left the queue. In that case, it is possible that no
+        /// consumer has listed the queue since this item arrived.
         #[serde(default)]
         pub may_be_unseen: bool,
     }
@@ -374,7 +376,8 @@ impl FindingType for ItemWaitsLong {
     }
 }
 
-/// Returns the `usual` advice, unless the queue is protected. For a protected queue, returns the reason for the protection instead.
+/// Returns the `usual` advice, unless the queue is protected. For a protected queue, returns the
+/// reason for the protection instead.
 fn queue_advice(protection: Option<&Protection>, usual: &str) -> String {
     protection.map_or_else(|| usual.to_owned(), Wording::sentence)
 }

@@ -1,4 +1,5 @@
-//! The headline of a problem and the sentence below it. They are sent in parts, so that a screen can colour them and run their clocks.
+//! The headline of a problem and the sentence below it. They are sent in parts, so that a screen
+//! can colour them and run their clocks.
 
 use serde::{Deserialize, Serialize};
 
@@ -9,7 +10,8 @@ use crate::text::duration::Elapsed;
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Summary {
-    /// The headline, in at most eight words and without a full stop. If the list is empty, the name of the problem serves as the headline.
+    /// The headline, in at most eight words and without a full stop. If the list is empty, the name
+    /// of the problem serves as the headline.
     pub headline: Vec<Phrase>,
     /// The text below the headline, in whole sentences. It may be empty.
     pub detail: Vec<Phrase>,
@@ -61,7 +63,8 @@ impl Summary {
     }
 }
 
-/// Uses a short sentence as the headline. A longer sentence becomes the detail, which is shown below the name of the problem.
+/// Uses a short sentence as the headline. A longer sentence becomes the detail, which is shown
+/// below the name of the problem.
 impl From<String> for Summary {
     fn from(sentence: String) -> Self {
         if sentence.split(' ').count() > Self::MAX_HEADLINE_WORDS {

@@ -183,7 +183,8 @@ impl FindingType for WatchesSuccessor {
 }
 
 fact!(
-    /// The apparent holder watches another contender, so the lock must follow a different recipe than the console assumed.
+    /// The apparent holder watches another contender, so the lock must follow a different recipe
+    /// than the console assumed.
     pub struct HolderWaits {
         pub holder: Client,
     }

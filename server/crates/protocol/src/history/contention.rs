@@ -8,25 +8,31 @@ use crate::fact::wait_cause::{WaitCause, WaitCauseCode};
 use crate::history::{Percentiles, RecordingGap};
 use crate::{Timestamp, ZnodePath};
 
-/// The contention at all locks, one lock or one family in a time range. A turn is one client's attempt at a lock, with its wait and its hold.
+/// The contention at all locks, one lock or one family in a time range. A turn is one client's
+/// attempt at a lock, with its wait and its hold.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ContentionProfile {
     /// The lock or the pattern of the family. `None` for all locks.
     pub path: Option<ZnodePath>,
-    /// The start of the range. The range is widened to whole columns, and begins with the first column that the console has recorded.
+    /// The start of the range. The range is widened to whole columns, and begins with the first
+    /// column that the console has recorded.
     pub from: Timestamp,
     /// The end of the range, which is never in the future.
     pub to: Timestamp,
     /// The totals of the range, or of the selected time if the request has a selection.
     pub figures: TurnFigures,
-    /// Whether the lock at `path` may be an election. Its waiters may then be standbys, and it gets no explanation.
+    /// Whether the lock at `path` may be an election. Its waiters may then be standbys, and it gets
+    /// no explanation.
     pub may_be_election: bool,
-    /// Whether turns of `path` may be missing, because they were summed up with those of other locks to save space.
+    /// Whether turns of `path` may be missing, because they were summed up with those of other
+    /// locks to save space.
     pub is_partial: bool,
-    /// Why clients wait. `None` if the profile covers all locks, if there are too few turns, or if no client has waited.
+    /// Why clients wait. `None` if the profile covers all locks, if there are too few turns, or if
+    /// no client has waited.
     pub explanation: Option<WaitExplanation>,
-    /// The locks and families at which clients have waited or given up, the most waiting first. In the profile of a family, these are the family's locks.
+    /// The locks and families at which clients have waited or given up, the most waiting first. In
+    /// the profile of a family, these are the family's locks.
     pub locks: Vec<RankedLock>,
     /// The most contended locks of each family in `locks`.
     pub keys: Vec<RankedLock>,
@@ -36,7 +42,8 @@ pub struct ContentionProfile {
     pub possible_elections: Vec<RankedLock>,
     /// The clients, sorted by how much waiting they cause, the most first.
     pub clients: Vec<ClientFigures>,
-    /// The sum of the clients that are beyond a limit, or have no known name or host. Its `name` is empty.
+    /// The sum of the clients that are beyond a limit, or have no known name or host. Its `name` is
+    /// empty.
     pub other_clients: ClientFigures,
     /// The gaps in the range. Averages leave them out.
     pub gaps: Vec<RecordingGap>,
@@ -44,7 +51,8 @@ pub struct ContentionProfile {
     pub chart: Option<WaitingChart>,
 }
 
-/// The waiting time, in at most 75 bars whose width is a round duration. Divide a bar by its `recorded_ms` to get the average number of waiting clients.
+/// The waiting time, in at most 75 bars whose width is a round duration. Divide a bar by its
+/// `recorded_ms` to get the average number of waiting clients.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct WaitingChart {
@@ -55,7 +63,8 @@ pub struct WaitingChart {
     pub recorded_ms: Vec<u64>,
     /// The sum of all waits that the console can see, in milliseconds.
     pub total: Vec<u64>,
-    /// The selected bars as a half-open range of indices. Both are 0 if the selection is outside the range.
+    /// The selected bars as a half-open range of indices. Both are 0 if the selection is outside
+    /// the range.
     pub selected: Option<(usize, usize)>,
     /// The waiting at each of the profile's `locks`.
     pub locks: Vec<Bars>,
@@ -63,7 +72,8 @@ pub struct WaitingChart {
     pub holders: Vec<Bars>,
     /// The waiting of each client, for the twelve that waited most.
     pub waiters: Vec<Bars>,
-    /// The typical hold time of each client in `holders`, or 0 where it had no hold. Empty if the profile covers all locks.
+    /// The typical hold time of each client in `holders`, or 0 where it had no hold. Empty if the
+    /// profile covers all locks.
     pub holds: Vec<Bars>,
     /// The elections and outages of ZooKeeper in the range, the oldest first.
     pub marks: Vec<EnsembleMark>,
@@ -79,7 +89,8 @@ pub struct Bars {
 }
 
 impl WaitExplanation {
-    /// Builds an explanation, or returns `None` if there are no causes. The first cause is the main one, and `change` belongs to it.
+    /// Builds an explanation, or returns `None` if there are no causes. The first cause is the main
+    /// one, and `change` belongs to it.
     #[cfg(feature = "facts")]
     pub fn new(causes: Vec<WaitCause>, change: Option<WaitChange>) -> Option<Self> {
         let main = causes.first()?;
@@ -112,30 +123,36 @@ impl WaitExplanation {
 }
 
 impl ContentionProfile {
-    /// Returns the sum of all waits that the console can see. Unlike `figures.waiting_ms`, it is known even if the profile includes a single-znode lock, whose waiters are invisible.
+    /// Returns the sum of all waits that the console can see. Unlike `figures.waiting_ms`, it is
+    /// known even if the profile includes a single-znode lock, whose waiters are invisible.
     pub fn seen_waiting_ms(&self) -> u64 {
         let clients = self.clients.iter().chain([&self.other_clients]);
         clients.map(|client| client.waited_ms).sum()
     }
 }
 
-/// The totals of the waits and holds at one or more locks. A value is `None` if it is unknown: nothing was recorded, an earlier version did not count it, or the console cannot observe it.
+/// The totals of the waits and holds at one or more locks. A value is `None` if it is unknown:
+/// nothing was recorded, an earlier version did not count it, or the console cannot observe it.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct TurnFigures {
     /// How much of the time the console has recorded.
     pub recorded_ms: u64,
-    /// The average number of waiting clients, including those that gave up. The waiters of a lock of one znode cannot be seen.
+    /// The average number of waiting clients, including those that gave up. The waiters of a lock
+    /// of one znode cannot be seen.
     pub waiting: Option<f64>,
     /// The sum of all waits.
     pub waiting_ms: Option<u64>,
-    /// The share of the time, 0 to 1, in which the lock was held, including handovers. For a semaphore, it is the share of the leases in use. `None` for several locks.
+    /// The share of the time, 0 to 1, in which the lock was held, including handovers. For a
+    /// semaphore, it is the share of the leases in use. `None` for several locks.
     pub busy: Option<f64>,
-    /// The number of attempts to acquire that were decided: the sum of `acquisitions`, `gave_up` and the attempts whose outcome is unknown.
+    /// The number of attempts to acquire that were decided: the sum of `acquisitions`, `gave_up`
+    /// and the attempts whose outcome is unknown.
     pub requests: Option<u64>,
     pub acquisitions: Option<u64>,
     pub gave_up: Option<u64>,
-    /// The hold times, from when a znode is first in line until it is deleted. A hold counts when it ends, if the console saw its start.
+    /// The hold times, from when a znode is first in line until it is deleted. A hold counts when
+    /// it ends, if the console saw its start.
     pub held: Option<Percentiles>,
     pub mean_hold_ms: Option<u64>,
     /// From arrival to acquisition, or until the client gave up.
@@ -143,11 +160,13 @@ pub struct TurnFigures {
     /// The number of holds by duration, in the buckets of `LockDurations`.
     pub held_histogram: Vec<u32>,
     pub waited_histogram: Vec<u32>,
-    /// The other locks that the holders' sessions took during their holds, the most frequent first. Empty for all locks.
+    /// The other locks that the holders' sessions took during their holds, the most frequent first.
+    /// Empty for all locks.
     pub nested: Vec<NestedTurns>,
 }
 
-/// Uses of another lock that began and ended while the same session held this lock. They may come from other threads of that session.
+/// Uses of another lock that began and ended while the same session held this lock. They may come
+/// from other threads of that session.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct NestedTurns {
@@ -178,7 +197,8 @@ pub struct RankedLock {
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ClientFigures {
-    /// The client's name. Its host is used instead if the client has no stable name, or if the caller may not see the name.
+    /// The client's name. Its host is used instead if the client has no stable name, or if the
+    /// caller may not see the name.
     pub name: String,
     pub acquisitions: u64,
     pub gave_up: u64,
@@ -190,7 +210,8 @@ pub struct ClientFigures {
     pub typical_hold_ms: Option<u64>,
     /// How long the client has waited.
     pub waited_ms: u64,
-    /// How long others have waited while this client held a lock. Simultaneous holders share that time equally.
+    /// How long others have waited while this client held a lock. Simultaneous holders share that
+    /// time equally.
     pub caused_ms: u64,
 }
 
@@ -200,11 +221,13 @@ pub struct ClientFigures {
 pub struct WaitExplanation {
     /// The main cause in a few words, without a full stop.
     pub headline: String,
-    /// The causes, the main one first. It may be followed by a heavily contended lock of the family, and by a nested lock.
+    /// The causes, the main one first. It may be followed by a heavily contended lock of the
+    /// family, and by a nested lock.
     pub causes: Vec<Statement<WaitCause>>,
     /// The client that the main cause blames.
     pub client: Option<String>,
-    /// The first other lock that the causes name: a heavily contended lock of the family, or a nested lock.
+    /// The first other lock that the causes name: a heavily contended lock of the family, or a
+    /// nested lock.
     pub other_lock: Option<ZnodePath>,
     /// Set if the main cause is a change.
     pub change: Option<WaitChange>,
@@ -221,6 +244,7 @@ pub struct WaitChange {
     pub before: TurnFigures,
     /// The figures from `since` to `until`.
     pub after: TurnFigures,
-    /// The clients during this period, in the same form as in the profile. Empty in the explanation of a ranked lock.
+    /// The clients during this period, in the same form as in the profile. Empty in the explanation
+    /// of a ranked lock.
     pub clients: Vec<ClientFigures>,
 }

@@ -18,7 +18,8 @@ use crate::{ClusterStatus, LockKind, SessionId, Timestamp, ZnodePath, Zxid};
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Event {
-    /// The sequence number of the event, from 1 without gaps. The numbering starts again when the server process restarts.
+    /// The sequence number of the event, from 1 without gaps. The numbering starts again when the
+    /// server process restarts.
     pub seq: u64,
     /// When the console noticed the event.
     pub at: Timestamp,
@@ -27,13 +28,14 @@ pub struct Event {
     pub path: Option<ZnodePath>,
     /// The transaction, if the server reports it (3.9 or newer).
     pub zxid: Option<Zxid>,
-    /// For a change of a znode, the last transaction that the console knew before it. A value of the znode includes the change if its
-    /// `mzxid` is greater.
+    /// For a change of a znode, the last transaction that the console knew before it. A value of
+    /// the znode includes the change if its `mzxid` is greater.
     pub previous_zxid: Option<Zxid>,
     /// Details, such as the duration of a gap or the outcome of an action.
     // The note is boxed, because the journal has many events and few of them have a note.
     pub note: Option<Box<Statement<EventNote>>>,
-    /// What the change of a znode means for its lock, queue or value. `null` if the mirror could not read the change in time.
+    /// What the change of a znode means for its lock, queue or value. `null` if the mirror could
+    /// not read the change in time.
     // The meaning is in an `Arc`, because each browser has its own list of events.
     pub meaning: Option<Arc<Meaning>>,
 }
@@ -54,7 +56,8 @@ pub enum EventKind {
     Status,
     /// A user acted with this console.
     Action,
-    /// The cause of an earlier deletion has become known. The earlier event is updated with the cause too.
+    /// The cause of an earlier deletion has become known. The earlier event is updated with the
+    /// cause too.
     Cause,
 }
 
@@ -65,7 +68,8 @@ fact!(
         /// The console was disconnected.
         Gap {
             duration_ms: u64,
-            /// The number of znodes that differ afterwards. `null` for a restricted reader, because it includes hidden ones.
+            /// The number of znodes that differ afterwards. `null` for a restricted reader, because
+            /// it includes hidden ones.
             changed_znodes: Option<u64>,
             rollback: Option<ZxidRollback>,
         },
@@ -82,7 +86,8 @@ fact!(
             outcome: Option<AuditOutcome>,
             /// The user's reason. `null` if the action failed or its outcome is unknown.
             reason: Option<Verbatim>,
-            /// Details of the action, set only if `reason` is `null`. For a failed action, they say why it failed.
+            /// Details of the action, set only if `reason` is `null`. For a failed action, they say
+            /// why it failed.
             detail: Option<Statement<AuditDetail>>,
         },
         /// The journal has dropped events before this reader got them.
@@ -106,7 +111,8 @@ fact!(
         StoppedWaiting {
             end: Option<ContenderEnd>,
         },
-        /// The client acquired the lock. `waited_ms` is `null` if it did not wait, or the start of its wait is unknown.
+        /// The client acquired the lock. `waited_ms` is `null` if it did not wait, or the start of
+        /// its wait is unknown.
         Acquired {
             waited_ms: Option<u64>,
         },
@@ -131,7 +137,8 @@ nothing_to_redact!(AuditKind, AuditOutcome, ClusterStatus, ContenderEnd);
 pub enum ContenderEnd {
     /// The client released the lock or stopped waiting.
     Released,
-    /// The client either released the lock and closed its session within seconds, or only closed the session. A live cluster does not show which.
+    /// The client either released the lock and closed its session within seconds, or only closed
+    /// the session. A live cluster does not show which.
     ReleasedOrClosed,
     /// The client closed its session.
     SessionClosed,
@@ -181,7 +188,8 @@ impl Event {
         Self::of_note(seq, at, None, EventNote::Skipped)
     }
 
-    /// Returns whether a version of the event's znode or its parent already includes this change. `zxid` is the `mzxid` or `pzxid` of that version.
+    /// Returns whether a version of the event's znode or its parent already includes this change.
+    /// `zxid` is the `mzxid` or `pzxid` of that version.
     pub fn is_included_in(&self, zxid: Zxid) -> bool {
         match self.zxid {
             Some(own) => own <= zxid,
@@ -189,7 +197,8 @@ impl Event {
         }
     }
 
-    /// Returns whether the reader may see the event's znode. An event without a znode is always visible.
+    /// Returns whether the reader may see the event's znode. An event without a znode is always
+    /// visible.
     pub fn is_visible_to(&self, reader: &dyn Reader) -> bool {
         self.path.as_ref().is_none_or(|path| reader.can_see(path))
     }
@@ -211,7 +220,8 @@ impl Redact for Vec<Event> {
 }
 
 impl Event {
-    /// Redacts the details of the event. The path is kept, so the caller must first check that the event is [visible](Self::is_visible_to).
+    /// Redacts the details of the event. The path is kept, so the caller must first check that the
+    /// event is [visible](Self::is_visible_to).
     pub fn redact(&mut self, reader: &dyn Reader) {
         if reader.is_unrestricted() {
             return;
@@ -231,7 +241,8 @@ impl Event {
     }
 }
 
-/// Returns a copy of the note without the parts that could indirectly reveal hidden znodes, or `None` if the note has no such parts.
+/// Returns a copy of the note without the parts that could indirectly reveal hidden znodes, or
+/// `None` if the note has no such parts.
 #[cfg(feature = "facts")]
 fn without_hints(note: &EventNote) -> Option<EventNote> {
     let mut note = note.clone();

@@ -14,7 +14,8 @@ pub struct LeftItems {
     pub items: Vec<LeftItem>,
     /// Whether older items match too.
     pub has_more: bool,
-    /// The start of the searched period. Earlier items were not recorded, were thinned out, or are too many to search. `None` if nothing is recorded, as for the queue of a known application.
+    /// The start of the searched period. Earlier items were not recorded, were thinned out, or are
+    /// too many to search. `None` if nothing is recorded, as for the queue of a known application.
     pub since: Option<Timestamp>,
 }
 
@@ -26,15 +27,19 @@ pub struct LeftItem {
     pub name: String,
     pub added: Timestamp,
     pub left: Timestamp,
-    /// Whether the console saw the item leave. If the item left during a gap in the recording, `left` is the end of the gap.
+    /// Whether the console saw the item leave. If the item left during a gap in the recording,
+    /// `left` is the end of the gap.
     pub observed: bool,
     /// Set if the item left during a gap in the recording.
     pub left_between: Option<TimeBounds>,
-    /// How long the item waited: from when it was added or became due, until its first claim, or until it left if it had no claim.
+    /// How long the item waited: from when it was added or became due, until its first claim, or
+    /// until it left if it had no claim.
     pub wait_ms: u64,
-    /// The claims that the console saw, the oldest first. If there were more than ten, only the first and the last nine are kept.
+    /// The claims that the console saw, the oldest first. If there were more than ten, only the
+    /// first and the last nine are kept.
     pub claims: Vec<ItemClaim>,
-    /// How often the item had come back. An item comes back when a claim ends but the item stays, or when the same data is added again right after the item has left.
+    /// How often the item had come back. An item comes back when a claim ends but the item stays,
+    /// or when the same data is added again right after the item has left.
     pub returns: u32,
     /// A number that is shared by all znodes of an item that came back under new names.
     pub chain: Option<u64>,
@@ -60,7 +65,8 @@ pub struct ItemClaim {
     pub taken: Timestamp,
     /// When the item went back to the queue. `None` if the consumer had it until it left.
     pub returned: Option<Timestamp>,
-    /// Set if the item went back to the queue during a gap in the recording, so that `returned` is not exact.
+    /// Set if the item went back to the queue during a gap in the recording, so that `returned` is
+    /// not exact.
     pub returned_between: Option<TimeBounds>,
     /// The action that took the item from this consumer.
     pub returned_by: Option<ItemAction>,
@@ -71,24 +77,31 @@ pub struct ItemClaim {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ItemAction {
     pub kind: ActionKind,
-    /// The user who acted. `None` while authentication is off, and for the action of another console.
+    /// The user who acted. `None` while authentication is off, and for the action of another
+    /// console.
     pub user: Option<String>,
 }
 
-/// The waiting times of the items that left a queue in a time range. Items that a user removed, or that left during a gap, are included only in `count`.
+/// The waiting times of the items that left a queue in a time range. Items that a user removed, or
+/// that left during a gap, are included only in `count`.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ItemWaits {
-    /// The start of the period that the values cover. It is later than the start of the range if older items were not recorded, were thinned out, or are too many. `None` if nothing is recorded, as for the queue of a known application.
+    /// The start of the period that the values cover. It is later than the start of the range if
+    /// older items were not recorded, were thinned out, or are too many. `None` if nothing is
+    /// recorded, as for the queue of a known application.
     pub since: Option<Timestamp>,
     /// The number of recorded items.
     pub count: u64,
-    /// The number of further items, which came and went before the console could read them. They have no dot and no wait.
+    /// The number of further items, which came and went before the console could read them. They
+    /// have no dot and no wait.
     pub missed: u64,
-    /// The items to plot, at most 2,000, the oldest first. If there are more, items that came back and the longest waits are preferred, and the rest are sampled.
+    /// The items to plot, at most 2,000, the oldest first. If there are more, items that came back
+    /// and the longest waits are preferred, and the rest are sampled.
     pub dots: Vec<ItemDot>,
     pub waited: Option<Percentiles>,
-    /// The number of waits by duration, in the buckets of [`LockDurations`](crate::history::LockDurations).
+    /// The number of waits by duration, in the buckets of
+    /// [`LockDurations`](crate::history::LockDurations).
     pub waited_histogram: Vec<u32>,
     /// The last 20 actions that moved or deleted items, the newest first. A job counts once.
     pub removals: Vec<ItemRemoval>,

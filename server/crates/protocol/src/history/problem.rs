@@ -21,7 +21,8 @@ use crate::{
     Target, Timestamp, ZnodePath, Zxid,
 };
 
-/// A key that stays the same each time a problem comes back. Treat it as opaque text; it may contain paths.
+/// A key that stays the same each time a problem comes back. Treat it as opaque text; it may
+/// contain paths.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ProblemKey(pub String);
@@ -33,19 +34,22 @@ pub struct CausesQuery;
 /// A problem at one moment: a finding, and the findings that follow from it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Cause {
-    /// The finding that causes the problem. Its severity is the highest among the cause and its symptoms.
+    /// The finding that causes the problem. Its severity is the highest among the cause and its
+    /// symptoms.
     pub finding: Finding,
     /// The findings that follow from the cause, the worst first, at most [`Cause::MAX_SYMPTOMS`].
     pub symptoms: Vec<Finding>,
     pub harm: Harm,
-    /// The clients involved, at most [`Cause::MAX_CLIENTS`]. Clients that cause the problem come first.
+    /// The clients involved, at most [`Cause::MAX_CLIENTS`]. Clients that cause the problem come
+    /// first.
     pub clients: Vec<ProblemClient>,
     pub fix: Option<Fix>,
     /// The affected locks that may be elections. Marking one as an election ends the problem.
     pub possible_elections: Vec<ZnodePath>,
     /// The state of its queue, while the problem is open.
     pub queue_state: Option<QueueState>,
-    /// The holders that block waiters, one for each lock. For a queue, these are the consumers of the stuck items.
+    /// The holders that block waiters, one for each lock. For a queue, these are the consumers of
+    /// the stuck items.
     pub blockers: Vec<Blocker>,
     /// The poison item, if one causes the problem.
     pub item: Option<ProblemItem>,
@@ -67,7 +71,8 @@ pub struct Blocker {
     pub until: Timestamp,
     /// How the hold ended. `None` while the blocker still holds the lock.
     pub end: Option<HoldEnd>,
-    /// The highest number of clients that were blocked at once. 0 if the number would include hidden clients.
+    /// The highest number of clients that were blocked at once. 0 if the number would include
+    /// hidden clients.
     pub blocked: u32,
 }
 
@@ -76,7 +81,8 @@ pub struct Blocker {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum HoldEnd {
-    /// The console did not see the end: the hold outlasted the problem, or ended while the console had no live data.
+    /// The console did not see the end: the hold outlasted the problem, or ended while the console
+    /// had no live data.
     NotSeen,
     /// The holder's znode was deleted, but not by an action that this console has seen.
     Left,
@@ -111,15 +117,18 @@ pub struct ProblemClient {
     pub znode: ZnodePath,
     /// The client's session. `None` if the znode is persistent, or its owner is unknown.
     pub session: Option<SessionId>,
-    /// The client's name, from this znode or from other znodes of its session. `None` if they contain no name, or are masked.
+    /// The client's name, from this znode or from other znodes of its session. `None` if they
+    /// contain no name, or are masked.
     pub name: Option<String>,
     #[serde(default)]
     pub name_sources: NameSources,
     /// The client's address as `HOST:PORT`, if a server reported it.
     pub address: Option<String>,
-    /// The client's pod or host, if a look-up has found one. Both are removed from the location if later evidence contradicts them.
+    /// The client's pod or host, if a look-up has found one. Both are removed from the location if
+    /// later evidence contradicts them.
     pub location: Option<Box<Location>>,
-    /// Whether the client is merely waiting. False for holders, consumers and the sessions of a deadlock.
+    /// Whether the client is merely waiting. False for holders, consumers and the sessions of a
+    /// deadlock.
     pub is_waiter: bool,
 }
 
@@ -134,7 +143,8 @@ pub struct CycleWait {
     pub waits_for: ZnodePath,
 }
 
-/// The action that would end a problem. The action is possible, but the caller may lack the permission for it.
+/// The action that would end a problem. The action is possible, but the caller may lack the
+/// permission for it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Fix {
@@ -149,7 +159,8 @@ pub struct Fix {
 }
 
 impl Fix {
-    /// The action that the console has checked. `None` for `dismiss`, which changes nothing in ZooKeeper.
+    /// The action that the console has checked. `None` for `dismiss`, which changes nothing in
+    /// ZooKeeper.
     pub fn action(&self) -> Option<Action> {
         let target = self.target.clone()?;
 
@@ -167,7 +178,8 @@ impl Fix {
     }
 }
 
-/// Body of `POST /clusters/C/problems/dismiss`. It ends the finding `released_holder_alive` for all released holders of a lock.
+/// Body of `POST /clusters/C/problems/dismiss`. It ends the finding `released_holder_alive` for all
+/// released holders of a lock.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
@@ -184,11 +196,13 @@ pub struct DismissRequest {
 #[strum(serialize_all = "snake_case")]
 pub enum ProblemState {
     Open,
-    /// The problem is not detected now, but may not be over: it has only just ended, the next hold may be overdue too, or the console has just started.
+    /// The problem is not detected now, but may not be over: it has only just ended, the next hold
+    /// may be overdue too, or the console has just started.
     Unconfirmed,
     /// The console can no longer observe the problem, so it may still exist.
     Unwatched,
-    /// A setting ended the problem, by declaring the behaviour normal or the path to be of another kind. The console has not seen a recovery.
+    /// A setting ended the problem, by declaring the behaviour normal or the path to be of another
+    /// kind. The console has not seen a recovery.
     EndedBySetting,
     Resolved,
 }
@@ -205,27 +219,35 @@ pub struct ProblemRow {
     pub state: ProblemState,
     /// The title for display, such as `Poison item: /jobs/mail`.
     pub title: String,
-    /// A description for display. It states the current facts while the problem is open, and is in the past tense afterwards.
+    /// A description for display. It states the current facts while the problem is open, and is in
+    /// the past tense afterwards.
     pub sentence: String,
     /// A headline and a short sentence for display.
     pub summary: Summary,
-    /// A full account of a long hold that has ended, shown as the headline of the problem's page. Empty for other problems.
+    /// A full account of a long hold that has ended, shown as the headline of the problem's page.
+    /// Empty for other problems.
     pub recap: Vec<Phrase>,
-    /// The display name of the client, item or server that causes the problem. `None` if the evidence names none.
+    /// The display name of the client, item or server that causes the problem. `None` if the
+    /// evidence names none.
     pub blocker: Option<String>,
     /// The client that `blocker` names, if it is one holder, contender or consumer.
     pub blocking_client: Option<ProblemClient>,
-    /// The first eight sessions of a deadlock, even after the deadlock has ended. Empty for other problems.
+    /// The first eight sessions of a deadlock, even after the deadlock has ended. Empty for other
+    /// problems.
     pub cycle: Vec<CycleWait>,
-    /// The finding that causes the problem, with the severity of the whole problem. The finding's own sentence is outdated unless the problem is open.
+    /// The finding that causes the problem, with the severity of the whole problem. The finding's
+    /// own sentence is outdated unless the problem is open.
     pub finding: Finding,
     /// The findings that follow from the cause. Empty unless it is open.
     pub symptoms: Vec<Finding>,
-    /// The harm that the problem does. If the problem is not open, this is the worst harm of its newest incident.
+    /// The harm that the problem does. If the problem is not open, this is the worst harm of its
+    /// newest incident.
     pub harm: Harm,
-    /// The clients involved: at most 20 in a list, and 100 for a single problem. Clients that cause the problem come first.
+    /// The clients involved: at most 20 in a list, and 100 for a single problem. Clients that cause
+    /// the problem come first.
     pub clients: Vec<ProblemClient>,
-    /// The holders that blocked clients in the newest occurrence and no longer do, the longest hold first.
+    /// The holders that blocked clients in the newest occurrence and no longer do, the longest hold
+    /// first.
     pub blockers: Vec<Blocker>,
     /// The poison item, if one causes the problem. Always `None` in a list.
     pub item: Option<ProblemItem>,
@@ -233,7 +255,8 @@ pub struct ProblemRow {
     pub fix: Option<Fix>,
     /// Whether the lock was recognised only by the behaviour of its clients.
     pub is_guess: bool,
-    /// The affected locks that may be elections. Declaring one with `kind = "election"` ends the problem. Empty unless the problem is open.
+    /// The affected locks that may be elections. Declaring one with `kind = "election"` ends the
+    /// problem. Empty unless the problem is open.
     pub possible_elections: Vec<ZnodePath>,
     /// The state of its queue, while the problem is open.
     pub queue_state: Option<QueueState>,
@@ -241,13 +264,15 @@ pub struct ProblemRow {
     pub count: u32,
     /// The start of its oldest incident. `None` if it has none yet.
     pub first_since: Option<Timestamp>,
-    /// The earliest evidence of the newest occurrence, such as the start of a hold. It is not after `since`.
+    /// The earliest evidence of the newest occurrence, such as the start of a hold. It is not after
+    /// `since`.
     pub began: Option<Timestamp>,
     /// The start of the newest occurrence. `None` until the occurrence has become an incident.
     pub since: Option<Timestamp>,
     /// The end of the newest occurrence. `None` unless it is resolved.
     pub until: Option<Timestamp>,
-    /// Set if the end came while the console had no live data. The end then lies between this time and `until`.
+    /// Set if the end came while the console had no live data. The end then lies between this time
+    /// and `until`.
     pub ended_after: Option<Timestamp>,
     /// The number of the problem's newest incident. Muting that incident mutes the problem.
     pub incident: Option<u64>,
@@ -257,7 +282,8 @@ pub struct ProblemRow {
     pub muted_until: Option<Timestamp>,
     /// When a user last acted on the znodes of its newest incident.
     pub acted_at: Option<Timestamp>,
-    /// The limit that the console has raised after learning from the newest incident. `None` while the problem is open.
+    /// The limit that the console has raised after learning from the newest incident. `None` while
+    /// the problem is open.
     pub lesson: Option<Lesson>,
 }
 
@@ -269,18 +295,22 @@ pub struct ProblemList {
     pub open: u32,
     /// The number of matches, regardless of the limit.
     pub total: u32,
-    /// Whether problems may be missing or outdated: the mirror is not live, or the moment was not recorded.
+    /// Whether problems may be missing or outdated: the mirror is not live, or the moment was not
+    /// recorded.
     pub incomplete: bool,
     pub caveats: Caveats,
-    /// The open problems, the most harmful first, followed by the other problems, the most recent first.
+    /// The open problems, the most harmful first, followed by the other problems, the most recent
+    /// first.
     pub items: Vec<ProblemRow>,
 }
 
-/// Reasons why a problem may go undetected although the data is live. Both flags are false for the past and for a data directory.
+/// Reasons why a problem may go undetected although the data is live. Both flags are false for the
+/// past and for a data directory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Caveats {
-    /// Whether the last query for watches has failed. Until the first such query, this is true if a server refuses other queries.
+    /// Whether the last query for watches has failed. Until the first such query, this is true if a
+    /// server refuses other queries.
     pub watches_unknown: bool,
     /// Whether the console has watched for less than the second value of `thresholds.held_s`.
     pub just_started: bool,
@@ -309,7 +339,8 @@ impl Caveats {
 /// The caveats of the newest revision.
 #[derive(Debug, Clone, Copy)]
 pub struct CaveatsQuery {
-    /// The current time. The time of the revision is no substitute, because in a quiet cluster it may be much older.
+    /// The current time. The time of the revision is no substitute, because in a quiet cluster it
+    /// may be much older.
     pub now: Timestamp,
     /// Whether a server refuses four-letter words and has no AdminServer.
     pub needs_whitelist: bool,
@@ -333,7 +364,8 @@ pub struct ProblemDetail {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ProblemStep {
     pub at: Timestamp,
-    /// Set if the step happened while the console had no live data. It then happened between this time and `at`.
+    /// Set if the step happened while the console had no live data. It then happened between this
+    /// time and `at`.
     pub after: Option<Timestamp>,
     pub kind: StepKind,
     /// The text for display, such as `Force-released by ann`.
@@ -365,9 +397,11 @@ pub enum StepKind {
 }
 
 impl ProblemKey {
-    /// The key of the problem that a finding causes. A deadlock is identified by its locks, because its sessions change.
+    /// The key of the problem that a finding causes. A deadlock is identified by its locks, because
+    /// its sessions change.
     pub fn of(finding: &Finding) -> Self {
-        /// The maximum number of locks in the key of a deadlock, so that the key stays short enough for a URL.
+        /// The maximum number of locks in the key of a deadlock, so that the key stays short enough
+        /// for a URL.
         const MAX_LOCKS: usize = 8;
 
         Self(match &finding.about {
@@ -378,7 +412,8 @@ impl ProblemKey {
                 let locks: Vec<&str> = locks.map(ZnodePath::as_str).collect();
                 format!("deadlock:{}", locks.join(","))
             }
-            // A digest mismatch survives a restart of the server, so it is a separate problem from the server's outage.
+            // A digest mismatch survives a restart of the server, so it is a separate problem from
+            // the server's outage.
             FindingScope::Server(address) if finding.code() == FindingCode::DigestMismatch => {
                 format!("{}:{address}", finding.code())
             }
@@ -397,12 +432,14 @@ impl ProblemKey {
         Self(format!("lock:{path}"))
     }
 
-    /// Returns the key that selects the incident with the number `id`, instead of a problem's newest incident.
+    /// Returns the key that selects the incident with the number `id`, instead of a problem's
+    /// newest incident.
     pub fn of_incident(id: impl fmt::Display) -> Self {
         Self(format!("incident:{id}"))
     }
 
-    /// Returns the incident number of a key from [`Self::of_incident`], or `None` for any other key.
+    /// Returns the incident number of a key from [`Self::of_incident`], or `None` for any other
+    /// key.
     pub fn incident(&self) -> Option<u64> {
         self.0.strip_prefix("incident:")?.parse().ok()
     }
@@ -419,12 +456,14 @@ impl fmt::Display for ProblemKey {
 }
 
 impl Finding {
-    /// Returns whether the finding comes from querying the servers, and not from the znodes in the mirror.
+    /// Returns whether the finding comes from querying the servers, and not from the znodes in the
+    /// mirror.
     pub fn is_about_ensemble(&self) -> bool {
         matches!(self.profile().evidence, Evidence::Ensemble(_))
     }
 
-    /// Returns whether the finding is about the console's own data folder or receivers, and not about ZooKeeper.
+    /// Returns whether the finding is about the console's own data folder or receivers, and not
+    /// about ZooKeeper.
     pub fn is_about_console(&self) -> bool {
         matches!(
             self.code(),
@@ -435,7 +474,8 @@ impl Finding {
         )
     }
 
-    /// Returns the facts of a long hold, or `None` if the finding is about something else or does not carry its facts.
+    /// Returns the facts of a long hold, or `None` if the finding is about something else or does
+    /// not carry its facts.
     pub fn long_hold(&self) -> Option<&LongHold> {
         match self.statement.fact()? {
             FindingFact::HeldLong(fact) => Some(&fact.hold),
@@ -474,7 +514,9 @@ impl Finding {
         deadlock.cycle.iter().filter_map(wait).collect()
     }
 
-    /// Returns whether the finding's sentence has its own advice, which replaces the standard fix of its type. This is the case for a released holder, where the advice depends on what the holder has done since.
+    /// Returns whether the finding's sentence has its own advice, which replaces the standard fix
+    /// of its type. This is the case for a released holder, where the advice depends on what the
+    /// holder has done since.
     pub fn has_own_advice(&self) -> bool {
         self.code() == FindingCode::ReleasedHolderAlive
     }
@@ -485,7 +527,8 @@ impl Finding {
         matches!(self.about, FindingScope::Lock(_)) && !is_doubted
     }
 
-    /// Returns the symptom that explains the severity of the problem: a critical symptom, or one that says what a lost server means for the quorum.
+    /// Returns the symptom that explains the severity of the problem: a critical symptom, or one
+    /// that says what a lost server means for the quorum.
     pub fn severity_reason<'a>(&self, symptoms: &'a [Self]) -> Option<&'a Self> {
         let tells_of_waits = |finding: &Self| {
             matches!(
@@ -551,7 +594,8 @@ impl Cause {
 }
 
 impl ProblemRow {
-    /// Compares two rows for the list: open problems come first, by harm, followed by the others, the most recent first.
+    /// Compares two rows for the list: open problems come first, by harm, followed by the others,
+    /// the most recent first.
     pub fn order(&self, other: &Self) -> Ordering {
         let rank = |row: &Self| {
             (
@@ -563,14 +607,17 @@ impl ProblemRow {
         (rank(self), &self.key).cmp(&(rank(other), &other.key))
     }
 
-    /// Returns the incident that this row describes. Returns `None` in the first seconds of a problem, and for the severity `info`.
+    /// Returns the incident that this row describes. Returns `None` in the first seconds of a
+    /// problem, and for the severity `info`.
     pub fn current_incident(&self) -> Option<u64> {
         self.since.and(self.incident)
     }
 
     /// Returns how long the problem has lasted, or `None` while its end is unconfirmed.
     ///
-    /// If the problem began with a hold, the duration is only as exact as that hold's. If a resolved problem lasted about as long as the hold in its summary, the duration of the hold is returned.
+    /// If the problem began with a hold, the duration is only as exact as that hold's. If a
+    /// resolved problem lasted about as long as the hold in its summary, the duration of the hold
+    /// is returned.
     pub fn duration(&self) -> Option<Elapsed> {
         let since = self.began?;
         let until = match self.state {
@@ -657,7 +704,8 @@ impl Blocker {
         self.since.millis_until(self.until)
     }
 
-    /// Returns the duration of the hold. It is exact only if the console saw both the start and the end.
+    /// Returns the duration of the hold. It is exact only if the console saw both the start and the
+    /// end.
     pub fn time_held(&self) -> Elapsed {
         let is_end_seen = !matches!(self.end, None | Some(HoldEnd::NotSeen));
         let bound = match self.start {
@@ -674,7 +722,8 @@ impl Blocker {
         }
     }
 
-    /// Removes the blocker's name and location if they are masked. Returns `None` if its znode or its item is hidden.
+    /// Removes the blocker's name and location if they are masked. Returns `None` if its znode or
+    /// its item is hidden.
     pub fn redacted(mut self, reader: &dyn Reader) -> Option<Self> {
         self.client.redact_name(reader);
         (reader.can_see(&self.client.znode) && reader.can_see(&self.lock)).then_some(self)
@@ -737,7 +786,8 @@ impl Redact for Vec<Cause> {
     }
 }
 
-/// Returns whether a hold and a problem cover about the same period. A problem ends a few seconds after its hold, because the console must first see that the hold is gone.
+/// Returns whether a hold and a problem cover about the same period. A problem ends a few seconds
+/// after its hold, because the console must first see that the hold is gone.
 fn is_same_period(hold: Elapsed, problem: Elapsed) -> bool {
     const TOLERANCE_MS: u64 = 5_000;
 

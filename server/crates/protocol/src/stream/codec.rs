@@ -21,7 +21,8 @@ pub enum Message {
     Binary(Vec<u8>),
 }
 
-/// The bytes of a frame before and after its last field, which is the content or the delta. The server encodes that large field once, and wraps it in a small envelope for each subscriber.
+/// The bytes of a frame before and after its last field, which is the content or the delta. The
+/// server encodes that large field once, and wraps it in a small envelope for each subscriber.
 #[derive(Debug)]
 pub struct Envelope {
     pub head: Vec<u8>,
@@ -59,7 +60,8 @@ impl Message {
 }
 
 impl Envelope {
-    /// Encodes `head`, a tuple of the frame's variant index and its leading fields. Postcard writes nothing after the last field, so the tail is empty.
+    /// Encodes `head`, a tuple of the frame's variant index and its leading fields. Postcard writes
+    /// nothing after the last field, so the tail is empty.
     fn postcard(head: &impl Serialize) -> Self {
         // The head consists only of numbers, so encoding it cannot fail.
         Self {
@@ -68,7 +70,8 @@ impl Envelope {
         }
     }
 
-    /// Takes the JSON up to the last field's value. The tail closes the two objects that `head` opens.
+    /// Takes the JSON up to the last field's value. The tail closes the two objects that `head`
+    /// opens.
     fn json(head: String) -> Self {
         Self {
             head: head.into_bytes(),
@@ -92,7 +95,8 @@ impl Codec {
         }
     }
 
-    /// Encodes a frame. Fails only for values that the encoding does not support, which no frame contains.
+    /// Encodes a frame. Fails only for values that the encoding does not support, which no frame
+    /// contains.
     pub fn encode<F: Serialize>(self, frame: &F) -> Result<Message, EncodeError> {
         Ok(match self {
             Self::Postcard => Message::Binary(postcard::to_stdvec(frame)?),
@@ -100,7 +104,8 @@ impl Codec {
         })
     }
 
-    /// Returns the envelope that turns encoded content into a [`ServerFrame::Snapshot`](crate::ServerFrame::Snapshot).
+    /// Returns the envelope that turns encoded content into a
+    /// [`ServerFrame::Snapshot`](crate::ServerFrame::Snapshot).
     pub fn snapshot_envelope(self, id: SubscriptionId, revision: RevisionId) -> Envelope {
         match self {
             // `Snapshot` has the variant index 1 in `ServerFrame`.
@@ -112,7 +117,8 @@ impl Codec {
         }
     }
 
-    /// Returns the envelope that turns an encoded delta into a [`ServerFrame::Delta`](crate::ServerFrame::Delta).
+    /// Returns the envelope that turns an encoded delta into a
+    /// [`ServerFrame::Delta`](crate::ServerFrame::Delta).
     pub fn delta_envelope(self, id: SubscriptionId, from: RevisionId, to: RevisionId) -> Envelope {
         match self {
             // `Delta` has the variant index 2 in `ServerFrame`.
@@ -127,7 +133,8 @@ impl Codec {
     /// Decodes the frame in a WebSocket message.
     ///
     /// # Errors
-    /// Fails if the message is malformed, has trailing bytes, or is of the wrong kind: postcard needs binary, JSON needs text.
+    /// Fails if the message is malformed, has trailing bytes, or is of the wrong kind: postcard
+    /// needs binary, JSON needs text.
     pub fn decode<F: DeserializeOwned>(self, message: &Message) -> Result<F, DecodeError> {
         match (self, message) {
             (Self::Postcard, Message::Binary(bytes)) => {
@@ -151,7 +158,8 @@ impl Codec {
     /// Decodes a frame from a client, after checking its size.
     ///
     /// # Errors
-    /// Fails if the message is longer than [`Self::MAX_CLIENT_BYTES`], or if [`Self::decode`] fails.
+    /// Fails if the message is longer than [`Self::MAX_CLIENT_BYTES`], or if [`Self::decode`]
+    /// fails.
     pub fn decode_client<F: DeserializeOwned>(self, message: &Message) -> Result<F, DecodeError> {
         let length = match message {
             Message::Text(text) => text.len(),

@@ -1,6 +1,9 @@
-//! Computes and applies deltas, so that the stream sends only the parts of a view that have changed.
+//! Computes and applies deltas, so that the stream sends only the parts of a view that have
+//! changed.
 //!
-//! Applying `Delta::between(&a, &b)` to `a` gives `b`. A delta does not include the positions of rows: the receiver places each row by the order of its list, so both sides must sort the same way.
+//! Applying `Delta::between(&a, &b)` to `a` gives `b`. A delta does not include the positions of
+//! rows: the receiver places each row by the order of its list, so both sides must sort the same
+//! way.
 
 use std::borrow::Cow;
 use std::cmp::Ordering;
@@ -19,11 +22,13 @@ use crate::tree::recipe::DetectionReason;
 use crate::tree::session::{Session, SessionSource};
 use crate::{Child, Content, Event, Item, Lock, LockFamily, Member, Queue};
 
-/// The difference between two successive contents of a view. Lists are sent as [`RowChanges`], and the other fields carry their new values.
+/// The difference between two successive contents of a view. Lists are sent as [`RowChanges`], and
+/// the other fields carry their new values.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Delta {
-    /// The complete new content. It is sent for small views, and whenever the change cannot be expressed row by row.
+    /// The complete new content. It is sent for small views, and whenever the change cannot be
+    /// expressed row by row.
     Replace(Content),
     /// Changes in a list of locks.
     Locks {
@@ -98,7 +103,8 @@ pub struct RowChanges<T> {
     pub upsert: Vec<T>,
 }
 
-/// The error for a delta that belongs to another kind of view than the content. The client must subscribe again.
+/// The error for a delta that belongs to another kind of view than the content. The client must
+/// subscribe again.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("the delta belongs to another kind of view")]
 pub struct DeltaMismatch;
@@ -112,7 +118,8 @@ impl Delta {
         Some(Self::rows_between(before, after).unwrap_or_else(|| Self::Replace(after.clone())))
     }
 
-    /// Compares two contents row by row. Returns `None` if the content must be replaced as a whole: the view has no row-wise delta, or the contents differ in their kind, sort order or range.
+    /// Compares two contents row by row. Returns `None` if the content must be replaced as a whole:
+    /// the view has no row-wise delta, or the contents differ in their kind, sort order or range.
     fn rows_between(before: &Content, after: &Content) -> Option<Self> {
         match (before, after) {
             (Content::Locks(a), Content::Locks(b)) if a.sort == b.sort => Some(Self::Locks {
@@ -177,7 +184,8 @@ impl Delta {
 }
 
 impl Content {
-    /// Applies a delta in place. Lists are updated row by row and keep their order; the other fields of the delta overwrite the old values.
+    /// Applies a delta in place. Lists are updated row by row and keep their order; the other
+    /// fields of the delta overwrite the old values.
     ///
     /// # Errors
     /// Fails if the delta belongs to another kind of view. The content is then unchanged.
@@ -307,13 +315,15 @@ impl Journal {
     }
 }
 
-/// Returns a delta with the events that are new in `after`, or `None` if appending them to `before` would not reproduce `after`.
+/// Returns a delta with the events that are new in `after`, or `None` if appending them to `before`
+/// would not reproduce `after`.
 fn journal_between(before: &Journal, after: &Journal) -> Option<Delta> {
     let last_seq = before.events.last().map_or(0, |event| event.seq);
     let first_new = after.events.partition_point(|event| event.seq <= last_seq);
     let (kept, append) = after.events.split_at(first_new);
 
-    // The receiver only appends events and trims the oldest to the limit. So the kept events must be the end of the old list, and old events may be missing only if the new list is full.
+    // The receiver only appends events and trims the oldest to the limit. So the kept events must
+    // be the end of the old list, and old events may be missing only if the new list is full.
     let continues = before.events.ends_with(kept)
         && (kept.len() == before.events.len() || after.events.len() == after.limit as usize);
 
@@ -353,7 +363,9 @@ impl<T: Row> RowChanges<T> {
         self.remove.is_empty() && self.upsert.is_empty()
     }
 
-    /// Updates `rows`, which must be sorted by `order`. A changed row may have moved, so its old version is first taken out together with the removed rows. The new and changed rows are then merged in at their sorted positions.
+    /// Updates `rows`, which must be sorted by `order`. A changed row may have moved, so its old
+    /// version is first taken out together with the removed rows. The new and changed rows are then
+    /// merged in at their sorted positions.
     fn apply(self, rows: &mut Vec<T>, order: impl Fn(&T, &T) -> Ordering) {
         if self.is_empty() {
             return;

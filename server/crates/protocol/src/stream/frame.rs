@@ -32,9 +32,12 @@ pub enum ClientFrame {
         /// The time of the heartbeat.
         at: Timestamp,
     },
-    /// Tells the server how many frames the client has drawn, for optional flow control. Once a client has sent this frame, the server limits the rate of updates, and holds back changes until the client has drawn all earlier frames.
+    /// Tells the server how many frames the client has drawn, for optional flow control. Once a
+    /// client has sent this frame, the server limits the rate of updates, and holds back changes
+    /// until the client has drawn all earlier frames.
     Drawn {
-        /// The number of snapshots and deltas since the connection was opened, including those of ended subscriptions.
+        /// The number of snapshots and deltas since the connection was opened, including those of
+        /// ended subscriptions.
         frames: u64,
     },
 }
@@ -43,7 +46,8 @@ pub enum ClientFrame {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ServerFrame {
-    /// The first frame of a connection. It is repeated when the clusters change, followed by a snapshot of each subscription.
+    /// The first frame of a connection. It is repeated when the clusters change, followed by a
+    /// snapshot of each subscription.
     Hello {
         version: String,
         /// The time of the server.
@@ -79,7 +83,8 @@ pub enum ServerFrame {
         code: RefusalCode,
         /// The reason, for people.
         detail: String,
-        /// The exact reason, for debugging. Only in JSON, and unstable: it may change with any version. Use `code` instead.
+        /// The exact reason, for debugging. Only in JSON, and unstable: it may change with any
+        /// version. Use `code` instead.
         #[cfg(feature = "facts")]
         #[serde(default, with = "crate::action::refusal::json_only")]
         fact: Option<Box<crate::action::refusal::Reason>>,
@@ -90,7 +95,8 @@ pub enum ServerFrame {
         at: Timestamp,
         /// The state of each cluster, in the order of Hello.
         clusters: Vec<ClusterHeartbeat>,
-        /// A number that changes whenever the answer to `GET /session` or the user's permissions may have changed.
+        /// A number that changes whenever the answer to `GET /session` or the user's permissions
+        /// may have changed.
         notice: u64,
     },
     /// The server closes the connection.
@@ -118,7 +124,7 @@ fact!(
 pub struct ClusterHeartbeat {
     /// The newest revision.
     pub revision: RevisionId,
-    /// How long ago ZooKeeper last answered, or how long changes have been held back for this client if that is longer,
-    /// in milliseconds. `None` if ZooKeeper never answered.
+    /// How long ago ZooKeeper last answered, or how long changes have been held back for this
+    /// client if that is longer, in milliseconds. `None` if ZooKeeper never answered.
     pub stale_ms: Option<u64>,
 }

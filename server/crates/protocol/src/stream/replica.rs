@@ -1,6 +1,8 @@
-//! The client's side of the stream: keeps a copy of each subscribed view, and updates it from the server's frames. The caller does the I/O.
+//! The client's side of the stream: keeps a copy of each subscribed view, and updates it from the
+//! server's frames. The caller does the I/O.
 //!
-//! A delta is applied only if it starts at the revision of the previous frame. Otherwise the client must subscribe again.
+//! A delta is applied only if it starts at the revision of the previous frame. Otherwise the client
+//! must subscribe again.
 
 use std::collections::BTreeMap;
 
@@ -26,7 +28,8 @@ struct Subscription {
 pub enum FrameOutcome {
     /// The content of a subscription has changed.
     Changed(SubscriptionId),
-    /// A delta could not be applied, for example because a frame was missed. The caller must send the enclosed frame to subscribe again.
+    /// A delta could not be applied, for example because a frame was missed. The caller must send
+    /// the enclosed frame to subscribe again.
     Resubscribe(ClientFrame),
     /// The frame has no content: a greeting, a heartbeat, a refusal or a goodbye.
     Other(ServerFrame),
@@ -35,7 +38,9 @@ pub enum FrameOutcome {
 }
 
 impl Replica {
-    /// Starts a subscription to the present, or to the past moment `at`, and returns its ID and the frame to send. Without a connection the caller can drop the frame, because [`Replica::subscribe_frames`] returns it again for the next connection.
+    /// Starts a subscription to the present, or to the past moment `at`, and returns its ID and the
+    /// frame to send. Without a connection the caller can drop the frame, because
+    /// [`Replica::subscribe_frames`] returns it again for the next connection.
     pub fn subscribe(
         &mut self,
         cluster: &str,
@@ -55,13 +60,15 @@ impl Replica {
         (id, frame)
     }
 
-    /// Ends a subscription and returns the frame that tells the server. Later updates for `id` are ignored.
+    /// Ends a subscription and returns the frame that tells the server. Later updates for `id` are
+    /// ignored.
     pub fn unsubscribe(&mut self, id: SubscriptionId) -> ClientFrame {
         self.subscriptions.remove(&id);
         ClientFrame::Unsubscribe { id }
     }
 
-    /// Returns the frames that renew all subscriptions on a new connection. The old contents stay available until the new ones arrive.
+    /// Returns the frames that renew all subscriptions on a new connection. The old contents stay
+    /// available until the new ones arrive.
     pub fn subscribe_frames(&self) -> Vec<ClientFrame> {
         self.subscriptions
             .iter()

@@ -1,6 +1,8 @@
-//! The queries of a revision and their answers, with one file for each topic. The model crate answers them.
+//! The queries of a revision and their answers, with one file for each topic. The model crate
+//! answers them.
 //!
-//! On the stream, a query is wrapped in a [`View`] and its answer in a [`Content`]: a page of the frontend subscribes to a view and shows its content.
+//! On the stream, a query is wrapped in a [`View`] and its answer in a [`Content`]: a page of the
+//! frontend subscribes to a view and shows its content.
 
 mod applications;
 mod findings;
@@ -58,29 +60,36 @@ views! {
     Overview(Box<Overview>) from revision {
         /// The most urgent problems, locks and queues.
         Overview,
-        /// The overview, limited to the locks and queues that match a filter of [`View::Locks`] or [`View::Queues`]. Findings and deadlocks are not filtered.
+        /// The overview, limited to the locks and queues that match a filter of [`View::Locks`] or
+        /// [`View::Queues`]. Findings and deadlocks are not filtered.
         FilteredOverview { query: String },
     }
 
     Locks(LockList) from revision {
-        /// The locks, their families and the elections. Without a query, a lock in a family has its own row only if it has a problem. Membership groups are shown in [`View::Application`] instead.
+        /// The locks, their families and the elections. Without a query, a lock in a family has its
+        /// own row only if it has a problem. Membership groups are shown in [`View::Application`]
+        /// instead.
         Locks {
-            /// Selects only the rows whose path, identity or session contains this text, ignoring case. An empty text matches all rows.
+            /// Selects only the rows whose path, identity or session contains this text, ignoring
+            /// case. An empty text matches all rows.
             query: String,
             sort: LockSort,
             /// The maximum number of rows, up to [`View::MAX_ROWS`].
             limit: u32,
         },
-        /// One family with its locks. The content is that of [`View::Locks`]; it has no family if the pattern is unknown.
+        /// One family with its locks. The content is that of [`View::Locks`]; it has no family if
+        /// the pattern is unknown.
         Family {
             pattern: ZnodePath,
-            /// Only the locks whose path, identity or session contains this text, ignoring case. An empty text matches all rows.
+            /// Only the locks whose path, identity or session contains this text, ignoring case. An
+            /// empty text matches all rows.
             query: String,
             sort: LockSort,
             /// The maximum number of rows, up to [`View::MAX_ROWS`].
             limit: u32,
         },
-        /// The locks and families at these paths and patterns, such as those of a ranking. The content is that of [`View::Locks`].
+        /// The locks and families at these paths and patterns, such as those of a ranking. The
+        /// content is that of [`View::Locks`].
         ChosenLocks {
             /// The paths of locks and the patterns of families, at most [`View::MAX_CHOSEN_LOCKS`].
             paths: Vec<ZnodePath>,
@@ -94,7 +103,8 @@ views! {
 
     Queues(QueueList) from revision {
         Queues {
-            /// Selects only the rows whose path contains this text, ignoring case. An empty text matches all rows.
+            /// Selects only the rows whose path contains this text, ignoring case. An empty text
+            /// matches all rows.
             query: String,
             sort: QueueSort,
             /// The maximum number of rows, up to [`View::MAX_ROWS`].
@@ -121,7 +131,8 @@ views! {
     Sessions(SessionList) from revision {
         /// The sessions with ephemeral znodes, the holders of stuck locks first.
         Sessions {
-            /// Selects only the rows whose id, client, identity or lock contains this text, ignoring case. An empty text matches all rows.
+            /// Selects only the rows whose id, client, identity or lock contains this text,
+            /// ignoring case. An empty text matches all rows.
             query: String,
             /// The maximum number of rows, up to [`View::MAX_ROWS`].
             limit: u32,
@@ -139,7 +150,8 @@ views! {
     Applications(ApplicationList) from revision {
         /// The known applications, followed by the other top-level subtrees.
         Applications {
-            /// Selects only the rows whose name, root or leader contains this text, ignoring case. An empty text matches all rows.
+            /// Selects only the rows whose name, root or leader contains this text, ignoring case.
+            /// An empty text matches all rows.
             query: String,
             /// The maximum number of rows, up to [`View::MAX_ROWS`].
             limit: u32,
@@ -152,7 +164,8 @@ views! {
     }
 
     Problems(ProblemList) from server {
-        /// The open problems by harm, followed by the others, the most recent first. This view is updated even while ZooKeeper is down.
+        /// The open problems by harm, followed by the others, the most recent first. This view is
+        /// updated even while ZooKeeper is down.
         Problems(filter: ProblemFilter),
     }
 
@@ -186,9 +199,11 @@ views! {
 
     /// The operations, sorted by ID.
     Operations(Vec<Operation>) from server {
-        /// The requests for approval and the started jobs of all clusters. A request may stay for a while after it has expired.
+        /// The requests for approval and the started jobs of all clusters. A request may stay for a
+        /// while after it has expired.
         Operations {
-            /// The ID of a single operation to show, with its first results if it is a job. `None` selects all operations, without results.
+            /// The ID of a single operation to show, with its first results if it is a job. `None`
+            /// selects all operations, without results.
             id: Option<String>,
         },
     }
@@ -265,7 +280,8 @@ impl View {
 pub struct EventFilter {
     /// Selects only the events at or below this znode. `None` selects all events.
     pub path: Option<ZnodePath>,
-    /// Selects only the events whose kind, path, session or description contains each of these words, ignoring case. Gaps always match.
+    /// Selects only the events whose kind, path, session or description contains each of these
+    /// words, ignoring case. Gaps always match.
     #[serde(default)]
     pub query: String,
     /// The maximum number of events, up to [`View::MAX_ROWS`].
@@ -279,7 +295,8 @@ pub struct Journal {
     pub limit: u32,
     /// Whether the console has dropped old events since it started.
     pub has_dropped: bool,
-    /// The number of matching events: those that the console still had when the subscription began, plus all later ones.
+    /// The number of matching events: those that the console still had when the subscription began,
+    /// plus all later ones.
     pub total: u64,
     /// The events, the oldest first.
     pub events: Vec<Event>,

@@ -5,7 +5,8 @@ use std::ops::Range;
 
 use crate::text::escape::escape_invisible;
 
-/// The maximum number of edits that the diff searches for, because the search takes quadratic time. A text with more differences is shown as completely replaced.
+/// The maximum number of edits that the diff searches for, because the search takes quadratic time.
+/// A text with more differences is shown as completely replaced.
 const MAX_EDITS: usize = 1_000;
 /// The maximum indentation of JSON members, which bounds the memory use for deeply nested JSON.
 const MAX_INDENTATION: usize = 30;
@@ -23,11 +24,13 @@ pub enum DiffKind {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DiffLine {
     pub kind: DiffKind,
-    /// The text of the line, without its line ending and with invisible characters escaped. If only the white space of the line has changed, the white space is made visible too.
+    /// The text of the line, without its line ending and with invisible characters escaped. If only
+    /// the white space of the line has changed, the white space is made visible too.
     pub text: String,
 }
 
-/// Compares two texts line by line. Single-line JSON is first split so that each member is on a line of its own.
+/// Compares two texts line by line. Single-line JSON is first split so that each member is on a
+/// line of its own.
 pub fn diff_lines(before: &str, after: &str) -> Vec<DiffLine> {
     let before = split_lines(before);
     let after = split_lines(after);
@@ -52,7 +55,8 @@ pub fn diff_lines(before: &str, after: &str) -> Vec<DiffLine> {
     lines
 }
 
-/// Returns the diff lines for a block of replaced lines. If a removed and an added line differ only in white space, they would look the same, so their white space is made visible.
+/// Returns the diff lines for a block of replaced lines. If a removed and an added line differ only
+/// in white space, they would look the same, so their white space is made visible.
 fn replacement(removed: &[Line<'_>], added: &[Line<'_>]) -> Vec<DiffLine> {
     let sides = [
         (DiffKind::Removed, removed, added),
@@ -74,7 +78,8 @@ fn replacement(removed: &[Line<'_>], added: &[Line<'_>]) -> Vec<DiffLine> {
     lines
 }
 
-/// Returns which lines to fold in a run of `length` lines of the same kind. `is_first` and `is_last` say whether the run is at the start or the end of the diff.
+/// Returns which lines to fold in a run of `length` lines of the same kind. `is_first` and
+/// `is_last` say whether the run is at the start or the end of the diff.
 pub fn folded_range(kind: DiffKind, length: usize, is_first: bool, is_last: bool) -> Range<usize> {
     let folded = match kind {
         DiffKind::Same => {
@@ -230,7 +235,8 @@ fn paired_lines(before: &[Line], after: &[Line]) -> Vec<(usize, usize)> {
         let added = next_after..in_after;
 
         if removed.len() == added.len() {
-            // A line without a line ending must stay last, so pair two lines only if both or neither have one.
+            // A line without a line ending must stay last, so pair two lines only if both or
+            // neither have one.
             let has_line_end = |line: &Line| line.text.ends_with('\n');
             let is_replaced = |(removed, added): &(usize, usize)| {
                 has_line_end(&before[*removed]) == has_line_end(&after[*added])
@@ -382,9 +388,11 @@ pub fn common_lines<T: PartialEq>(before: &[T], after: &[T]) -> Vec<(usize, usiz
 
 /// The algorithm of Myers, “An O(ND) difference algorithm and its variations” (1986).
 ///
-/// The crate `similar` (3.3) can limit its work only by a clock. For two unrelated texts of 1 MB with short lines it took 2 to 13 seconds, where this search gives up after 10 ms.
+/// The crate `similar` (3.3) can limit its work only by a clock. For two unrelated texts of 1 MB
+/// with short lines it took 2 to 13 seconds, where this search gives up after 10 ms.
 fn common_lines_between<T: PartialEq>(before: &[T], after: &[T]) -> Vec<(usize, usize)> {
-    // `reached[edits][removed]` is the furthest line of `before` after `edits` edits, of which `removed` are removals.
+    // `reached[edits][removed]` is the furthest line of `before` after `edits` edits, of which
+    // `removed` are removals.
     let mut reached: Vec<Vec<usize>> = Vec::new();
 
     for edits in 0..=MAX_EDITS {

@@ -4,7 +4,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::Timestamp;
 
-/// The duration of a hold, a wait or a problem. It stores the start time instead of the length, so the value does not change every second.
+/// The duration of a hold, a wait or a problem. It stores the start time instead of the length, so
+/// the value does not change every second.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Elapsed {
@@ -22,7 +23,8 @@ pub enum Bound {
     Exact,
     AtMost,
     AtLeast,
-    /// The true duration may be shorter or longer, because both its start and its end may be later than measured.
+    /// The true duration may be shorter or longer, because both its start and its end may be later
+    /// than measured.
     About,
 }
 
@@ -76,7 +78,8 @@ pub fn format_duration(millis: u64) -> String {
     }
 }
 
-/// Like [`format_duration`], but formats durations below a second in milliseconds, such as `390 ms`.
+/// Like [`format_duration`], but formats durations below a second in milliseconds, such as
+/// `390 ms`.
 pub fn format_short_duration(millis: u64) -> String {
     match millis {
         0..1_000 => format!("{millis} ms"),
@@ -112,7 +115,9 @@ pub fn format_duration_seconds(millis: u64) -> String {
     }
 }
 
-/// Formats a duration that is still growing. Both times are truncated to whole seconds first, so the result is the same whether the start is known in milliseconds or comes from a timestamp in a sentence, which has only seconds.
+/// Formats a duration that is still growing. Both times are truncated to whole seconds first, so
+/// the result is the same whether the start is known in milliseconds or comes from a timestamp in a
+/// sentence, which has only seconds.
 pub fn format_elapsed(since: Timestamp, now: Timestamp) -> String {
     let whole = |time: Timestamp| Timestamp(time.0.saturating_sub(time.0.rem_euclid(1_000)));
     format_duration_seconds(whole(since).millis_until(whole(now)))

@@ -4,7 +4,9 @@ use std::borrow::Cow;
 
 use percent_encoding::percent_decode_str;
 
-/// Returns whether a character must be escaped. This applies to control characters, and to characters that change the direction of text, have no width, or are drawn as nothing. Line breaks and tabs are not escaped.
+/// Returns whether a character must be escaped. This applies to control characters, and to
+/// characters that change the direction of text, have no width, or are drawn as nothing. Line
+/// breaks and tabs are not escaped.
 pub fn is_invisible(c: char) -> bool {
     match c {
         '\n' | '\r' | '\t' => false,
@@ -26,7 +28,8 @@ pub fn is_invisible(c: char) -> bool {
         | '\u{2028}'..='\u{202e}'
         | '\u{2060}'..='\u{206f}'
         | '\u{feff}' => true,
-        // These are blank Braille, variation selectors, annotations, tags, musical beams, and parts of shorthand and hieroglyphs.
+        // These are blank Braille, variation selectors, annotations, tags, musical beams, and parts
+        // of shorthand and hieroglyphs.
         '\u{2800}' | '\u{110bd}' | '\u{110cd}' | '\u{13430}'..='\u{1345f}' => true,
         '\u{fe00}'..='\u{fe0f}' | '\u{fff0}'..='\u{fffb}' | '\u{1bca0}'..='\u{1bca3}' => true,
         '\u{1d173}'..='\u{1d17a}' | '\u{e0000}'..='\u{e0fff}' => true,
@@ -58,7 +61,8 @@ pub fn quote_for_shell(text: &str) -> Cow<'_, str> {
     let mut word = String::from("'");
     for c in text.chars() {
         match c {
-            // Inside single quotes, fish treats a backslash as an escape, but other shells don't. All shells agree outside of quotes, so the character is escaped there.
+            // Inside single quotes, fish treats a backslash as an escape, but other shells don't.
+            // All shells agree outside of quotes, so the character is escaped there.
             '\'' | '\\' => word.extend(['\'', '\\', c, '\'']),
             _ => word.push(c),
         }
@@ -66,7 +70,8 @@ pub fn quote_for_shell(text: &str) -> Cow<'_, str> {
     (word + "'").into()
 }
 
-/// Decodes a URL-encoded name, such as the name of a Dubbo registration. Returns `None` if the name has no escapes, or if the decoded bytes are not UTF-8.
+/// Decodes a URL-encoded name, such as the name of a Dubbo registration. Returns `None` if the name
+/// has no escapes, or if the decoded bytes are not UTF-8.
 pub fn url_decoded(name: &str) -> Option<String> {
     let decoded = name
         .contains('%')

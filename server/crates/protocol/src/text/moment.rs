@@ -10,10 +10,11 @@ const DAY_MS: i64 = 24 * 60 * MINUTE_MS;
 #[error("a time must look like 5m, 01:35, 2026-01-31 01:35 or 2026-01-31T01:35:00Z")]
 pub struct ParseMomentError;
 
-/// Accepts a duration before `now` (`5m`, `-1h 30m`, `2d ago`), the latest occurrence of a time of day (`01:35`, `01:35:20`), a date
-/// with or without a time, and RFC 3339.
+/// Accepts a duration before `now` (`5m`, `-1h 30m`, `2d ago`), the latest occurrence of a time of
+/// day (`01:35`, `01:35:20`), a date with or without a time, and RFC 3339.
 ///
-/// A time without a zone is local. `utc_offset_minutes` says how far the local time is ahead of UTC at a moment.
+/// A time without a zone is local. `utc_offset_minutes` says how far the local time is ahead of UTC
+/// at a moment.
 ///
 /// # Errors
 /// For any other text, and for dates that do not exist.
@@ -83,7 +84,8 @@ fn millis_of_day(text: &str) -> Option<i64> {
     Some(time.0)
 }
 
-/// Converts a local time to a timestamp. Because of daylight saving time, the UTC offset depends on the result, so the offset is looked up twice.
+/// Converts a local time to a timestamp. Because of daylight saving time, the UTC offset depends on
+/// the result, so the offset is looked up twice.
 fn from_local(local: i64, offset: fn(Timestamp) -> i64) -> Timestamp {
     let estimate = Timestamp(local - offset(Timestamp(local)) * MINUTE_MS);
     Timestamp(local - offset(estimate) * MINUTE_MS)

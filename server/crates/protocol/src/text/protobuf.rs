@@ -1,4 +1,5 @@
-//! Reads protocol buffers without their schema (<https://protobuf.dev/programming-guides/encoding/>).
+//! Reads protocol buffers without their schema
+//! (<https://protobuf.dev/programming-guides/encoding/>).
 
 const MAX_FIELD_NUMBER: u64 = (1 << 29) - 1;
 
@@ -23,7 +24,8 @@ pub fn is_message(data: &[u8]) -> bool {
     !data.is_empty()
 }
 
-/// Reads the number and the value of the next field. `None` at the end of the data, or if the field is invalid.
+/// Reads the number and the value of the next field. `None` at the end of the data, or if the field
+/// is invalid.
 pub fn read_field<'a>(data: &mut &'a [u8]) -> Option<(u64, Value<'a>)> {
     let tag = read_varint(data)?;
     let number = tag >> 3;
@@ -58,7 +60,8 @@ pub fn read_varint(data: &mut &[u8]) -> Option<u64> {
     None
 }
 
-/// Removes the header that HBase puts before a message: the byte `ff`, the length of the writer's ID, and that ID. Returns `None` if the data has no such header.
+/// Removes the header that HBase puts before a message: the byte `ff`, the length of the writer's
+/// ID, and that ID. Returns `None` if the data has no such header.
 ///
 /// Source: HBase 1.x, `RecoverableZooKeeper.removeMetaData`.
 pub fn strip_hbase_header(data: &[u8]) -> Option<&[u8]> {

@@ -1,4 +1,5 @@
-//! The comparison of a source tree with a target subtree. Ephemeral znodes, times and versions are not compared.
+//! The comparison of a source tree with a target subtree. Ephemeral znodes, times and versions are
+//! not compared.
 
 use std::collections::BTreeMap;
 
@@ -51,7 +52,8 @@ struct FolderEntry {
 }
 
 impl FolderUpload {
-    /// Adds a file, or a folder if `content` is `None`. Folders that contain a file need not be added.
+    /// Adds a file, or a folder if `content` is `None`. Folders that contain a file need not be
+    /// added.
     pub fn add(&mut self, path: ZnodePath, content: Option<Bytes>) {
         self.0.insert(path, FolderEntry { content });
     }
@@ -84,7 +86,8 @@ pub struct ComparisonCounts {
     pub unknown: u64,
     /// The number of znodes that differ only in having a lower sequence counter in the target.
     pub lower_counter: u64,
-    /// The number of subtrees that are left out on at least one side. The znodes below their roots are not counted anywhere.
+    /// The number of subtrees that are left out on at least one side. The znodes below their roots
+    /// are not counted anywhere.
     pub left_out: u64,
     pub same: u64,
 }
@@ -109,11 +112,13 @@ pub enum DifferenceKind {
     Data,
     Acl,
     DataAndAcl,
-    /// The next sequential child would get a lower number in the target, even after the missing children have been created there.
+    /// The next sequential child would get a lower number in the target, even after the missing
+    /// children have been created there.
     Counter,
     /// The znode is masked or unreadable on at least one side.
     Unknown,
-    /// The descendants of the znode are left out on at least one side, and are not compared. If the znode itself differs, it is listed twice.
+    /// The descendants of the znode are left out on at least one side, and are not compared. If the
+    /// znode itself differs, it is listed twice.
     LeftOut,
 }
 
@@ -132,7 +137,8 @@ pub struct ZnodeContent {
     pub path: ZnodePath,
     /// The data of the znode. `None` if it is masked or unreadable.
     pub data: Option<ShownData>,
-    /// The ACL of the znode, or `None` if it is unknown. Only administrators get the password hashes.
+    /// The ACL of the znode, or `None` if it is unknown. Only administrators get the password
+    /// hashes.
     pub acl: Option<Vec<AclEntry>>,
 }
 

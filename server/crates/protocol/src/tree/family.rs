@@ -1,4 +1,5 @@
-//! Families: many sibling locks whose names differ only in a number or an id, such as one lock for each order.
+//! Families: many sibling locks whose names differ only in a number or an id, such as one lock for
+//! each order.
 
 use std::cmp::Ordering;
 
@@ -13,9 +14,11 @@ use crate::{Lock, Timestamp, ZnodePath};
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct LockFamily {
-    /// The path of the members with `*` in place of each number or id in their name, such as `/locks/order-*`.
+    /// The path of the members with `*` in place of each number or id in their name, such as
+    /// `/locks/order-*`.
     pub pattern: ZnodePath,
-    /// The number of locks in the family, including the empty directories that lists omit. It can be 0 if ZooKeeper has just removed all empty directories.
+    /// The number of locks in the family, including the empty directories that lists omit. It can
+    /// be 0 if ZooKeeper has just removed all empty directories.
     pub locks: u32,
     /// The number of members that are held.
     pub held: u32,
@@ -27,7 +30,9 @@ pub struct LockFamily {
     pub waiters_are_known: bool,
     /// When the oldest waiter of any member queued.
     pub waiting_since: Option<Timestamp>,
-    /// The acquisitions per second of all members, including members that no longer exist. It is measured like the rate of a lock, and is also `None` if the policy may hide members from the reader.
+    /// The acquisitions per second of all members, including members that no longer exist. It is
+    /// measured like the rate of a lock, and is also `None` if the policy may hide members from the
+    /// reader.
     pub rate: Option<f64>,
     /// The level of the worst problem of a member.
     pub harm_level: HarmLevel,

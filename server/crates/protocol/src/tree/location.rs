@@ -1,4 +1,5 @@
-//! Where a client runs: its host name from reverse DNS, or its pod from the API server of Kubernetes.
+//! Where a client runs: its host name from reverse DNS, or its pod from the API server of
+//! Kubernetes.
 
 use std::fmt;
 use std::net::IpAddr;
@@ -9,13 +10,15 @@ use crate::ZnodePath;
 use crate::access::redact::Reader;
 use crate::zookeeper::address::routable_host;
 
-/// The host or pod behind the address of a session. Both are removed if later evidence contradicts the first look-up.
+/// The host or pod behind the address of a session. Both are removed if later evidence contradicts
+/// the first look-up.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Location {
     pub address: IpAddr,
     pub source: AddressSource,
-    /// The znode that the session created while it had the address. A reader gets the location only if this znode is neither masked nor hidden.
+    /// The znode that the session created while it had the address. A reader gets the location only
+    /// if this znode is neither masked nor hidden.
     pub znode: ZnodePath,
     /// The host name from reverse DNS. `null` if the pod is known.
     pub host: Option<String>,
@@ -44,7 +47,8 @@ pub struct Pod {
     /// The addresses from which the pod's connections can come: its own and its node's.
     #[serde(default)]
     pub source_addresses: Vec<IpAddr>,
-    /// Whether the console has seen that the pod was deleted or has finished. Another pod may have its name now.
+    /// Whether the console has seen that the pod was deleted or has finished. Another pod may have
+    /// its name now.
     #[serde(default)]
     pub has_ended: bool,
 }
@@ -56,7 +60,9 @@ impl Location {
         pod.or(self.host.as_deref())
     }
 
-    /// Returns the IP address of the client's connection (`HOST:PORT`) if it belongs to neither the pod nor its node. The client may then run elsewhere, because other Kubernetes clusters use the same addresses for their pods.
+    /// Returns the IP address of the client's connection (`HOST:PORT`) if it belongs to neither the
+    /// pod nor its node. The client may then run elsewhere, because other Kubernetes clusters use
+    /// the same addresses for their pods.
     pub fn foreign_address(&self, connection: Option<&str>) -> Option<IpAddr> {
         let pod = self.pod.as_ref()?;
         let address = routable_host(connection?)?;
@@ -82,7 +88,9 @@ impl fmt::Display for Pod {
     }
 }
 
-/// Returns whether a text has only letters, digits, `-`, `_` and `.`, and begins with a letter or a digit. Such a name is safe in a shell command: it is a single argument, and cannot be mistaken for an option.
+/// Returns whether a text has only letters, digits, `-`, `_` and `.`, and begins with a letter or a
+/// digit. Such a name is safe in a shell command: it is a single argument, and cannot be mistaken
+/// for an option.
 pub fn is_dns_name(text: &str) -> bool {
     const MAX_LENGTH: usize = 253;
 

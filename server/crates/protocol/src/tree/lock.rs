@@ -41,37 +41,52 @@ pub struct Lock {
     pub holders: Vec<Member>,
     /// The first waiters, the next holder first.
     pub waiters: Vec<Member>,
-    /// The first waiters of a single-znode lock: the sessions that have held the lock before and now watch it. The console knows them only while the lock has an incident, or while its page is open.
+    /// The first waiters of a single-znode lock: the sessions that have held the lock before and
+    /// now watch it. The console knows them only while the lock has an incident, or while its page
+    /// is open.
     #[serde(default)]
     pub watchers: Vec<Watcher>,
     /// The number of all holders.
     pub held_by: u32,
-    /// The number of all waiters, or of the standbys of an election. If `waiters_unknown`, only the watchers are counted.
+    /// The number of all waiters, or of the standbys of an election. If `waiters_unknown`, only the
+    /// watchers are counted.
     pub waiter_count: u32,
-    /// Whether waiters create no znodes, as at a lock of one znode. Any number of clients may then be waiting.
+    /// Whether waiters create no znodes, as at a lock of one znode. Any number of clients may then
+    /// be waiting.
     pub waiters_unknown: bool,
-    /// The number of contenders that wait for this lock, directly or through other locks. It includes the lock's own waiters.
+    /// The number of contenders that wait for this lock, directly or through other locks. It
+    /// includes the lock's own waiters.
     pub blocked_total: u32,
     /// Whether the lock is in the cycle of a confirmed deadlock.
     pub deadlocked: bool,
     /// The level of the lock's own problem, or of the problem that blocks its holder.
     pub harm_level: HarmLevel,
-    /// When the first holder acquired the lock. If the console did not see that, this is when the holder queued, which is all that ZooKeeper stores. With more than 16 holders, the time may be later than the acquisition.
+    /// When the first holder acquired the lock. If the console did not see that, this is when the
+    /// holder queued, which is all that ZooKeeper stores. With more than 16 holders, the time may
+    /// be later than the acquisition.
     pub held_since: Option<Timestamp>,
     /// Whether the console saw the first holder acquire.
     pub held_seen: bool,
-    /// The median of the lock's recent hold times, in milliseconds. Sibling locks whose names differ only in a number or id share one value. `None` for an election, and until five holds are recorded or an estimate exists.
+    /// The median of the lock's recent hold times, in milliseconds. Sibling locks whose names
+    /// differ only in a number or id share one value. `None` for an election, and until five holds
+    /// are recorded or an estimate exists.
     pub usual_hold_ms: Option<u32>,
-    /// Whether `usual_hold_ms` is an estimate instead of a median. The estimate is an upper bound for the mean hold, computed from the age and the counters of the directory.
+    /// Whether `usual_hold_ms` is an estimate instead of a median. The estimate is an upper bound
+    /// for the mean hold, computed from the age and the counters of the directory.
     pub usual_hold_estimated: bool,
-    /// The time limit for the current hold, or for a hold that would begin now. `None` if holds may last forever, as in an election.
+    /// The time limit for the current hold, or for a hold that would begin now. `None` if holds may
+    /// last forever, as in an election.
     pub hold_limit: Option<TimeLimit>,
     pub blame: Blame,
     /// When the first waiter queued. `None` in an election, whose standbys are not blocked.
     pub waiting_since: Option<Timestamp>,
-    /// Acquisitions per second over the last 30 seconds, each counted when its hold ends. Holds that were too short to be seen are included. `None` until the rate is measured, in a recording, for an election, and if the lock has no directory whose counters reveal the acquisitions.
+    /// Acquisitions per second over the last 30 seconds, each counted when its hold ends. Holds
+    /// that were too short to be seen are included. `None` until the rate is measured, in a
+    /// recording, for an election, and if the lock has no directory whose counters reveal the
+    /// acquisitions.
     pub rate: Option<f64>,
-    /// Why actions on the lock are disabled. For example, a release would harm the application that owns the lock.
+    /// Why actions on the lock are disabled. For example, a release would harm the application that
+    /// owns the lock.
     pub protection: Option<Box<Statement<Protection>>>,
     pub findings: Vec<Finding>,
 }
@@ -90,15 +105,19 @@ pub enum KindEvidence {
     Layout,
     /// The whole name of the directory, or of its parent, indicates an election.
     Name,
-    /// The lock has changed hands ten times between clients that later came back for it, so it is not an election.
+    /// The lock has changed hands ten times between clients that later came back for it, so it is
+    /// not an election.
     Handovers,
     /// Most of the recent holds were short, so this is a lock.
     ShortHolds,
-    /// The age and the counters of the directory show that it used to change hands quickly, so this is a lock.
+    /// The age and the counters of the directory show that it used to change hands quickly, so this
+    /// is a lock.
     Counters,
-    /// The directory has go-zookeeper's layout, and the holder has written to it, as Vault's leader does.
+    /// The directory has go-zookeeper's layout, and the holder has written to it, as Vault's leader
+    /// does.
     HolderWrites,
-    /// There is no evidence, because locks and elections both create such znodes. The directory is shown as a mutex, and a long hold is never more than a warning.
+    /// There is no evidence, because locks and elections both create such znodes. The directory is
+    /// shown as a mutex, and a long hold is never more than a warning.
     Missing,
 }
 
@@ -112,11 +131,14 @@ pub struct Member {
     pub name: String,
     /// The mode in which the contender holds or requests the lock.
     pub mode: LockMode,
-    /// The session that owns the znode. `None` if the znode is persistent, or if the console may not read it and no server has reported its owner.
+    /// The session that owns the znode. `None` if the znode is persistent, or if the console may
+    /// not read it and no server has reported its owner.
     pub session: Option<SessionId>,
-    /// The client's name, from this znode or from other znodes of its session. If that name is only an address, the name of the pod or host is used instead.
+    /// The client's name, from this znode or from other znodes of its session. If that name is only
+    /// an address, the name of the pod or host is used instead.
     pub identity: Option<String>,
-    /// Where `identity` came from. This field is not sent, because a member is already built only from znodes that the reader may see.
+    /// Where `identity` came from. This field is not sent, because a member is already built only
+    /// from znodes that the reader may see.
     #[serde(skip)]
     pub name_sources: NameSources,
     /// The address of the client, if a server reported it.
@@ -129,14 +151,17 @@ pub struct Member {
     pub sequence: Option<i32>,
     /// The transaction that created the znode.
     pub czxid: Zxid,
-    /// The data version of the znode; -2 if ZooKeeper withholds its stat. `created` is then when the console first saw it.
+    /// The data version of the znode; -2 if ZooKeeper withholds its stat. `created` is then when
+    /// the console first saw it.
     pub version: i32,
     /// The znode for which the contender waits, according to the algorithm of its library.
     pub waits_for: Option<ZnodePath>,
-    /// Whether the servers report that the contender's session watches `waits_for`. Only the answer about a single lock sets this. False does not prove that there is no watch.
+    /// Whether the servers report that the contender's session watches `waits_for`. Only the answer
+    /// about a single lock sets this. False does not prove that there is no watch.
     pub is_watch_reported: bool,
     pub state: MemberState,
-    /// The age of the znode in milliseconds. Only HTTP answers have this field, because the stream's postcard encoding cannot omit fields.
+    /// The age of the znode in milliseconds. Only HTTP answers have this field, because the
+    /// stream's postcard encoding cannot omit fields.
     #[serde(skip_deserializing, skip_serializing_if = "Option::is_none")]
     pub age_ms: Option<u64>,
 }
@@ -170,7 +195,8 @@ pub enum LockMode {
     /// The contender holds the lock alone.
     #[default]
     Exclusive,
-    /// The contender is the writer of a read/write lock. A writer sorts before a reader with the same sequence number, which Curator creates for a downgrade.
+    /// The contender is the writer of a read/write lock. A writer sorts before a reader with the
+    /// same sequence number, which Curator creates for a downgrade.
     Write,
     /// The contender is a reader of a read/write lock.
     Read,
@@ -190,7 +216,8 @@ pub enum MemberState {
     Holding,
     #[default]
     Waiting,
-    /// The contender is next in line at a Curator semaphore: its lease znode exists, but it waits for a free slot.
+    /// The contender is next in line at a Curator semaphore: its lease znode exists, but it waits
+    /// for a free slot.
     Pending,
     /// Neither holds nor waits, like a member of a group.
     Present,
@@ -201,7 +228,8 @@ pub enum MemberState {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum LockSort {
-    /// Locks with a problem come first, the worst first, and the rest are sorted by path. A lock keeps its place when it changes hands.
+    /// Locks with a problem come first, the worst first, and the rest are sorted by path. A lock
+    /// keeps its place when it changes hands.
     #[default]
     Worst,
     /// The locks that have been held longest come first.
@@ -232,7 +260,9 @@ impl Member {
         }
     }
 
-    /// Compares two contenders by their place in line. Pending leases come first, because they have their own numbering. The rest are sorted by sequence number, with a writer before a reader of the same number, or else by creation.
+    /// Compares two contenders by their place in line. Pending leases come first, because they have
+    /// their own numbering. The rest are sorted by sequence number, with a writer before a reader
+    /// of the same number, or else by creation.
     pub fn order(&self, other: &Self) -> Ordering {
         let key = |member: &Self| {
             (
@@ -258,7 +288,8 @@ impl Client {
     }
 }
 
-/// The holders that cause the problem of a lock. A new holder does not inherit the waits that its predecessor caused.
+/// The holders that cause the problem of a lock. A new holder does not inherit the waits that its
+/// predecessor caused.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Blame {
@@ -266,9 +297,11 @@ pub struct Blame {
     pub holders: Vec<ZnodePath>,
     /// The severity of the blame, which is at least a warning. `None` if no holder is to blame.
     pub severity: Option<Severity>,
-    /// Whether the waiters are known to be blocked by these holders. The waiters of a possible election may only be standbys.
+    /// Whether the waiters are known to be blocked by these holders. The waiters of a possible
+    /// election may only be standbys.
     pub are_waiters_blocked: bool,
-    /// Why the holders may not be blocking anyone after all. The doubt that the lock may be shared is set even if no holder is to blame.
+    /// Why the holders may not be blocking anyone after all. The doubt that the lock may be shared
+    /// is set even if no holder is to blame.
     pub doubt: Option<HoldDoubt>,
 }
 
@@ -310,17 +343,20 @@ impl Lock {
         self.section() == LockSection::Elections
     }
 
-    /// Returns false if waiters at this lock create no znodes, in which case [`Self::waiter_count`] is not meaningful.
+    /// Returns false if waiters at this lock create no znodes, in which case [`Self::waiter_count`]
+    /// is not meaningful.
     pub fn waiters_are_known(&self) -> bool {
         !self.waiters_unknown
     }
 
-    /// The number of its waiters. `None` for a lock of one znode, unless the servers have reported watchers.
+    /// The number of its waiters. `None` for a lock of one znode, unless the servers have reported
+    /// watchers.
     pub fn known_waiter_count(&self) -> Option<u32> {
         Some(self.waiter_count).filter(|count| *count > 0 || self.waiters_are_known())
     }
 
-    /// Returns whether no client holds the lock. A lease that has ended is free, although [`Self::holders`] still has its last holder.
+    /// Returns whether no client holds the lock. A lease that has ended is free, although
+    /// [`Self::holders`] still has its last holder.
     pub fn is_free(&self) -> bool {
         self.held_by == 0
     }
@@ -334,13 +370,15 @@ impl Lock {
         self.holders.first()
     }
 
-    /// Returns how long the first holder has held the lock, or `None` if the lock is free or the time is unknown.
+    /// Returns how long the first holder has held the lock, or `None` if the lock is free or the
+    /// time is unknown.
     pub fn time_held(&self) -> Option<Elapsed> {
         let has_stats = self.holders.iter().all(Member::has_stat);
         HoldStart::of_first(self.kind, self.held_seen, has_stats).time_held(self.held_since?)
     }
 
-    /// How long the first waiter has waited. It is a lower bound if ZooKeeper withholds the stat of a waiter.
+    /// How long the first waiter has waited. It is a lower bound if ZooKeeper withholds the stat of
+    /// a waiter.
     pub fn longest_wait(&self) -> Option<Elapsed> {
         let bound = match self.waiters.iter().all(Member::has_stat) {
             true => Bound::Exact,

@@ -34,7 +34,8 @@ pub struct Queue {
     pub confidence: Confidence,
     /// How the queue is doing. `None` for dead letters, and in the recordings of older versions.
     pub state: Option<QueueState>,
-    /// The estimated number of minutes until the queue is empty. Set only while the backlog shrinks at a steady rate.
+    /// The estimated number of minutes until the queue is empty. Set only while the backlog shrinks
+    /// at a steady rate.
     pub empty_in_minutes: Option<u64>,
     /// The time from one batch to the next, while it drains in batches.
     pub batch_interval_ms: Option<u64>,
@@ -42,7 +43,8 @@ pub struct Queue {
     pub usual_claim_ms: Option<u32>,
     /// The number of items, including taken ones.
     pub depth: u32,
-    /// The number of items that consumers have taken and not finished. `None` if consumers delete an item before they process it.
+    /// The number of items that consumers have taken and not finished. `None` if consumers delete
+    /// an item before they process it.
     pub in_flight: Option<u32>,
     /// When the oldest item was created.
     pub oldest: Option<Timestamp>,
@@ -50,15 +52,20 @@ pub struct Queue {
     pub in_rate: Option<f64>,
     /// Removed items per second over the last minute.
     pub out_rate: Option<f64>,
-    /// The time since which no item has left although an item is due. `None` for the first ten seconds (by default), and for dead letters.
+    /// The time since which no item has left although an item is due. `None` for the first ten
+    /// seconds (by default), and for dead letters.
     pub stalled_since: Option<Timestamp>,
-    /// The time limit for the oldest claim, or for a claim that would begin now. `None` if claims are not visible or not checked.
+    /// The time limit for the oldest claim, or for a claim that would begin now. `None` if claims
+    /// are not visible or not checked.
     pub claim_limit: Option<TimeLimit>,
-    /// How long the queue may go without an item leaving while an item is due. `None` if such a pause never causes a warning.
+    /// How long the queue may go without an item leaving while an item is due. `None` if such a
+    /// pause never causes a warning.
     pub pause_limit: Option<TimeLimit>,
-    /// The number of sessions that had an item in the last minute. `None` if the recipe does not show it.
+    /// The number of sessions that had an item in the last minute. `None` if the recipe does not
+    /// show it.
     pub consumers: Option<u32>,
-    /// Up to 60 depths at equal intervals, the newest last. The interval grows from one second to four.
+    /// Up to 60 depths at equal intervals, the newest last. The interval grows from one second to
+    /// four.
     pub trend: Vec<u32>,
     /// Why actions on the queue are disabled.
     pub protection: Option<Box<Statement<Protection>>>,
@@ -134,7 +141,8 @@ pub struct Item {
     pub created: Timestamp,
     /// The session of the consumer that has taken it.
     pub taken_by: Option<SessionId>,
-    /// The name of the consumer that has taken the item, from the claim or from other znodes of its session. If that name is only an address, the name of the pod or host is used instead.
+    /// The name of the consumer that has taken the item, from the claim or from other znodes of its
+    /// session. If that name is only an address, the name of the pod or host is used instead.
     pub owner: Option<String>,
     /// The pod or host of the item's consumer, if a look-up has found one.
     pub location: Option<Box<Location>>,
@@ -142,7 +150,8 @@ pub struct Item {
     pub client: Option<String>,
     /// The first bytes of its data, without the recipe's framing.
     pub preview: Bytes,
-    /// The number of messages, if the znode has several and its data is not masked. The depth and the rates count such a znode once.
+    /// The number of messages, if the znode has several and its data is not masked. The depth and
+    /// the rates count such a znode once.
     pub messages: Option<MessageCount>,
     /// The transaction that created the item.
     pub czxid: Zxid,
@@ -150,7 +159,8 @@ pub struct Item {
     pub version: i32,
     /// Where a dead letter came from, and why it was moved.
     pub dead_letter_origin: Option<DeadLetterOrigin>,
-    /// The age of the item in milliseconds. Only HTTP answers have this field, because the stream's postcard encoding cannot omit fields.
+    /// The age of the item in milliseconds. Only HTTP answers have this field, because the stream's
+    /// postcard encoding cannot omit fields.
     #[serde(skip_deserializing, skip_serializing_if = "Option::is_none")]
     pub age_ms: Option<u64>,
 }
@@ -177,7 +187,8 @@ impl From<&Item> for Target {
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Claim {
-    /// The consumer's claim znode, in the same form as the holder of a lock. Its `created` is when the item was taken.
+    /// The consumer's claim znode, in the same form as the holder of a lock. Its `created` is when
+    /// the item was taken.
     pub consumer: Member,
     pub item_name: String,
     /// The claimed item. `None` in a recording, which has no items.
@@ -203,7 +214,8 @@ pub struct MessageCount {
 }
 
 impl MessageCount {
-    /// Counts the messages in a znode. `data` is the beginning of its data, and `size` the whole length. Returns `None` unless there are several messages.
+    /// Counts the messages in a znode. `data` is the beginning of its data, and `size` the whole
+    /// length. Returns `None` unless there are several messages.
     pub fn of(data: &[u8], size: usize) -> Option<Self> {
         // Each message begins with the byte 1 and its length. The byte 2 follows the last one.
         const HEADER_BYTES: usize = 5;
@@ -296,7 +308,8 @@ impl Item {
     /// The first bytes of an item in a Curator queue.
     pub const CURATOR_FRAME: [u8; 4] = [0, 1, 0, 1];
 
-    /// Strips the framing from the data of a Curator queue item. If several items share the znode, returns the first. Returns `None` for data in any other format.
+    /// Strips the framing from the data of a Curator queue item. If several items share the znode,
+    /// returns the first. Returns `None` for data in any other format.
     pub fn without_curator_frame(data: &[u8]) -> Option<&[u8]> {
         let (length, rest) = data
             .strip_prefix(&Self::CURATOR_FRAME)?
@@ -367,7 +380,8 @@ impl Queue {
             .any(|finding| HarmLevel::of(finding).is_problem())
     }
 
-    /// Returns the sort rank of the queue's state. A queue that has only grown so far ranks with the queues that fall behind, although a batch may still drain it.
+    /// Returns the sort rank of the queue's state. A queue that has only grown so far ranks with
+    /// the queues that fall behind, although a batch may still drain it.
     fn state_rank(&self) -> i64 {
         const MIN_DEPTH: u32 = 20;
 

@@ -1,4 +1,5 @@
-//! Recipes: the built-in ones, and the settings in which users declare what a path is and how long its work may take.
+//! Recipes: the built-in ones, and the settings in which users declare what a path is and how long
+//! its work may take.
 
 use serde::{Deserialize, Serialize};
 
@@ -35,28 +36,37 @@ fact!(
     }
 );
 
-/// The setting of a path or a pattern: a `[[recipe]]` of the configuration, or the body of `POST /recipes`.
+/// The setting of a path or a pattern: a `[[recipe]]` of the configuration, or the body of
+/// `POST /recipes`.
 ///
-/// If several match, each field comes from the configuration file first, and then from the most specific path.
+/// If several match, each field comes from the configuration file first, and then from the most
+/// specific path.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Declaration {
-    /// The name of the setting: 1 to 64 letters, digits, `-`, `_` and `.`. The default is derived from the path. If `members` is set, the recipe is called `declared.NAME`.
+    /// The name of the setting: 1 to 64 letters, digits, `-`, `_` and `.`. The default is derived
+    /// from the path. If `members` is set, the recipe is called `declared.NAME`.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub name: String,
-    /// The cluster to which the setting applies. In the configuration file, omitting it means all clusters. A setting that is added through the API must name a cluster if the console has several.
+    /// The cluster to which the setting applies. In the configuration file, omitting it means all
+    /// clusters. A setting that is added through the API must name a cluster if the console has
+    /// several.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster: Option<String>,
-    /// The paths of the directories. `*` matches one segment or a part of one, `**` any number of segments.
+    /// The paths of the directories. `*` matches one segment or a part of one, `**` any number of
+    /// segments.
     pub path: String,
-    /// The kind of the directories. It is required if `members` is set. Without `members`, it can be `mutex`, `election`, `queue` or `none`.
+    /// The kind of the directories. It is required if `members` is set. Without `members`, it can
+    /// be `mutex`, `election`, `queue` or `none`.
     #[serde(default)]
     pub kind: Option<DeclaredKind>,
-    /// The number of seconds after which a hold causes a warning, if other clients want the lock. The hold can become critical after one and a half times as long.
+    /// The number of seconds after which a hold causes a warning, if other clients want the lock.
+    /// The hold can become critical after one and a half times as long.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hold_s: Option<u32>,
-    /// The percentage of attempts, 1 to 100, that must wait and then give up to cause a warning. The default is 10, and 100 turns the warning off.
+    /// The percentage of attempts, 1 to 100, that must wait and then give up to cause a warning.
+    /// The default is 10, and 100 turns the warning off.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub give_up_percent: Option<u32>,
     /// Like `hold_s`, but for how long a consumer may keep an item.
@@ -71,7 +81,9 @@ pub struct Declaration {
     /// The number of items above which a queue causes a warning.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_depth: Option<u32>,
-    /// A regular expression that matches the whole name of each member. Members are sorted by the number in the capture group `sequence`, or by creation if there is no number. Priority queues sort by the capture group `priority` first.
+    /// A regular expression that matches the whole name of each member. Members are sorted by the
+    /// number in the capture group `sequence`, or by creation if there is no number. Priority
+    /// queues sort by the capture group `priority` first.
     #[serde(default)]
     pub members: Option<String>,
     /// For a read/write lock: a regular expression for the names of readers.
@@ -83,21 +95,24 @@ pub struct Declaration {
     /// For a semaphore: the maximum number of holders.
     #[serde(default)]
     pub capacity: Option<u32>,
-    /// For a queue: the directory in which a consumer creates an ephemeral znode with the name of its item, such as Curator's lock
-    /// path. `{parent}` and `{name}` stand for the parent and the name of the queue.
+    /// For a queue: the directory in which a consumer creates an ephemeral znode with the name of
+    /// its item, such as Curator's lock path. `{parent}` and `{name}` stand for the parent and the
+    /// name of the queue.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub claims: Option<String>,
     /// How the identity of a member is read from its data.
     #[serde(default)]
     pub identity: IdentityDecoder,
-    /// Whether names are never used twice, for example because they contain a UUID. If not, the directory is pinned during a
-    /// release.
+    /// Whether names are never used twice, for example because they contain a UUID. If not, the
+    /// directory is pinned during a release.
     #[serde(default)]
     pub unique_names: bool,
-    /// If false, actions at and below `path` are refused. Direct changes of znodes then need a rule of the policy.
+    /// If false, actions at and below `path` are refused. Direct changes of znodes then need a rule
+    /// of the policy.
     #[serde(default = "enabled")]
     pub actions: bool,
-    /// A text for operators, at most 1,000 characters. Plans, findings and alerts at and below `path` show it.
+    /// A text for operators, at most 1,000 characters. Plans, findings and alerts at and below
+    /// `path` show it.
     #[serde(default)]
     pub note: Option<String>,
     /// An `http` or `https` URL that is shown with the note.
@@ -110,7 +125,8 @@ fn enabled() -> bool {
 }
 
 impl Declaration {
-    /// Creates a setting with a name and a path. All other fields have the same defaults as in the configuration.
+    /// Creates a setting with a name and a path. All other fields have the same defaults as in the
+    /// configuration.
     pub fn new(name: String, path: String) -> Self {
         Self {
             name,
@@ -136,7 +152,8 @@ impl Declaration {
         }
     }
 
-    /// Returns the declared value of a limit: seconds for a duration, items for the depth, or percent for give-ups.
+    /// Returns the declared value of a limit: seconds for a duration, items for the depth, or
+    /// percent for give-ups.
     pub fn limit(&self, limit: Limit) -> Option<u32> {
         match limit {
             Limit::Hold => self.hold_s,
@@ -176,7 +193,8 @@ impl Declaration {
         self.cluster.as_ref().is_none_or(|own| own == cluster)
     }
 
-    /// The directory of the claims of a queue. `None` if none is declared, or if the result is not a path.
+    /// The directory of the claims of a queue. `None` if none is declared, or if the result is not
+    /// a path.
     pub fn claims_of(&self, queue: &ZnodePath) -> Option<ZnodePath> {
         let (parent, name) = queue.as_str().rsplit_once('/')?;
         let path = self
@@ -216,7 +234,8 @@ pub enum DeclaredKind {
     Queue,
     /// Items sorted by priority. The lowest is taken first.
     PriorityQueue,
-    /// A lock or lease that consists of a single znode, and is held by its creator. `path` matches that znode, and `members` matches its name.
+    /// A lock or lease that consists of a single znode, and is held by its creator. `path` matches
+    /// that znode, and `members` matches its name.
     SingleZnode,
     /// Neither a lock, an election nor a queue, whatever it looks like.
     #[serde(rename = "none")]
@@ -263,7 +282,8 @@ pub enum IdentityDecoder {
     /// The data is a text.
     #[default]
     Utf8,
-    /// The data is JSON, and this JSON pointer (RFC 6901) leads to the text, for example `/owner/host`.
+    /// The data is JSON, and this JSON pointer (RFC 6901) leads to the text, for example
+    /// `/owner/host`.
     Json(String),
     /// The data is binary and shown in hexadecimal.
     Hex,

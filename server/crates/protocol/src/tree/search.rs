@@ -12,19 +12,22 @@ pub struct SearchPage {
     pub items: Vec<SearchMatch>,
     /// How many znodes were searched for this page, including those that a `path:` excludes.
     pub searched: u64,
-    /// The number of searched znodes that could still match, because only the first 4,096 bytes of their data were searched.
+    /// The number of searched znodes that could still match, because only the first 4,096 bytes of
+    /// their data were searched.
     pub truncated: u64,
     /// How many znodes were read from ZooKeeper to search all their data.
     pub read: u64,
     /// The size of the data that was read, in bytes.
     pub read_bytes: u64,
-    /// The number of left-out subtrees on this page that could contain a match. The znodes below their roots were not searched.
+    /// The number of left-out subtrees on this page that could contain a match. The znodes below
+    /// their roots were not searched.
     pub left_out: u64,
     /// The root of the first left-out subtree that could contain a match.
     pub first_left_out: Option<ZnodePath>,
     /// The number of all znodes that are not left out.
     pub total: u64,
-    /// The value of `after` for the next page. That page may have no matches. `None` if all znodes were searched.
+    /// The value of `after` for the next page. That page may have no matches. `None` if all znodes
+    /// were searched.
     pub next: Option<ZnodePath>,
 }
 

@@ -24,13 +24,15 @@ pub struct Session {
     pub holds: Vec<ZnodePath>,
     /// The first 100 locks for which the session waits.
     pub waits: Vec<ZnodePath>,
-    /// The last lock that the console has force-released from this session. The client was not notified, and may still be running.
+    /// The last lock that the console has force-released from this session. The client was not
+    /// notified, and may still be running.
     pub released_from: Option<ZnodePath>,
     /// The number of its ephemeral znodes, which are deleted when it ends.
     pub ephemerals: u32,
     /// The number of contenders that wait for this session, directly or through other sessions.
     pub blocked_total: u32,
-    /// The level of the worst problem among the stuck locks that the session holds. After a force-release it is at least a warning.
+    /// The level of the worst problem among the stuck locks that the session holds. After a
+    /// force-release it is at least a warning.
     pub harm_level: HarmLevel,
     /// When the oldest of its ephemeral znodes was created.
     pub since: Timestamp,
@@ -46,9 +48,11 @@ pub struct ClientInfo {
     pub server: Option<String>,
     /// The negotiated timeout in milliseconds.
     pub timeout_ms: Option<u32>,
-    /// When the session expires if its client stays silent, by the console's clock. Accurate to one server tick (2 s by default).
+    /// When the session expires if its client stays silent, by the console's clock. Accurate to one
+    /// server tick (2 s by default).
     pub expires: Option<Timestamp>,
-    /// Whether the client is connected to a server. It is `Some(false)` only if all members of the ensemble are known and have answered.
+    /// Whether the client is connected to a server. It is `Some(false)` only if all members of the
+    /// ensemble are known and have answered.
     pub connected: Option<bool>,
     /// The last operation that the client sent, such as `GETC` or `PING`.
     pub last_operation: Option<String>,
@@ -58,7 +62,8 @@ pub struct ClientInfo {
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct SessionSource {
-    /// The server, as `HOST:PORT` of the connect string or of `/zookeeper/config`, or as `server.ID (HOST)` if its address is unknown.
+    /// The server, as `HOST:PORT` of the connect string or of `/zookeeper/config`, or as
+    /// `server.ID (HOST)` if its address is unknown.
     pub server: String,
     /// The interface through which the server answered.
     pub by: SourceKind,
@@ -82,7 +87,8 @@ impl Redact for SessionSource {
 
 fact!(
     #[code(SourceProblemCode)]
-    /// Why details about the sessions of a server are missing. Where a variant has `admin`, that field says why the AdminServer cannot be used instead.
+    /// Why details about the sessions of a server are missing. Where a variant has `admin`, that
+    /// field says why the AdminServer cannot be used instead.
     pub enum SourceProblem {
         NotAnsweredYet,
         /// `/zookeeper/config` has no usable client address for the server.
@@ -106,7 +112,8 @@ fact!(
         },
         /// The cluster's SOCKS proxy is down, or refuses the console.
         ProxyFailed,
-        /// The server and the console don't accept each other's certificates, or the port has no TLS.
+        /// The server and the console don't accept each other's certificates, or the port has no
+        /// TLS.
         TlsFailed {
             admin: AdminProblem,
         },
@@ -181,7 +188,8 @@ fact!(
         },
         /// The cluster's SOCKS proxy is down, or refuses the console. The server was not reached.
         ProxyFailed,
-        /// Something answers at the address, but a certificate was refused, or the port does not speak TLS.
+        /// Something answers at the address, but a certificate was refused, or the port does not
+        /// speak TLS.
         TlsFailed,
         /// The query was not sent, because it could have reached another server.
         LoadBalanced,
@@ -205,7 +213,8 @@ fact!(
         ConnectString,
         /// The address comes from `/zookeeper/config`.
         EnsembleConfig,
-        /// The host comes from `/zookeeper/config`, and the port is guessed from the connect string.
+        /// The host comes from `/zookeeper/config`, and the port is guessed from the connect
+        /// string.
         GuessedPort,
     }
 );
@@ -224,7 +233,8 @@ pub enum SourceKind {
 }
 
 impl Session {
-    /// The order of two sessions in a list: holders of stuck locks first, the worst first, then all others by id.
+    /// The order of two sessions in a list: holders of stuck locks first, the worst first, then all
+    /// others by id.
     pub fn order(&self, other: &Self) -> Ordering {
         let key = |session: &Self| (session.harm_level.rank(), session.session);
         key(self).cmp(&key(other))

@@ -19,7 +19,8 @@ pub struct Bytes(pub Vec<u8>);
 pub struct LeftOut {
     /// The root of the subtree. The root itself is mirrored, but nothing below it is.
     pub path: ZnodePath,
-    /// The number of children of the subtree's root. `None` if ZooKeeper withholds the number, or if some children may be hidden.
+    /// The number of children of the subtree's root. `None` if ZooKeeper withholds the number, or
+    /// if some children may be hidden.
     pub children: Option<u32>,
 }
 
@@ -33,9 +34,11 @@ pub struct Child {
     pub modified: Timestamp,
     /// The session that owns the child, if the child is ephemeral.
     pub session: Option<SessionId>,
-    /// The transaction that created the child. It distinguishes the child from an earlier znode of the same name.
+    /// The transaction that created the child. It distinguishes the child from an earlier znode of
+    /// the same name.
     pub czxid: crate::Zxid,
-    /// The data version, or -2 if ZooKeeper withholds the znode's stat. The times, sizes and children are then unknown.
+    /// The data version, or -2 if ZooKeeper withholds the znode's stat. The times, sizes and
+    /// children are then unknown.
     pub version: i32,
     /// The size of its data in bytes.
     pub data_length: i32,
@@ -45,7 +48,8 @@ pub struct Child {
     pub descendants: u64,
     /// The size of its data and of everything below it.
     pub subtree_bytes: u64,
-    /// Whether any part of the child's subtree is left out of the mirror. `descendants` and `subtree_bytes` are then lower bounds.
+    /// Whether any part of the child's subtree is left out of the mirror. `descendants` and
+    /// `subtree_bytes` are then lower bounds.
     pub is_partial: bool,
     /// Set if the znodes below the child are left out of the mirror.
     pub left_out: Option<LeftOut>,
@@ -99,7 +103,8 @@ pub enum RecipeState {
         kind: LockKind,
         /// The number of its holders.
         held_by: u32,
-        /// The number of waiters. `None` if it is unknown, for example because waiters create no znodes.
+        /// The number of waiters. `None` if it is unknown, for example because waiters create no
+        /// znodes.
         waiter_count: Option<u32>,
     },
     Queue {
@@ -115,7 +120,8 @@ pub fn begins_with(name: &str, prefix: &str) -> bool {
     wanted.all(|letter| letters.next() == Some(letter))
 }
 
-/// The ascending sort key of [`ChildSort::Line`], from the [rank](Child::rank) and the name of a child.
+/// The ascending sort key of [`ChildSort::Line`], from the [rank](Child::rank) and the name of a
+/// child.
 pub fn line_key<'a>(rank: Option<&'a str>, name: &'a str) -> (bool, Option<&'a str>, &'a str) {
     (rank.is_none(), rank, name)
 }
@@ -127,7 +133,8 @@ pub fn line_key<'a>(rank: Option<&'a str>, name: &'a str) -> (bool, Option<&'a s
 pub enum ChildSort {
     #[default]
     Name,
-    /// Children are sorted by the number at the end of their name. Names without a number come last.
+    /// Children are sorted by the number at the end of their name. Names without a number come
+    /// last.
     Number,
     /// The newest child comes first.
     Created,
@@ -137,7 +144,8 @@ pub enum ChildSort {
     Size,
     /// The child with the most descendants comes first.
     Descendants,
-    /// The members of a lock or queue in their order, then the other children by name. Other directories are sorted by name.
+    /// The members of a lock or queue in their order, then the other children by name. Other
+    /// directories are sorted by name.
     Line,
 }
 
@@ -166,10 +174,11 @@ pub struct Node {
     pub left_out: Option<LeftOut>,
 }
 
-/// The sessions that watch a znode, such as the clients that wait at a barrier. The console's own session is not included.
+/// The sessions that watch a znode, such as the clients that wait at a barrier. The console's own
+/// session is not included.
 ///
-/// Servers list data, exists and persistent watches. They list no child watches, and a recursive watch only at the znode on which it was
-/// set (observed with `wchp` of 3.9.6).
+/// Servers list data, exists and persistent watches. They list no child watches, and a recursive
+/// watch only at the znode on which it was set (observed with `wchp` of 3.9.6).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Watchers {
@@ -179,7 +188,8 @@ pub struct Watchers {
     pub total: u32,
     /// The first 100 watching sessions, sorted by id.
     pub sessions: Vec<Watcher>,
-    /// Whether every server of the ensemble has listed its watches. If not, more sessions may watch.
+    /// Whether every server of the ensemble has listed its watches. If not, more sessions may
+    /// watch.
     pub is_complete: bool,
     /// The known servers that have not listed their watches, each with the reason.
     pub missing: Vec<SessionSource>,
@@ -223,7 +233,8 @@ pub struct AclEntry {
 #[serde(deny_unknown_fields)]
 pub struct Target {
     pub path: ZnodePath,
-    /// The transaction that created the znode. It distinguishes the znode from a later one of the same name.
+    /// The transaction that created the znode. It distinguishes the znode from a later one of the
+    /// same name.
     pub czxid: Zxid,
     /// The data version of the znode.
     pub version: i32,
@@ -250,7 +261,9 @@ impl AclEntry {
         granted.map(|(_, letter)| letter).collect()
     }
 
-    /// Returns whether this is a `digest` entry whose hash was removed, either by [`Self::remove_password_hash`] or by ZooKeeper, which sends `x` to clients without the ADMIN permission.
+    /// Returns whether this is a `digest` entry whose hash was removed, either by
+    /// [`Self::remove_password_hash`] or by ZooKeeper, which sends `x` to clients without the ADMIN
+    /// permission.
     pub fn lacks_password_hash(&self) -> bool {
         self.scheme == "digest" && (self.id.ends_with(":x") || self.id.ends_with(":…"))
     }
@@ -295,10 +308,12 @@ impl Child {
 }
 
 impl ChildSort {
-    /// The maximum number of children that are sorted in the requested order. Larger directories are sorted by name, unless the order is [`Self::Line`].
+    /// The maximum number of children that are sorted in the requested order. Larger directories
+    /// are sorted by name, unless the order is [`Self::Line`].
     pub const MAX_CHILDREN: u32 = 10_000;
 
-    /// Returns the ascending sort key. Children with equal keys are sorted by name. For [`Self::Line`], use [`line_key`] instead.
+    /// Returns the ascending sort key. Children with equal keys are sorted by name. For
+    /// [`Self::Line`], use [`line_key`] instead.
     pub fn key(
         self,
         name: &str,
@@ -319,7 +334,8 @@ impl ChildSort {
     }
 }
 
-/// Parses the number at the end of a name. It reads at most ten digits, because the suffix of a sequential znode may directly follow another digit.
+/// Parses the number at the end of a name. It reads at most ten digits, because the suffix of a
+/// sequential znode may directly follow another digit.
 fn trailing_number(name: &str) -> Option<i64> {
     let digits = name
         .bytes()

@@ -157,7 +157,8 @@ const OUTCOME_UNKNOWABLE: &str =
     "the connection was lost, and nothing shows whether the action was executed; check the znodes";
 const INTERRUPTED: &str = "the server stopped during this change; check whether it was made";
 
-/// Returns the name of the problem with this code. Falls back to the code itself, because an old audit entry may have a code that no longer exists.
+/// Returns the name of the problem with this code. Falls back to the code itself, because an old
+/// audit entry may have a code that no longer exists.
 fn problem_name(code: &Verbatim) -> &str {
     let known = code.text().parse::<FindingCode>();
     known.map_or(code.text(), |code| code.names().singular)

@@ -75,7 +75,8 @@ impl ConsoleLoad {
 }
 
 impl CostFigure {
-    /// Returns the figure that says how far back the recording will reach. `period` is `None` while the recorded period is unknown.
+    /// Returns the figure that says how far back the recording will reach. `period` is `None` while
+    /// the recorded period is unknown.
     pub fn of_recording(period: Option<&RecordedPeriod>) -> Self {
         let forecast = period.and_then(|period| period.forecast);
         let notes = match (period, forecast) {

@@ -126,7 +126,8 @@ fn status_name(status: ClusterStatus) -> &'static str {
     }
 }
 
-/// Returns the label of an action, and the text to show after the label and a colon. `note` is the user's reason, or the cause of a failure.
+/// Returns the label of an action, and the text to show after the label and a colon. `note` is the
+/// user's reason, or the cause of a failure.
 pub(super) fn action(
     kind: AuditKind,
     user: &str,
@@ -157,7 +158,8 @@ pub(super) fn changes_znodes(kind: AuditKind) -> bool {
     action_names(kind).is_some()
 }
 
-/// Returns the participle and the noun for an action, such as `Evicted` and `Eviction`. Returns `None` for kinds that change no znode, because their detail already says what happened.
+/// Returns the participle and the noun for an action, such as `Evicted` and `Eviction`. Returns
+/// `None` for kinds that change no znode, because their detail already says what happened.
 fn action_names(kind: AuditKind) -> Option<(&'static str, &'static str)> {
     Some(match kind {
         AuditKind::Release => ("Force-released", "Release"),

@@ -20,7 +20,8 @@ impl Lock {
             return None;
         }
 
-        // Take the first finding with the highest severity. A lock without such a finding is only affected by another lock's problem.
+        // Take the first finding with the highest severity. A lock without such a finding is only
+        // affected by another lock's problem.
         let worst = self
             .findings
             .iter()
@@ -32,7 +33,8 @@ impl Lock {
 }
 
 impl Finding {
-    /// Returns what happened, including the holder that was to blame. Redact the finding and the blocker first.
+    /// Returns what happened, including the holder that was to blame. Redact the finding and the
+    /// blocker first.
     pub fn past_sentence_with(&self, blocker: Option<&Blocker>) -> String {
         match (blocker, self.profile().role) {
             (None, _) => self.past_sentence(),
@@ -49,7 +51,8 @@ impl Finding {
         }
     }
 
-    /// Returns the title of the problem that the finding causes, such as `Poison item: /jobs/mail`. Redact the finding first.
+    /// Returns the title of the problem that the finding causes, such as `Poison item: /jobs/mail`.
+    /// Redact the finding first.
     pub fn title(&self) -> String {
         const MAX_LOCKS: usize = 3;
 
@@ -73,12 +76,14 @@ impl Finding {
 }
 
 impl Blocker {
-    /// Describes the hold: who held the lock, where, for how long, how many clients were blocked, and whether the lock was released or the session expired. Redact the blocker first.
+    /// Describes the hold: who held the lock, where, for how long, how many clients were blocked,
+    /// and whether the lock was released or the session expired. Redact the blocker first.
     pub fn sentence(&self) -> String {
         Phrase::join(&self.phrases(None), self.until)
     }
 
-    /// Like [`Self::sentence`], but returns phrases. Adds the lock's usual hold time if `finding` contains it.
+    /// Like [`Self::sentence`], but returns phrases. Adds the lock's usual hold time if `finding`
+    /// contains it.
     pub fn recap(&self, finding: &Finding) -> Vec<Phrase> {
         self.phrases(match finding.statement.fact() {
             Some(FindingFact::HeldLong(fact)) => fact.hold.usual(),
@@ -148,7 +153,8 @@ impl Blocker {
     }
 
     fn end_phrase(&self) -> Option<Phrase> {
-        // A holder's znode is below its lock, whereas a consumer's claim is stored apart from its item.
+        // A holder's znode is below its lock, whereas a consumer's claim is stored apart from its
+        // item.
         let is_holder = self.client.znode.as_str().starts_with(self.lock.as_str());
         let action = if is_holder {
             "released it"
@@ -170,7 +176,8 @@ impl Blocker {
     }
 }
 
-/// Returns where the client runs, as a phrase to append to the client's label. The phrase is either empty or begins with a space.
+/// Returns where the client runs, as a phrase to append to the client's label. The phrase is either
+/// empty or begins with a space.
 fn whereabouts(client: &ProblemClient) -> String {
     let location = client.location.as_deref();
     if let Some(location) = location
@@ -193,7 +200,8 @@ fn whereabouts(client: &ProblemClient) -> String {
     let host = host_name.or_else(|| client.address.as_deref().map(host_of));
     match (&client.name, host, client.session) {
         (Some(name), Some(host), _) if name != host => format!(" on {host}"),
-        // Add the session, because findings identify a client by its session if the client is masked or has lost its connection.
+        // Add the session, because findings identify a client by its session if the client is
+        // masked or has lost its connection.
         (None, Some(_), Some(session)) => format!(" (session {session})"),
         _ => String::new(),
     }

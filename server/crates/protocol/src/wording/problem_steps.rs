@@ -9,7 +9,8 @@ use crate::history::problem::{Blocker, HoldEnd, ProblemRow, ProblemState, Proble
 use crate::{Event, Timestamp};
 
 impl ProblemRow {
-    /// Returns the steps of the problem's most recent occurrence, built from all blockers and actions of that occurrence.
+    /// Returns the steps of the problem's most recent occurrence, built from all blockers and
+    /// actions of that occurrence.
     pub fn steps(&self, blockers: &[Blocker], actions: &[Event]) -> Vec<ProblemStep> {
         let mut steps: Vec<ProblemStep> = blockers.iter().flat_map(hold_steps).collect();
 

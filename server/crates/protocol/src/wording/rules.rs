@@ -16,7 +16,8 @@ impl MissingRules {
         } else if has_config_file {
             "Then reload or restart the console"
         } else {
-            // Without `edit_clusters = true`, adding a policy would disconnect the clusters that were saved in the browser.
+            // Without `edit_clusters = true`, adding a policy would disconnect the clusters that
+            // were saved in the browser.
             "This console has no configuration file: create one that begins with `edit_clusters = true`, and restart the console with \
          `--config FILE`"
         };
@@ -45,7 +46,8 @@ fn tables(rules: &MissingRules, role: Role) -> String {
 }
 
 fn pattern(path: &RulePath) -> String {
-    // A pattern cannot escape the stars in a name. A single star matches any run of them, so each run is collapsed into one star.
+    // A pattern cannot escape the stars in a name. A single star matches any run of them, so each
+    // run is collapsed into one star.
     let mut top: Vec<char> = path.top.text().chars().collect();
     top.dedup_by(|a, b| *a == '*' && *b == '*');
 

@@ -13,7 +13,8 @@ use crate::text::size::format_size;
 use crate::tree::session::QueryError;
 
 impl Ensemble {
-    /// Summarizes the ensemble without a full stop, such as `ZooKeeper is degraded: 2 of 3 servers serving`.
+    /// Summarizes the ensemble without a full stop, such as
+    /// `ZooKeeper is degraded: 2 of 3 servers serving`.
     pub fn summary(&self) -> String {
         let health = match self.may_serve_others() {
             true => "The console cannot open a session".to_owned(),
@@ -25,7 +26,8 @@ impl Ensemble {
         }
     }
 
-    /// Returns whether the health is `Down` although there is no evidence that the servers themselves are down. If the findings have lost their facts, only the server counts decide.
+    /// Returns whether the health is `Down` although there is no evidence that the servers
+    /// themselves are down. If the findings have lost their facts, only the server counts decide.
     pub fn may_serve_others(&self) -> bool {
         let mut facts = self.findings.iter().filter_map(|it| it.statement.fact());
         let points_to_console = facts.any(
@@ -36,7 +38,8 @@ impl Ensemble {
             && (self.count.serving > 0 || self.count.out == 0 || points_to_console)
     }
 
-    /// Says how many servers are serving, such as `2 of 3 servers serving`, without a full stop. Returns `None` if no server was seen.
+    /// Says how many servers are serving, such as `2 of 3 servers serving`, without a full stop.
+    /// Returns `None` if no server was seen.
     pub fn serving(&self) -> Option<String> {
         let ServerCount {
             serving,
@@ -114,7 +117,8 @@ impl Ensemble {
         checks.any(|check| check.topic == topic && check.result == CheckResult::Failed)
     }
 
-    /// Lists the checks that failed or could not be run, in whole sentences that accompany the summary. Returns an empty string if all checks passed.
+    /// Lists the checks that failed or could not be run, in whole sentences that accompany the
+    /// summary. Returns an empty string if all checks passed.
     pub fn caveats(&self) -> String {
         let groups = [
             (CheckResult::Failed, "Failed"),
@@ -177,14 +181,16 @@ impl HealthCheck {
 }
 
 impl ClientHosts {
-    /// Summarizes the connections, such as `312 connections from 47 hosts`. Returns `None` if no server has listed its connections.
+    /// Summarizes the connections, such as `312 connections from 47 hosts`. Returns `None` if no
+    /// server has listed its connections.
     pub fn summary(&self) -> Option<String> {
         let connections = counted(self.connections, "connection");
         self.at
             .map(|_| format!("{connections} from {}", counted(self.total, "host")))
     }
 
-    /// Returns one sentence for each thing that is missing from the figures. Server names are not escaped.
+    /// Returns one sentence for each thing that is missing from the figures. Server names are not
+    /// escaped.
     pub fn caveats(&self) -> Vec<String> {
         self.missing.iter().map(MissingServer::sentence).collect()
     }
@@ -198,7 +204,8 @@ impl MissingServer {
 }
 
 impl WatchCount {
-    /// Summarizes the watches, such as `5001 watches of 2 sessions on 2 of 3 servers`. Returns `None` if no server has listed its watches.
+    /// Summarizes the watches, such as `5001 watches of 2 sessions on 2 of 3 servers`. Returns
+    /// `None` if no server has listed its watches.
     pub fn summary(&self, format_number: fn(u64) -> String) -> Option<String> {
         let servers = match (self.servers, self.missing.len() as u64) {
             (0, _) => return None,
@@ -211,7 +218,8 @@ impl WatchCount {
         Some(format!("{watches} of {sessions} on {servers}"))
     }
 
-    /// Returns one sentence for each thing that is missing from the count. Server names are not escaped.
+    /// Returns one sentence for each thing that is missing from the count. Server names are not
+    /// escaped.
     pub fn caveats(&self, format_number: fn(u64) -> String) -> Vec<String> {
         let sentence = |UnknownWatches { server, error }: &UnknownWatches| {
             format!(
@@ -271,7 +279,8 @@ fn watches(count: u64, format_number: fn(u64) -> String) -> String {
 }
 
 impl ClientHost {
-    /// Formats the host's number of connections to one server, with the limit if it is known, such as `14 of 60`.
+    /// Formats the host's number of connections to one server, with the limit if it is known, such
+    /// as `14 of 60`.
     pub fn share_of_limit(&self) -> String {
         match self.limit {
             Some(limit) => format!("{} of {limit}", self.server_connections),
@@ -298,7 +307,8 @@ impl EnsembleServer {
         "Serving for",
     ];
 
-    /// Returns the cells of the server's table row, with `None` for unknown values. The name and the version are not escaped.
+    /// Returns the cells of the server's table row, with `None` for unknown values. The name and
+    /// the version are not escaped.
     pub fn cells(&self, format_number: fn(u64) -> String) -> [Option<String>; 13] {
         let lifetime = || {
             Some(format!(

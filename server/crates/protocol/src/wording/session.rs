@@ -83,7 +83,9 @@ impl Wording for AdminProblem {
 }
 
 impl UnknownWatches {
-    /// Returns one line that says that the watches of these servers are not shown, and gives the cause for the first server. Returns `None` if `servers` is empty. Server names are not escaped.
+    /// Returns one line that says that the watches of these servers are not shown, and gives the
+    /// cause for the first server. Returns `None` if `servers` is empty. Server names are not
+    /// escaped.
     pub fn note(servers: &[Self]) -> Option<String> {
         let (first, others) = servers.split_first()?;
         let more = match others.len() {
@@ -99,7 +101,8 @@ impl UnknownWatches {
     }
 }
 
-/// Explains why the watches of a server are unknown. If there are too many watches, the AdminServer is recommended only if their number is within `admin_limit`.
+/// Explains why the watches of a server are unknown. If there are too many watches, the AdminServer
+/// is recommended only if their number is within `admin_limit`.
 pub(super) fn why_unknown(error: QueryError, admin_limit: WatchLimit) -> String {
     const ADVICE: &str = "Let the console reach the AdminServer (ZooKeeper 3.5 or later).";
 

@@ -1,4 +1,5 @@
-//! Whether ZooKeeper starts from a data directory. Causes and fixes are shown beside the path of their file.
+//! Whether ZooKeeper starts from a data directory. Causes and fixes are shown beside the path of
+//! their file.
 
 use super::{Wording, counted};
 use crate::cluster::startup::{
@@ -7,7 +8,8 @@ use crate::cluster::startup::{
 use crate::fact::FactPath;
 
 const NO_LOSS: &str = "Nothing is lost.";
-/// The copy must go to another folder, because ZooKeeper would also read a copy such as `log.1.bak`.
+/// The copy must go to another folder, because ZooKeeper would also read a copy such as
+/// `log.1.bak`.
 const KEEP_COPY: &str = "Copy this log to another folder";
 
 impl Wording for StartHeadline {

@@ -1,4 +1,5 @@
-//! Lists every sentence in snapshots, one for each kind of fact. `INSTA_UPDATE=always cargo test --lib wording` renews them.
+//! Lists every sentence in snapshots, one for each kind of fact.
+//! `INSTA_UPDATE=always cargo test --lib wording` renews them.
 
 use std::fmt::Write;
 
@@ -83,7 +84,8 @@ impl Reader for Everything {
     }
 }
 
-/// Checks that each code has an example, and compares the sentences with the snapshot called `kind`.
+/// Checks that each code has an example, and compares the sentences with the snapshot called
+/// `kind`.
 fn assert_sentences<F>(kind: &str, examples: Vec<F>)
 where
     F: Fact<Code: IntoEnumIterator>,
@@ -106,7 +108,8 @@ where
     });
 }
 
-/// Checks that no sentence ends with a number right before the next one starts with a number. In "usually 1.0 s. 7 clients wait", the reader cannot see where the first sentence ends.
+/// Checks that no sentence ends with a number right before the next one starts with a number. In
+/// "usually 1.0 s. 7 clients wait", the reader cannot see where the first sentence ends.
 fn assert_numbers_apart(text: &str) {
     for (index, _) in text.match_indices(". ") {
         let (before, after) = (&text[..index], &text[index + 2..]);
@@ -130,13 +133,15 @@ fn assert_survives_encoding<F: Fact>(statement: &Statement<F>) {
     assert_eq!(&from_postcard, statement);
 }
 
-/// Checks that `json` contains the fact with its fields in declaration order. The order must not change, because the audit log saves this JSON.
+/// Checks that `json` contains the fact with its fields in declaration order. The order must not
+/// change, because the audit log saves this JSON.
 fn assert_fact_keeps_its_bytes(json: &str, fact: &impl Fact) {
     let derived = serde_json::to_string(fact).unwrap();
     assert!(json.ends_with(&format!("\"fact\":{derived}}}")), "{json}");
 }
 
-/// Removes the session after a masked name. Findings add the session there, because a masked name no longer tells clients apart.
+/// Removes the session after a masked name. Findings add the session there, because a masked name
+/// no longer tells clients apart.
 fn without_session(sentence: &str) -> String {
     sentence.replace(&format!("(masked) (session {})", session()), "(masked)")
 }

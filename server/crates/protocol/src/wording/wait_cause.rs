@@ -5,7 +5,8 @@ use crate::fact::{Wording, counted};
 use crate::text::duration::format_short_duration;
 
 impl WaitCause {
-    /// Returns the cause in a few words, without a full stop. If `has_ended` is set, a change is described in the past tense.
+    /// Returns the cause in a few words, without a full stop. If `has_ended` is set, a change is
+    /// described in the past tense.
     pub fn headline(&self, has_ended: bool) -> String {
         let (holds, are) = match has_ended {
             true => ("held", "were"),

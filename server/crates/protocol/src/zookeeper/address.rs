@@ -4,7 +4,8 @@ use std::net::{IpAddr, SocketAddr};
 
 /// The host and the digits of the port. `None` if the address has no port.
 ///
-/// An IPv6 host keeps its brackets. Without brackets its last group counts as the port, which is how Java wrote it before JDK 14.
+/// An IPv6 host keeps its brackets. Without brackets its last group counts as the port, which is
+/// how Java wrote it before JDK 14.
 pub fn split_port(address: &str) -> Option<(&str, &str)> {
     let (host, port) = address.rsplit_once(':')?;
     let is_number = !port.is_empty() && port.bytes().all(|byte| byte.is_ascii_digit());
@@ -16,7 +17,8 @@ pub fn host_of(address: &str) -> &str {
     split_port(address).map_or(address, |(host, _)| host)
 }
 
-/// Parses `IP` or `IP:PORT`. Also returns `None` for a loopback, link-local or unspecified address such as `127.0.1.1`, because such an address does not identify one machine.
+/// Parses `IP` or `IP:PORT`. Also returns `None` for a loopback, link-local or unspecified address
+/// such as `127.0.1.1`, because such an address does not identify one machine.
 pub fn routable_address(text: &str) -> Option<IpAddr> {
     let with_port = || text.parse::<SocketAddr>().ok().map(|socket| socket.ip());
     let address = text

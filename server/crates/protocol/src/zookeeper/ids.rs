@@ -5,11 +5,13 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-/// A ZooKeeper transaction id. In JSON a decimal string, because it does not fit into a JavaScript number.
+/// A ZooKeeper transaction id. In JSON a decimal string, because it does not fit into a JavaScript
+/// number.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Default)]
 pub struct Zxid(pub i64);
 
-/// A ZooKeeper session id. In JSON `"0x"` and 16 hexadecimal digits. ZooKeeper's own logs omit leading zeros.
+/// A ZooKeeper session id. In JSON `"0x"` and 16 hexadecimal digits. ZooKeeper's own logs omit
+/// leading zeros.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct SessionId(pub i64);
 
@@ -17,7 +19,8 @@ pub struct SessionId(pub i64);
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Default)]
 pub struct Timestamp(pub i64);
 
-/// The number of a revision of a cluster's mirror. The number grows with each published change, and starts over when the server restarts.
+/// The number of a revision of a cluster's mirror. The number grows with each published change, and
+/// starts over when the server restarts.
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Default, Serialize, Deserialize,
 )]
@@ -26,12 +29,14 @@ pub struct Timestamp(pub i64);
 pub struct RevisionId(pub u64);
 
 impl SessionId {
-    /// Returns the ID of the server that created the session (`SessionTrackerImpl.initializeNextSessionId`).
+    /// Returns the ID of the server that created the session
+    /// (`SessionTrackerImpl.initializeNextSessionId`).
     pub fn server_id(self) -> u64 {
         self.0.to_be_bytes()[0].into()
     }
 
-    /// Parses a session ID in hexadecimal, or in decimal as Java prints it. A decimal ID must have at least 16 digits, so that other numbers are not mistaken for session IDs.
+    /// Parses a session ID in hexadecimal, or in decimal as Java prints it. A decimal ID must have
+    /// at least 16 digits, so that other numbers are not mistaken for session IDs.
     pub fn from_any_base(text: &str) -> Option<Self> {
         const MIN_DECIMAL_DIGITS: usize = 16;
 
@@ -51,7 +56,8 @@ impl SessionId {
 }
 
 impl Timestamp {
-    /// Returns the milliseconds until `later`. Returns 0 if `later` is actually earlier, which can happen because the clocks of two machines differ.
+    /// Returns the milliseconds until `later`. Returns 0 if `later` is actually earlier, which can
+    /// happen because the clocks of two machines differ.
     pub fn millis_until(self, later: Self) -> u64 {
         u64::try_from(later.0.saturating_sub(self.0)).unwrap_or(0)
     }
@@ -76,8 +82,8 @@ impl fmt::Debug for SessionId {
 }
 
 impl fmt::Display for Timestamp {
-    /// RFC 3339 in UTC. The alternate form (`{:#}`) is for sentences: `2026-01-31 12:00:00 UTC`. Years outside 1970 to 9999 are
-    /// written as milliseconds.
+    /// RFC 3339 in UTC. The alternate form (`{:#}`) is for sentences: `2026-01-31 12:00:00 UTC`.
+    /// Years outside 1970 to 9999 are written as milliseconds.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         const YEAR_10000: i64 = 253_402_300_800_000;
 

@@ -1,4 +1,5 @@
-//! The kinds of locks and queues, the libraries that create them, and how certain their recognition is.
+//! The kinds of locks and queues, the libraries that create them, and how certain their recognition
+//! is.
 
 use std::fmt;
 
@@ -52,7 +53,8 @@ pub enum QueueKind {
     Delay,
     /// Items are taken in the order of their creation, and have IDs.
     Id,
-    /// Items are taken in the order of their creation. A consumer locks an item while processing it.
+    /// Items are taken in the order of their creation. A consumer locks an item while processing
+    /// it.
     Locking,
     /// Dead letters of this console, which nobody consumes.
     DeadLetter,
@@ -69,14 +71,17 @@ pub enum Confidence {
     Declared,
     /// No other application is known to create this layout.
     Certain,
-    /// Other applications may create the same layout. Actions are disabled unless the configuration declares the recipe.
+    /// Other applications may create the same layout. Actions are disabled unless the configuration
+    /// declares the recipe.
     #[default]
     Likely,
-    /// The layout proves nothing, but the console has seen clients use the directory as this recipe does. Actions come with a warning.
+    /// The layout proves nothing, but the console has seen clients use the directory as this recipe
+    /// does. Actions come with a warning.
     Observed,
 }
 
-/// The libraries and classes that create a layout, such as `kazoo.Lock`. In JSON a string, or a list if several share one layout.
+/// The libraries and classes that create a layout, such as `kazoo.Lock`. In JSON a string, or a
+/// list if several share one layout.
 #[derive(Clone, PartialEq, Eq, Hash, Default)]
 pub struct RecipeNames(pub Vec<String>);
 

@@ -6,11 +6,13 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Deserializer, Serialize};
 
-/// The path separator as a string pattern. On texts as short as paths, an array is faster than a single `char`, which calls `memchr` and `memcmp`.
+/// The path separator as a string pattern. On texts as short as paths, an array is faster than a
+/// single `char`, which calls `memchr` and `memcmp`.
 const SLASH: [char; 1] = ['/'];
 
-/// An absolute path that ZooKeeper's `PathUtils.validatePath` (3.8) accepts: it starts with `/`, has no empty, `.` or `..`
-/// segment, no trailing `/` except for the root, and no control character.
+/// An absolute path that ZooKeeper's `PathUtils.validatePath` (3.8) accepts: it starts with `/`,
+/// has no empty, `.` or `..` segment, no trailing `/` except for the root, and no control
+/// character.
 #[derive(Clone, PartialEq, Eq, Hash, Serialize)]
 #[serde(transparent)]
 pub struct ZnodePath(Arc<str>);
@@ -37,7 +39,8 @@ pub enum PathError {
 impl ZnodePath {
     /// The maximum length. ZooKeeper only limits the size of a request, by default to 1 MiB.
     pub const MAX_BYTES: usize = 1024 * 1024;
-    /// The maximum length of a path that can be opened. Longer ones don't fit into the URLs that browsers and proxies accept.
+    /// The maximum length of a path that can be opened. Longer ones don't fit into the URLs that
+    /// browsers and proxies accept.
     pub const MAX_OPEN_BYTES: usize = 4096;
 
     pub fn root() -> Self {
@@ -85,7 +88,8 @@ impl ZnodePath {
     /// The path of the child with this name.
     ///
     /// # Errors
-    /// If `name` is not exactly one valid segment, or the path would be longer than [`Self::MAX_BYTES`].
+    /// If `name` is not exactly one valid segment, or the path would be longer than
+    /// [`Self::MAX_BYTES`].
     #[inline]
     pub fn child(&self, name: &str) -> Result<Self, PathError> {
         if name.contains('/') {
@@ -152,7 +156,8 @@ impl ZnodePath {
         self.segments().count()
     }
 
-    /// Returns this path as it would be after moving the subtree `from` to `to`. Returns `None` if the path is not within `from`, or if the result would be too long.
+    /// Returns this path as it would be after moving the subtree `from` to `to`. Returns `None` if
+    /// the path is not within `from`, or if the result would be too long.
     pub fn rebased(&self, from: &Self, to: &Self) -> Option<Self> {
         if self == from {
             return Some(to.clone());
@@ -213,7 +218,8 @@ impl PartialOrd for ZnodePath {
     }
 }
 
-/// Compares bytes in the same order as `str` and byte slices do. This function skips equal bytes eight at a time, because musl's `memcmp` compares them one by one.
+/// Compares bytes in the same order as `str` and byte slices do. This function skips equal bytes
+/// eight at a time, because musl's `memcmp` compares them one by one.
 #[inline]
 pub fn compare_bytes(mut left: &[u8], mut right: &[u8]) -> Ordering {
     // In an unoptimised build, the loop below is slower than the standard comparison.

@@ -1,13 +1,15 @@
-//! Patterns of znode paths: `*` stands for one segment or a part of one, `**` for any number of segments, also none.
+//! Patterns of znode paths: `*` stands for one segment or a part of one, `**` for any number of
+//! segments, also none.
 //!
-//! A path is matched segment by segment. A bit set holds the reachable positions in the pattern, as in an NFA.
-//! Matching never backtracks, and a tree walk can skip subtrees that cannot match.
+//! A path is matched segment by segment. A bit set holds the reachable positions in the pattern, as
+//! in an NFA. Matching never backtracks, and a tree walk can skip subtrees that cannot match.
 
 use std::fmt;
 
 use crate::{PathError, ZnodePath};
 
-/// The suffix that turns the name of a queue into the name of its dead-letter directory. A pattern that covers a queue also covers that directory.
+/// The suffix that turns the name of a queue into the name of its dead-letter directory. A pattern
+/// that covers a queue also covers that directory.
 pub(crate) const DEAD_LETTER_SUFFIX: &str = "-dead-letter";
 
 /// A pattern of paths, for example `/app/*/locks/**`.
@@ -44,7 +46,8 @@ impl PathPattern {
     pub const MAX_SEGMENTS: usize = 100;
 
     /// # Errors
-    /// If the text is not a valid path, has `**` inside a longer segment, or has more than [`Self::MAX_SEGMENTS`] segments.
+    /// If the text is not a valid path, has `**` inside a longer segment, or has more than
+    /// [`Self::MAX_SEGMENTS`] segments.
     pub fn parse(text: &str) -> Result<Self, PathPatternError> {
         // A star is a valid character of a path.
         let text = ZnodePath::parse(text)?;
@@ -86,7 +89,8 @@ impl PathPattern {
         )
     }
 
-    /// Returns whether the path matches, either directly or with a dead-letter directory read as the name of its queue. For example, `/a/q/*` covers `/a/q-dead-letter/x`.
+    /// Returns whether the path matches, either directly or with a dead-letter directory read as
+    /// the name of its queue. For example, `/a/q/*` covers `/a/q-dead-letter/x`.
     pub fn covers(&self, path: &ZnodePath) -> bool {
         self.accepts(path.segments().fold(self.start(), |progress, name| {
             self.covering_step(progress, name)
@@ -226,7 +230,8 @@ pub fn glob_matches(pattern: &str, name: &str) -> bool {
     let mut parts = rest.split('*');
     let last = parts.next_back().unwrap_or_default();
 
-    // The first occurrence of a part leaves the most room for the next ones, so there is no need to backtrack.
+    // The first occurrence of a part leaves the most room for the next ones, so there is no need to
+    // backtrack.
     for part in parts {
         match name.split_once(part) {
             Some((_, after)) => name = after,

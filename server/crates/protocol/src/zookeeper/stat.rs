@@ -6,7 +6,9 @@ use crate::{SessionId, Timestamp, Zxid};
 
 /// ZooKeeper's `Stat`. The JSON uses ZooKeeper's own field names.
 ///
-/// Since 3.8.4 and 3.9.2, servers withhold the stat of a znode that the client may not read (ZOOKEEPER-2590). In that case, `version` is -2, `ctime` is the latest time at which the znode can have been created, and a 0 in any other field means unknown.
+/// Since 3.8.4 and 3.9.2, servers withhold the stat of a znode that the client may not read
+/// (ZOOKEEPER-2590). In that case, `version` is -2, `ctime` is the latest time at which the znode
+/// can have been created, and a 0 in any other field means unknown.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
@@ -25,7 +27,8 @@ pub struct Stat {
     pub cversion: i32,
     /// The number of changes to the znode's ACL.
     pub aversion: i32,
-    /// The session that owns the znode, or 0 for a persistent, container or TTL znode. Postcard encodes the session as a number.
+    /// The session that owns the znode, or 0 for a persistent, container or TTL znode. Postcard
+    /// encodes the session as a number.
     #[serde(with = "owner")]
     #[cfg_attr(test, schemars(with = "SessionId"))]
     pub ephemeral_owner: i64,
@@ -38,7 +41,8 @@ pub struct Stat {
 }
 
 impl Stat {
-    /// The `version` that marks a withheld stat. The marker cannot be -1, because `/zookeeper/config` really has that version in an ensemble (observed with 3.9.5).
+    /// The `version` that marks a withheld stat. The marker cannot be -1, because
+    /// `/zookeeper/config` really has that version in an ensemble (observed with 3.9.5).
     pub const UNKNOWN_VERSION: i32 = -2;
 
     /// False if ZooKeeper withholds the stat.
@@ -46,7 +50,8 @@ impl Stat {
         self.version != Self::UNKNOWN_VERSION
     }
 
-    /// Returns the czxid and the creation time. Together they distinguish a znode from an earlier one at the same path, even if the czxid is withheld or was reused after a restore.
+    /// Returns the czxid and the creation time. Together they distinguish a znode from an earlier
+    /// one at the same path, even if the czxid is withheld or was reused after a restore.
     pub fn creation(&self) -> (Zxid, Timestamp) {
         (self.czxid, self.ctime)
     }
@@ -58,8 +63,8 @@ impl Stat {
 
     /// How many children were ever created, which is the number of the next sequential child.
     ///
-    /// Source: `cversion` counts creations and deletions, `num_children` is their difference; observed with servers 3.8.0 and
-    /// 3.9.3.
+    /// Source: `cversion` counts creations and deletions, `num_children` is their difference;
+    /// observed with servers 3.8.0 and 3.9.3.
     pub fn children_created(&self) -> u32 {
         (self.cversion as u32).wrapping_add(self.num_children as u32) >> 1
     }
@@ -70,7 +75,8 @@ impl Stat {
     }
 }
 
-/// Serializes `ephemeralOwner` as a session ID, which is `0x0000000000000000` if the znode has no owner.
+/// Serializes `ephemeralOwner` as a session ID, which is `0x0000000000000000` if the znode has no
+/// owner.
 mod owner {
     use serde::{Deserialize, Deserializer, Serialize, Serializer};
 

@@ -1,4 +1,5 @@
-//! Checks the epoch files of a member, as `QuorumPeer.loadDataBase` does. If there are no epoch files, this check cannot fail.
+//! Checks the epoch files of a member, as `QuorumPeer.loadDataBase` does. If there are no epoch
+//! files, this check cannot fail.
 
 use std::fs::File;
 use std::io::{self, Read as _};

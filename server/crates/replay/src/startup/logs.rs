@@ -1,4 +1,5 @@
-//! Reads the logs that follow a snapshot. [`replay`] reads them as ZooKeeper does, and [`plan_repair`] finds the fixes that keep as many transactions as possible without a gap.
+//! Reads the logs that follow a snapshot. [`replay`] reads them as ZooKeeper does, and
+//! [`plan_repair`] finds the fixes that keep as many transactions as possible without a gap.
 
 use std::mem::discriminant;
 use std::path::Path;
@@ -26,7 +27,8 @@ pub(super) struct Repair {
     /// The last transaction that remains after the fixes are applied.
     pub(super) last: Zxid,
     pub(super) obstacles: Vec<Obstacle>,
-    /// The defects that were found since the last intact transaction. The next intact transaction shows whether they have caused a loss.
+    /// The defects that were found since the last intact transaction. The next intact transaction
+    /// shows whether they have caused a loss.
     pending: Vec<PendingDefect>,
 }
 
@@ -36,7 +38,8 @@ struct PendingDefect {
     length: u64,
 }
 
-/// Simulates how ZooKeeper replays the logs after `start`. Returns `None` if ZooKeeper would stop with an error.
+/// Simulates how ZooKeeper replays the logs after `start`. Returns `None` if ZooKeeper would stop
+/// with an error.
 pub(super) fn replay(
     logs: &[LogFile],
     start: Zxid,
@@ -65,7 +68,8 @@ pub(super) fn replay(
             let zxid = transaction.zxid;
             reads_missing_acl |= zxid > start && missing_acls.apply(&transaction);
 
-            // `ZKDatabase.addCommittedProposal` misses gaps directly after the snapshot and between epochs.
+            // `ZKDatabase.addCommittedProposal` misses gaps directly after the snapshot and between
+            // epochs.
             if is_gap(last, zxid, &snapshots.reached) {
                 if last > start && epoch_of(zxid) == epoch_of(last) {
                     return Ok(None);
@@ -82,7 +86,8 @@ pub(super) fn replay(
     }))
 }
 
-/// Finds the obstacles in the logs, and their fixes. `reached` lists transactions that are known to have existed.
+/// Finds the obstacles in the logs, and their fixes. `reached` lists transactions that are known to
+/// have existed.
 pub(super) fn plan_repair(
     folder: &Path,
     logs: &[LogFile],
@@ -192,7 +197,8 @@ impl Repair {
                 .any(|obstacle| obstacle.last_good.is_some())
     }
 
-    /// Replaces the suggested fixes by "restore or accept the loss", unless one of them would recover transactions. With the logs unchanged, ZooKeeper reaches the transaction `last`.
+    /// Replaces the suggested fixes by "restore or accept the loss", unless one of them would
+    /// recover transactions. With the logs unchanged, ZooKeeper reaches the transaction `last`.
     pub(super) fn accept_loss(&mut self, last: Zxid) {
         let only_cuts = |obstacle: &Obstacle| {
             matches!(
@@ -222,9 +228,11 @@ impl Repair {
         })
     }
 
-    /// Records a defect that is `bytes` long. If `bytes` is `None`, the defect extends to the end of the log.
+    /// Records a defect that is `bytes` long. If `bytes` is `None`, the defect extends to the end
+    /// of the log.
     fn add_defect(&mut self, log: &LogFile, cause: StartCause, from: u64, bytes: Option<u64>) {
-        // A log that would have no records left must be deleted, because its name could make a later start skip the log before it.
+        // A log that would have no records left must be deleted, because its name could make a
+        // later start skip the log before it.
         let length = if from > FIRST_RECORD_OFFSET { from } else { 0 };
         let is_lossless = false;
         let fix = match bytes {
@@ -279,7 +287,8 @@ impl Repair {
         }
     }
 
-    /// Adds an obstacle that requires a ZooKeeper setting. Only one obstacle is kept for each setting: the one with the largest record, or else the first.
+    /// Adds an obstacle that requires a ZooKeeper setting. Only one obstacle is kept for each
+    /// setting: the one with the largest record, or else the first.
     fn add_setting(&mut self, new: Obstacle) {
         let size = |obstacle: &Obstacle| match obstacle.cause {
             StartCause::LargeRecord { bytes, .. } => bytes,
@@ -295,7 +304,8 @@ impl Repair {
     }
 }
 
-/// The logs that ZooKeeper reads: the last one that begins at or before the snapshot, and all later ones.
+/// The logs that ZooKeeper reads: the last one that begins at or before the snapshot, and all later
+/// ones.
 fn select(logs: &[LogFile], start: Zxid) -> Checked<&[LogFile]> {
     let first = logs
         .iter()
@@ -303,7 +313,8 @@ fn select(logs: &[LogFile], start: Zxid) -> Checked<&[LogFile]> {
         .map_or(start, |log| log.zxid);
     let logs = &logs[logs.partition_point(|log| log.zxid < first)..];
 
-    // If two logs have the same zxid, the outcome cannot be predicted. It depends on the order of the directory entries, which differs in a copy.
+    // If two logs have the same zxid, the outcome cannot be predicted. It depends on the order of
+    // the directory entries, which differs in a copy.
     if let Some([log, other]) = logs.windows(2).find(|pair| pair[0].zxid == pair[1].zxid) {
         return Err(StartHeadline::DuplicateLog {
             file: verbatim(&log.path),

@@ -1,5 +1,6 @@
-//! Compares the lists of servers that the snapshots of several members have in `/zookeeper/config`. Each member writes that znode from
-//! its own `zoo.cfg`, without a transaction, so no log or digest shows a difference.
+//! Compares the lists of servers that the snapshots of several members have in `/zookeeper/config`.
+//! Each member writes that znode from its own `zoo.cfg`, without a transaction, so no log or digest
+//! shows a difference.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -12,16 +13,19 @@ use super::obstacle::{Obstacle, verbatim};
 
 pub(super) const CONFIG_PATH: &str = "/zookeeper/config";
 
-/// The list of servers in one snapshot. Their addresses are left out, because members can legitimately write them differently, for example as `0.0.0.0`.
+/// The list of servers in one snapshot. Their addresses are left out, because members can
+/// legitimately write them differently, for example as `0.0.0.0`.
 pub(super) struct MemberList {
     snapshot: PathBuf,
-    /// The version of the configuration, which `reconfig` increases. A member with an older version learns the new list from the leader.
+    /// The version of the configuration, which `reconfig` increases. A member with an older version
+    /// learns the new list from the leader.
     version: String,
     is_observer_by_id: BTreeMap<u64, bool>,
 }
 
 impl MemberList {
-    /// Parses the data of `/zookeeper/config`. Returns `None` if it lists no server, as on a standalone server.
+    /// Parses the data of `/zookeeper/config`. Returns `None` if it lists no server, as on a
+    /// standalone server.
     pub(super) fn parse(snapshot: &Path, data: &[u8]) -> Option<Self> {
         let text = String::from_utf8_lossy(data);
         let settings = || text.lines().filter_map(|line| line.split_once('='));
@@ -41,7 +45,8 @@ impl MemberList {
         })
     }
 
-    /// Returns an obstacle unless most lists with the same version agree with this one. `all` must include this list.
+    /// Returns an obstacle unless most lists with the same version agree with this one. `all` must
+    /// include this list.
     pub(super) fn conflict(&self, all: &[&Self]) -> Option<Obstacle> {
         let comparable = all.iter().filter(|other| other.version == self.version);
         let (same, different): (Vec<&Self>, Vec<&Self>) = comparable

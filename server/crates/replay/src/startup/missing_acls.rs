@@ -1,4 +1,5 @@
-//! A snapshot lacks the ACLs that were first used while it was written. ZooKeeper can stop if the replay needs one of them too early.
+//! A snapshot lacks the ACLs that were first used while it was written. ZooKeeper can stop if the
+//! replay needs one of them too early.
 
 use std::collections::HashSet;
 
@@ -9,7 +10,8 @@ use crate::transaction::{Operation, Transaction};
 pub(super) struct MissingAcls(pub(super) HashSet<Vec<u8>>);
 
 impl MissingAcls {
-    /// Applies a transaction, and returns whether it reads a missing ACL. In ZooKeeper, that read succeeds only if the replay has assigned the ACL's id again by then.
+    /// Applies a transaction, and returns whether it reads a missing ACL. In ZooKeeper, that read
+    /// succeeds only if the replay has assigned the ACL's id again by then.
     pub(super) fn apply(&mut self, transaction: &Transaction<'_>) -> bool {
         transaction.error().is_none() && transaction.parts().any(|part| self.apply_part(part))
     }

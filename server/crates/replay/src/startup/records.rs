@@ -13,7 +13,8 @@ use crate::log::{
 };
 use crate::transaction::{Operation, Transaction};
 
-/// The size of a `CloseSession` record that lists no ephemeral znodes: a transaction header and a digest.
+/// The size of a `CloseSession` record that lists no ephemeral znodes: a transaction header and a
+/// digest.
 const CLOSE_WITHOUT_LIST_BYTES: usize = MIN_PAYLOAD_BYTES + 12;
 
 pub(super) enum Item<'a> {
@@ -111,7 +112,8 @@ impl<'a> Records<'a> {
         }))
     }
 
-    /// Classifies a bad record in the order of ZooKeeper's checks: first the length, then the last byte, then the checksum.
+    /// Classifies a bad record in the order of ZooKeeper's checks: first the length, then the last
+    /// byte, then the checksum.
     fn record_defect(&mut self, offset: u64) -> io::Result<StartCause> {
         let mut prefix = Jute(self.reader.bytes(offset, PREFIX_BYTES)?);
         let length = prefix.i64().and_then(|_| prefix.i32()).unwrap_or(0);
@@ -171,7 +173,8 @@ fn required_setting(
     ))
 }
 
-/// Returns whether ZooKeeper fails when it misreads this digest as a list of two paths. It tolerates a record that ends inside those paths, but not an unreasonable length.
+/// Returns whether ZooKeeper fails when it misreads this digest as a list of two paths. It
+/// tolerates a record that ends inside those paths, but not an unreasonable length.
 fn fails_as_list(digest: u64) -> bool {
     let halves = [(digest >> 32) as u32, digest as u32];
     let length = halves

@@ -66,7 +66,9 @@ fn configured_pair(layout: &Layout, folder: &Path) -> Option<(PathBuf, PathBuf)>
     Some((snapshots.clone(), logs.clone()))
 }
 
-/// Pairs two sibling directories, such as `data` and `datalog`, as the folders for snapshots and logs. Their roles are taken from their names, because their contents are misleading if files are misplaced.
+/// Pairs two sibling directories, such as `data` and `datalog`, as the folders for snapshots and
+/// logs. Their roles are taken from their names, because their contents are misleading if files are
+/// misplaced.
 fn sibling_pair(layout: &Layout, folder: &Path) -> Option<(PathBuf, PathBuf)> {
     let is_sibling = |other: &&PathBuf| {
         other.ends_with(VERSION_FOLDER) && other.ancestors().nth(2) == folder.ancestors().nth(2)
@@ -138,7 +140,8 @@ fn entries(folder: &Path) -> Checked<Vec<PathBuf>> {
         fs::read_dir(folder).and_then(|entries| entries.map(|entry| Ok(entry?.path())).collect());
 
     match paths {
-        // A missing `version-2` is fine, because ZooKeeper creates it. If its parent is missing too, the configuration may be from another machine.
+        // A missing `version-2` is fine, because ZooKeeper creates it. If its parent is missing
+        // too, the configuration may be from another machine.
         Err(error) if error.kind() == io::ErrorKind::NotFound && folder_of(folder).is_dir() => {
             Ok(Vec::new())
         }
@@ -146,7 +149,8 @@ fn entries(folder: &Path) -> Checked<Vec<PathBuf>> {
     }
 }
 
-/// Returns the files whose names have the prefix and a zxid. Like ZooKeeper, this accepts any suffix, as in `log.1.bak`.
+/// Returns the files whose names have the prefix and a zxid. Like ZooKeeper, this accepts any
+/// suffix, as in `log.1.bak`.
 fn data_files(paths: &[PathBuf], prefix: &str) -> Vec<DataFile> {
     let data_file = |path: &PathBuf| {
         let name = name(path);

@@ -1,5 +1,6 @@
-//! Walks through one snapshot with ZooKeeper's checks, in ZooKeeper's order. [`crate::Snapshot`] cannot predict the result, because
-//! ZooKeeper accepts some damaged files, rejects some intact ones, and does not always fall back to an older one.
+//! Walks through one snapshot with ZooKeeper's checks, in ZooKeeper's order. [`crate::Snapshot`]
+//! cannot predict the result, because ZooKeeper accepts some damaged files, rejects some intact
+//! ones, and does not always fall back to an older one.
 
 use std::collections::HashSet;
 use std::fs::File;
@@ -62,7 +63,8 @@ pub(super) fn load(file: &SnapshotFile) -> Result<Contents, Failure> {
     }
 }
 
-/// Performs the check of ZooKeeper's `SnapStream.isValidSnapshot`, which infers the compression from the file's name.
+/// Performs the check of ZooKeeper's `SnapStream.isValidSnapshot`, which infers the compression
+/// from the file's name.
 fn looks_complete(file: &SnapshotFile) -> io::Result<bool> {
     let source = File::open(&file.path)?;
     let extension = file
@@ -149,7 +151,8 @@ fn walk(file: &SnapshotFile, mut parents: Parents) -> Result<Contents, Failure> 
 }
 
 enum Parents {
-    /// Only the last path is remembered. That is enough to find each parent in the depth-first order in which ZooKeeper writes.
+    /// Only the last path is remembered. That is enough to find each parent in the depth-first
+    /// order in which ZooKeeper writes.
     LastPath(Vec<u8>),
     Hashes(HashSet<u64>),
 }
@@ -190,7 +193,8 @@ struct Input {
 }
 
 impl Input {
-    /// Reads the header, the sessions and the ACLs that precede the znodes, and returns the ids of the ACLs.
+    /// Reads the header, the sessions and the ACLs that precede the znodes, and returns the ids of
+    /// the ACLs.
     fn tables(&mut self) -> Result<HashSet<i64>, Failure> {
         if !self.array::<HEADER_BYTES>()?.starts_with(b"ZKSN") {
             return Err(Failure::Damaged);
@@ -215,7 +219,8 @@ impl Input {
         Ok(acl_ids)
     }
 
-    /// Reads the final blocks, which hold the digest and the last zxid. A file that ends inside either block is accepted as coming from an older version.
+    /// Reads the final blocks, which hold the digest and the last zxid. A file that ends inside
+    /// either block is accepted as coming from an older version.
     fn last_blocks(&mut self) -> Result<LastBlocks, Failure> {
         match self.digest() {
             Ok(LastBlocks::Readable) => self.seal()?,
@@ -238,7 +243,8 @@ impl Input {
             return self.i64().map(|_| LastBlocks::Readable);
         }
 
-        // In the old format, a digest is a string. If the file has no digest, ZooKeeper misreads the checksum of the next block as the length of that string.
+        // In the old format, a digest is a string. If the file has no digest, ZooKeeper misreads
+        // the checksum of the next block as the length of that string.
         let length = self.i32()?.cast_unsigned();
         if u64::from(length) <= MAX_LOADED_BYTES {
             self.skip(length.into())?;

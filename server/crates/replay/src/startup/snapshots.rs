@@ -20,11 +20,13 @@ pub(super) struct Snapshots {
     pub(super) missing_acls: MissingAcls,
     /// The list of members in the newest intact snapshot.
     pub(super) members: Option<MemberList>,
-    /// Whether ZooKeeper reads a damaged snapshot first. It keeps the sessions and ephemeral owners that it has read from such a snapshot.
+    /// Whether ZooKeeper reads a damaged snapshot first. It keeps the sessions and ephemeral owners
+    /// that it has read from such a snapshot.
     pub(super) reads_damage: bool,
     /// The zxid of the snapshot that ZooKeeper loads after the fixes are applied.
     pub(super) intact: Option<Zxid>,
-    /// Transactions that the server is known to have applied, from the content of the intact snapshot and the names of newer snapshots.
+    /// Transactions that the server is known to have applied, from the content of the intact
+    /// snapshot and the names of newer snapshots.
     pub(super) reached: Vec<Zxid>,
     pub(super) obstacles: Vec<Obstacle>,
 }

@@ -1,4 +1,5 @@
-//! The extra steps for undoing a `create`, compared with undoing an import: finding the name of a sequential znode, and proving that the undo deletes only znodes that this `create` made.
+//! The extra steps for undoing a `create`, compared with undoing an import: finding the name of a
+//! sequential znode, and proving that the undo deletes only znodes that this `create` made.
 
 use zooscope_changes::{SavedTransaction, TreeDraft, marker_directory};
 use zooscope_model::{Revision, application_warning, check_change, plan};
@@ -13,7 +14,9 @@ use crate::actions::caller::Caller;
 /// How far the leader's clock may be ahead of the console's.
 const MAX_CLOCK_SKEW_MS: u64 = 5_000;
 
-/// Gives a saved sequential znode its real path. The znode was saved before ZooKeeper numbered it, so only the outcome in the audit log has that path. If the reply was lost, the znode is left out of the undo.
+/// Gives a saved sequential znode its real path. The znode was saved before ZooKeeper numbered it,
+/// so only the outcome in the audit log has that path. If the reply was lost, the znode is left out
+/// of the undo.
 pub(super) async fn add_sequence_number(
     caller: &Caller,
     create: &Create,
@@ -38,9 +41,11 @@ pub(super) async fn add_sequence_number(
     Ok(())
 }
 
-/// Checks the undo of a `create`, and adds the warnings that apply at the paths of its znodes. Does nothing unless `lines` are the audit entries of a successful `create`.
+/// Checks the undo of a `create`, and adds the warnings that apply at the paths of its znodes. Does
+/// nothing unless `lines` are the audit entries of a successful `create`.
 ///
-/// Fails if a znode was created again or has another ACL, or if it belongs to a lock or a queue by now.
+/// Fails if a znode was created again or has another ACL, or if it belongs to a lock or a queue by
+/// now.
 pub(super) fn check_undo_of_creation(
     caller: &Caller,
     lines: &[AuditEntry],
@@ -69,7 +74,9 @@ pub(super) fn check_undo_of_creation(
     Ok(())
 }
 
-/// Whether a znode was created by the action with this outcome. A transaction gives the same czxid to all of its znodes, including its commit marker. If the marker is missing, only the creation time can be compared.
+/// Whether a znode was created by the action with this outcome. A transaction gives the same czxid
+/// to all of its znodes, including its commit marker. If the marker is missing, only the creation
+/// time can be compared.
 fn is_created_by(revision: &Revision, outcome: &AuditEntry, stat: &Stat) -> bool {
     let marker = marker_directory().child(&outcome.audit_id).ok();
 
@@ -79,9 +86,11 @@ fn is_created_by(revision: &Revision, outcome: &AuditEntry, stat: &Stat) -> bool
     }
 }
 
-/// Returns the warnings for undoing a creation, by planning the same creation again on the current tree.
+/// Returns the warnings for undoing a creation, by planning the same creation again on the current
+/// tree.
 ///
-/// The `deleted` znodes are removed from that tree first, because one numbered znode can make its directory look like a queue. They must be ordered with the innermost first.
+/// The `deleted` znodes are removed from that tree first, because one numbered znode can make its
+/// directory look like a queue. They must be ordered with the innermost first.
 fn warnings_of_place(revision: &Revision, deleted: &[&ZnodePath]) -> Result<Vec<Warning>, Refusal> {
     let Some(&innermost) = deleted.first() else {
         return Ok(Vec::new());
@@ -109,7 +118,8 @@ fn warnings_of_place(revision: &Revision, deleted: &[&ZnodePath]) -> Result<Vec<
             .filter_map(Statement::fact)
             .cloned()
             .collect()),
-        // Prefer the refusal of `check_change`, because its text is about a znode that exists, as this one does.
+        // Prefer the refusal of `check_change`, because its text is about a znode that exists, as
+        // this one does.
         Err(refusal) => check_change(revision, innermost).and(Err(refusal)),
     }
 }

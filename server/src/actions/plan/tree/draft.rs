@@ -36,7 +36,8 @@ pub(super) fn finish_job(
     }
 
     let count = draft.job.item_paths().count();
-    // Deleting a selection does not delete its scope, so asking the user to type the name of the scope would be misleading.
+    // Deleting a selection does not delete its scope, so asking the user to type the name of the
+    // scope would be misleading.
     let is_selection = draft.action == (JobAction::Delete {})
         && draft.job.item_paths().last() != Some(&draft.scope);
     let confirm = match draft.scope.is_root() || is_selection {
@@ -53,7 +54,8 @@ pub(super) fn finish_job(
         draft.effects.extend(marker_effect(caller, &draft.job));
     }
 
-    // The digest depends on whether the job can be undone, so that a review or an approval of a job with an undo does not cover one without.
+    // The digest depends on whether the job can be undone, so that a review or an approval of a job
+    // with an undo does not cover one without.
     let has_undo = !draft.rules_out_undo();
     let salt = format!("{}/{}/{has_undo}", caller.digest_salt(), principal.subject);
 
@@ -84,7 +86,8 @@ pub(super) fn finish_job(
     Ok(PlannedJob::new(plan, work, needs, requirements, regions))
 }
 
-/// Returns an effect if the job will create the directory of the commit markers. A move may do that in either of two clusters. Replacing ACLs needs no marker, even in an undo.
+/// Returns an effect if the job will create the directory of the commit markers. A move may do that
+/// in either of two clusters. Replacing ACLs needs no marker, even in an undo.
 fn marker_effect(caller: &Caller, job: &TreeJob) -> Option<Effect> {
     let needs_marker = |change: &Change| change.permission() != Permission::SetAcl;
     let parts = job.parts.iter();
@@ -109,7 +112,8 @@ fn needs_of(job: &TreeJob) -> Vec<Need> {
 
         let mut last_parent = None;
         for change in &part.changes {
-            // A move needs the permission for the copy even if the job does not write the copy, because the transaction checks it.
+            // A move needs the permission for the copy even if the job does not write the copy,
+            // because the transaction checks it.
             if let Some(copy) = change.moved_to()
                 && part.is_within_cluster()
             {

@@ -1,4 +1,5 @@
-//! Finds out whether a new ACL would lock the console out. Actions need READ and ADMIN, and the mirror needs READ.
+//! Finds out whether a new ACL would lock the console out. Actions need READ and ADMIN, and the
+//! mirror needs READ.
 
 use zooscope_changes::{ADMIN, Probe, READ};
 use zooscope_cluster::zookeeper::Credentials;
@@ -8,7 +9,8 @@ use zooscope_protocol::{AclEntry, Refusal, ZnodePath};
 use crate::actions::plan::passwords::digest_id;
 use crate::config::Cluster;
 
-/// Returns a warning if the console would or might lose its access to the znode at `path` with this ACL.
+/// Returns a warning if the console would or might lose its access to the znode at `path` with this
+/// ACL.
 pub(super) async fn lockout_warning(
     probe: &mut impl Probe,
     config: &Cluster,
@@ -33,7 +35,8 @@ pub(super) async fn lockout_warning(
         let mirror_reads = mirror_can_read(probe, config, acl).await?;
         is_certain &= mirror_reads;
 
-        // The mirror has its own login, and may still be able to read the znode when the session for actions cannot.
+        // The mirror has its own login, and may still be able to read the znode when the session
+        // for actions cannot.
         if permissions == READ || mirror_reads && permissions & READ != 0 {
             permissions &= !READ;
             is_certain = false;
@@ -48,7 +51,8 @@ pub(super) async fn lockout_warning(
 
 /// Whether the mirror's session is known to keep READ permission under this ACL.
 ///
-/// The mirror never writes, so it cannot test the ACL with a trial transaction. `false` therefore proves nothing: the mirror may be a super user, or have a mapped Kerberos name.
+/// The mirror never writes, so it cannot test the ACL with a trial transaction. `false` therefore
+/// proves nothing: the mirror may be a super user, or have a mapped Kerberos name.
 async fn mirror_can_read(
     probe: &mut impl Probe,
     config: &Cluster,
@@ -62,7 +66,8 @@ async fn mirror_can_read(
         return Ok(true);
     }
 
-    // The session for actions can stand in for the mirror's in a trial, because both have the same IP address and may have the same certificate.
+    // The session for actions can stand in for the mirror's in a trial, because both have the same
+    // IP address and may have the same certificate.
     let has_same_certificate = config.mirror_access.tls == config.action_access.tls;
     readers.retain(|entry| entry.scheme == "ip" || entry.scheme == "x509" && has_same_certificate);
 

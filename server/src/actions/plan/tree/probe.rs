@@ -1,6 +1,10 @@
-//! Answers the questions of the planners by asking ZooKeeper: it reads znodes and ACLs, and finds out what the ACLs allow the console to do.
+//! Answers the questions of the planners by asking ZooKeeper: it reads znodes and ACLs, and finds
+//! out what the ACLs allow the console to do.
 //!
-//! Only the server knows all identities of a session: its address, its certificate, a mapped Kerberos name, a super user. So if an ACL is not open, the console runs a *trial*: a transaction that cannot succeed, because it creates the same znode twice. The first write that ZooKeeper refuses shows which permission is missing. Nothing is changed, and no watch fires.
+//! Only the server knows all identities of a session: its address, its certificate, a mapped
+//! Kerberos name, a super user. So if an ACL is not open, the console runs a *trial*: a transaction
+//! that cannot succeed, because it creates the same znode twice. The first write that ZooKeeper
+//! refuses shows which permission is missing. Nothing is changed, and no watch fires.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -20,13 +24,17 @@ use crate::actions::plan::passwords::digest_id;
 use crate::actions::session::{ZnodeRead, open_session, read_in_chunks, request_refusal};
 use crate::config::Cluster;
 
-/// The limit on trial transactions for one plan. Each of them adds an entry to ZooKeeper's transaction log.
+/// The limit on trial transactions for one plan. Each of them adds an entry to ZooKeeper's
+/// transaction log.
 const MAX_TRIALS: usize = 2_000;
-/// The number of ACL requests that are sent together, so that they share system calls. It stays below the 1,000 outstanding requests at which a server throttles all clients (`globalOutstandingLimit`).
+/// The number of ACL requests that are sent together, so that they share system calls. It stays
+/// below the 1,000 outstanding requests at which a server throttles all clients
+/// (`globalOutstandingLimit`).
 const ACL_BURST: usize = 400;
 const TRIAL_NAME: &str = "zooscope-trial";
 
-/// The probe for one plan in one cluster. It uses a session with the permissions for actions, and caches its answers.
+/// The probe for one plan in one cluster. It uses a session with the permissions for actions, and
+/// caches its answers.
 #[derive(Debug)]
 pub(super) struct ZooKeeperProbe {
     session: SessionHandle,
@@ -35,7 +43,8 @@ pub(super) struct ZooKeeperProbe {
     acls: HashMap<ZnodePath, AclAnswer>,
     /// One shared copy of each ACL that was read, because most znodes have one of a few ACLs.
     distinct_acls: HashSet<Acl>,
-    /// The cached results of trials, keyed by the ACL entries that grant the permission in question.
+    /// The cached results of trials, keyed by the ACL entries that grant the permission in
+    /// question.
     trials: HashMap<Vec<AclEntry>, Option<bool>>,
     /// For each ACL scheme that was tried, whether the server accepts it.
     schemes: HashMap<String, bool>,
@@ -146,7 +155,8 @@ impl Probe for ZooKeeperProbe {
             return Ok(Some(true));
         }
 
-        // ZooKeeper matches identities in the same way for all permissions. The trial can therefore test CREATE, which a transaction checks, in place of `permission`.
+        // ZooKeeper matches identities in the same way for all permissions. The trial can therefore
+        // test CREATE, which a transaction checks, in place of `permission`.
         let granting = acl
             .iter()
             .filter(|entry| entry.permissions & permission != 0);
@@ -225,7 +235,8 @@ impl ZooKeeperProbe {
         acl
     }
 
-    /// Whether the server knows the scheme of an ACL entry. If no trial is possible, this assumes that it does, and leaves the answer to the execution.
+    /// Whether the server knows the scheme of an ACL entry. If no trial is possible, this assumes
+    /// that it does, and leaves the answer to the execution.
     async fn try_scheme(&mut self, entry: &AclEntry) -> Result<bool, Refusal> {
         let Some(path) = self.trial_path().await? else {
             return Ok(true);
@@ -275,7 +286,8 @@ impl ZooKeeperProbe {
         let (index, error) = self.first_refusal(&writes).await?;
 
         Ok(DirectoryRights {
-            // A quota error also proves the permission, because ZooKeeper checks the ACL before the quota (`PrepRequestProcessor`).
+            // A quota error also proves the permission, because ZooKeeper checks the ACL before the
+            // quota (`PrepRequestProcessor`).
             create: index > 0 || matches!(error, Error::QuotaExceeded | Error::NodeExists),
             delete: index > 1,
         })

@@ -1,4 +1,5 @@
-//! Adds two facts to the plan of a single transaction: whether it can be undone, and whether its new ACL locks the console out.
+//! Adds two facts to the plan of a single transaction: whether it can be undone, and whether its
+//! new ACL locks the console out.
 
 use zooscope_changes::saved_content;
 use zooscope_model::Revision;
@@ -11,7 +12,8 @@ use super::probe::ZooKeeperProbe;
 use crate::actions::caller::Caller;
 use crate::actions::digest_key::without_undo;
 
-/// Adds the warnings and effects that say whether a plan can be undone. Does nothing unless the plan is a creation, a deletion, an edit or an ACL change.
+/// Adds the warnings and effects that say whether a plan can be undone. Does nothing unless the
+/// plan is a creation, a deletion, an edit or an ACL change.
 pub(in crate::actions) async fn add_promise(
     caller: &Caller,
     revision: &Revision,
@@ -20,7 +22,8 @@ pub(in crate::actions) async fn add_promise(
     let Some(saved) = saved_content(plan) else {
         return Ok(());
     };
-    // A dry run of a creation skips the check, which needs a session and would change neither the digest nor the warnings.
+    // A dry run of a creation skips the check, which needs a session and would change neither the
+    // digest nor the warnings.
     if caller.is_dry_run && saved == SavedContent::Creation {
         return Ok(());
     }
@@ -38,7 +41,8 @@ pub(in crate::actions) async fn add_promise(
     plan.effects.extend(Statement::all(effects));
     plan.warnings.splice(0..0, Statement::all(warnings));
 
-    // A plan that cannot be undone gets another digest, so that a review or an approval of the plan with an undo does not cover it.
+    // A plan that cannot be undone gets another digest, so that a review or an approval of the plan
+    // with an undo does not cover it.
     if plan.rules_out_undo() {
         plan.digest = without_undo(&plan.digest);
     }

@@ -1,4 +1,5 @@
-//! Plans the deletion of several subtrees: either those that the user has selected, or the directories of unused locks.
+//! Plans the deletion of several subtrees: either those that the user has selected, or the
+//! directories of unused locks.
 
 use std::collections::BTreeSet;
 
@@ -29,7 +30,8 @@ pub(in crate::actions) async fn plan_selected_trees(
     // Sort by parent, because siblings can share a transaction.
     tops.sort_by_cached_key(ZnodePath::parent);
 
-    // Read only the permitted subtrees. Otherwise the response time would reveal whether a hidden znode exists.
+    // Read only the permitted subtrees. Otherwise the response time would reveal whether a hidden
+    // znode exists.
     let mut permitted = tops.clone();
     permitted.retain(|top| check_deletion(caller, top).is_ok());
     if let (Some(first), []) = (tops.first(), permitted.as_slice()) {
@@ -64,7 +66,8 @@ pub(in crate::actions) async fn plan_left_over(
     finish_job(caller, draft, Vec::new(), regions)
 }
 
-/// Plans the deletion of each subtree, and leaves out those that cannot be deleted. Fails if none is left.
+/// Plans the deletion of each subtree, and leaves out those that cannot be deleted. Fails if none
+/// is left.
 async fn draft_deletions(
     caller: &Caller,
     cluster: &PlannedCluster,
@@ -103,7 +106,8 @@ async fn draft_deletions(
     }
 
     if trees.is_empty() {
-        // Prefer the refusal for protected znodes, because it names the missing rules for all subtrees at once.
+        // Prefer the refusal for protected znodes, because it names the missing rules for all
+        // subtrees at once.
         cluster.check_protected(&protected)?;
 
         let refusal = excluded.into_iter().next().map(|znode| znode.refusal);

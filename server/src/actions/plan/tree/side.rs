@@ -1,4 +1,5 @@
-//! Presents a cluster to the planners of `zooscope-changes`, as one revision, a probe, and the caller's rules.
+//! Presents a cluster to the planners of `zooscope-changes`, as one revision, a probe, and the
+//! caller's rules.
 
 use std::sync::Arc;
 
@@ -39,7 +40,8 @@ impl PlannedCluster {
         self.caller.name()
     }
 
-    /// Returns the cluster in the form that the planners take. This opens a ZooKeeper session for the probe.
+    /// Returns the cluster in the form that the planners take. This opens a ZooKeeper session for
+    /// the probe.
     pub(super) async fn open_side(&self) -> Result<Side<'_, ZooKeeperProbe>, Refusal> {
         Ok(Side {
             cluster: self.name(),

@@ -15,7 +15,8 @@ use crate::actions::plan::job::PlannedJob;
 use crate::actions::plan::region::Region;
 use crate::actions::plan::revision::check_acl_version;
 
-/// Whether the deletion of a subtree needs more than one transaction, or znodes that the mirror lacks.
+/// Whether the deletion of a subtree needs more than one transaction, or znodes that the mirror
+/// lacks.
 pub(in crate::actions) fn needs_job(caller: &Caller, revision: &Revision, top: &ZnodePath) -> bool {
     let session = caller.mirror.session();
     session.is_some_and(|session| zooscope_changes::needs_job(&revision.tree, top, session.limit()))

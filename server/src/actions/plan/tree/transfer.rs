@@ -1,4 +1,5 @@
-//! Checks the request for an import, a copy or a move, and gathers the input of its plan: the comparison, the masks and the clusters.
+//! Checks the request for an import, a copy or a move, and gathers the input of its plan: the
+//! comparison, the masks and the clusters.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -69,7 +70,8 @@ pub(in crate::actions) async fn plan_transfer(
     Ok(job)
 }
 
-/// Runs the checks that need no znodes. They come first, so that a refusal reveals nothing about paths that the caller cannot see.
+/// Runs the checks that need no znodes. They come first, so that a refusal reveals nothing about
+/// paths that the caller cannot see.
 fn check_request(
     caller: &Caller,
     action: &Action,
@@ -169,7 +171,8 @@ fn imported_file(file: &TreeFile) -> ImportedFile<'_> {
     }
 }
 
-/// Returns the permission to view the source znodes that the plan names, so that only approvers who may see them can read the plan. Returns `None` if the source is a file.
+/// Returns the permission to view the source znodes that the plan names, so that only approvers who
+/// may see them can read the plan. Returns `None` if the source is a file.
 fn source_need(request: &Transfer, compared: &Compared, draft: &TreeDraft) -> Option<Need> {
     let source = &compared.source;
     let (Some(cluster), None) = (&source.cluster, &source.file) else {
@@ -189,7 +192,8 @@ fn source_need(request: &Transfer, compared: &Compared, draft: &TreeDraft) -> Op
     })
 }
 
-/// Returns the permission to set the ACLs at these paths. Even without paths, the result names the target's cluster, so that the rules of that cluster apply to each reader of the job.
+/// Returns the permission to set the ACLs at these paths. Even without paths, the result names the
+/// target's cluster, so that the rules of that cluster apply to each reader of the job.
 fn acl_need(cluster: &str, own_acls: BTreeSet<ZnodePath>) -> Need {
     let permission = (!own_acls.is_empty()).then_some(Permission::SetAcl);
 
@@ -204,7 +208,8 @@ impl PolicyMasks {
     /// `origin` is the cluster from which the znodes come.
     fn new(caller: &Caller, origin: Option<&str>) -> Self {
         let (app, target) = (&caller.app, caller.name());
-        // An export file can name any cluster as its origin, including one that this console does not know.
+        // An export file can name any cluster as its origin, including one that this console does
+        // not know.
         let origin = origin.filter(|name| app.cluster(name).is_some());
 
         let configured = app.authorizer.configured_policy();

@@ -1,4 +1,5 @@
-//! Loads the saved znodes of an action or a job from the audit log, and turns their undo into a job or into one transaction.
+//! Loads the saved znodes of an action or a job from the audit log, and turns their undo into a job
+//! or into one transaction.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
@@ -80,7 +81,8 @@ pub(in crate::actions) async fn plan_undo(
     Ok(PlannedUndo::Transaction(Box::new(plan), Box::new(payloads)))
 }
 
-/// Plans the undo of all transactions of a job, the last one first. The transactions of a move can be in two clusters.
+/// Plans the undo of all transactions of a job, the last one first. The transactions of a move can
+/// be in two clusters.
 pub(in crate::actions) async fn plan_job_undo(
     caller: &Caller,
     job: &str,
@@ -93,7 +95,8 @@ pub(in crate::actions) async fn plan_job_undo(
     let first = entries.first().ok_or(OperationRefusal::JobNotLogged)?;
 
     if !entries.iter().any(|entry| entry.cluster == caller.name()) {
-        // The audit log lists a move under the cluster of its target, even if the move has only deleted its source.
+        // The audit log lists a move under the cluster of its target, even if the move has only
+        // deleted its source.
         let action = recorded_action(caller, &first.audit_id).await?;
         if !matches!(
             action,
@@ -143,7 +146,8 @@ fn finish_undo_job(caller: &Caller, mut undo: UndoDraft) -> Result<PlannedJob, R
     finish_job(caller, undo.draft, needs, undo.regions)
 }
 
-/// Loads the saved znodes of the `logged` transactions, and drafts their undo. Each transaction is given by its audit ID and its cluster.
+/// Loads the saved znodes of the `logged` transactions, and drafts their undo. Each transaction is
+/// given by its audit ID and its cluster.
 async fn draft_undo(caller: &Caller, logged: Vec<(String, String)>) -> Result<UndoDraft, Refusal> {
     let action = match logged.first() {
         Some((audit_id, _)) => recorded_action(caller, audit_id).await?,
@@ -191,7 +195,8 @@ async fn draft_undo(caller: &Caller, logged: Vec<(String, String)>) -> Result<Un
     })
 }
 
-/// Plans the changes that undo the transactions. `changed` maps each cluster with saved znodes to the subtree that contains them.
+/// Plans the changes that undo the transactions. `changed` maps each cluster with saved znodes to
+/// the subtree that contains them.
 async fn plan_changes(
     caller: &Caller,
     transactions: Vec<SavedTransaction>,
@@ -237,7 +242,9 @@ async fn plan_changes(
     zooscope_changes::plan_undo(input, sides).await
 }
 
-/// Returns the subtrees that an undo reserves. For a move within one cluster, these are its source and its target. Their common ancestor may be the root, and reserving that would keep all other jobs from running.
+/// Returns the subtrees that an undo reserves. For a move within one cluster, these are its source
+/// and its target. Their common ancestor may be the root, and reserving that would keep all other
+/// jobs from running.
 fn undo_regions(
     caller: &Caller,
     scopes: &BTreeMap<String, ZnodePath>,
@@ -302,7 +309,8 @@ async fn saved_transaction(
         match outcome {
             Some(AuditOutcome::Done) => undone.extend(written_paths(recorded_plan(&intent))),
             Some(AuditOutcome::Refused | AuditOutcome::Denied) => {}
-            // The outcome of an undo without a marker may stay unknown, but the znodes show how far it got. The only risk is that items which were consumed since are restored twice.
+            // The outcome of an undo without a marker may stay unknown, but the znodes show how far
+            // it got. The only risk is that items which were consumed since are restored twice.
             Some(AuditOutcome::Unknown) if intent.has_marker != Some(true) => {}
             _ => return Err(RestoreRefusal::RestoreRunning.into()),
         }

@@ -1,4 +1,5 @@
-//! Reads the znodes that a batch depends on. Before its transaction, these are the sources and the copies of moved znodes. After a refusal, they are the znodes that the batch changes.
+//! Reads the znodes that a batch depends on. Before its transaction, these are the sources and the
+//! copies of moved znodes. After a refusal, they are the znodes that the batch changes.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -12,7 +13,8 @@ use crate::actions::plan::conflict::conflict;
 use crate::actions::run::transaction::COUNTER_CHILD;
 use crate::actions::session::{ZnodeRead, read_in_chunks};
 
-/// The current state of the znodes that a batch depends on, mainly those on the other side of a copy or a move.
+/// The current state of the znodes that a batch depends on, mainly those on the other side of a
+/// copy or a move.
 pub(super) struct Evidence {
     /// The sources of new data, and the copies of moved znodes.
     others: HashMap<ZnodePath, ZnodeRead>,
@@ -25,7 +27,8 @@ pub(super) struct Evidence {
 pub(super) type Skipped = Vec<(usize, Refusal)>;
 
 impl Evidence {
-    /// Reads the evidence for a batch. `own` is the session for the batch's cluster. A copy that the batch itself writes is not read.
+    /// Reads the evidence for a batch. `own` is the session for the batch's cluster. A copy that
+    /// the batch itself writes is not read.
     pub(super) async fn read(
         batch: &[&Change],
         own: &SessionHandle,
@@ -89,7 +92,8 @@ impl Evidence {
         }
     }
 
-    /// Refuses to delete a directory in which children were created since the plan. The transaction itself only notices children that still exist, not those that came and went.
+    /// Refuses to delete a directory in which children were created since the plan. The transaction
+    /// itself only notices children that still exist, not those that came and went.
     fn check_unused(&self, deletion: &Change) -> Option<Refusal> {
         let (_, stat) = self.own.get(&deletion.path)?.as_ref().ok()?;
         let is_used = stat.children_created() != deletion.expected()?.children_created();
@@ -101,7 +105,8 @@ impl Evidence {
     fn check_copy(&self, deletion: &Change, copy: &MovedTo) -> Option<Refusal> {
         let read = self.own.get(&deletion.path)?;
 
-        // The children of the znode are not checked here, because the transaction fails if there are others than those it deletes.
+        // The children of the znode are not checked here, because the transaction fails if there
+        // are others than those it deletes.
         let stat = read.as_ref().map(|(_, stat)| stat);
         if let Some(refusal) = conflict(deletion, stat) {
             return Some(refusal);
@@ -117,7 +122,8 @@ impl Evidence {
         (!has_copy).then(|| TreeRefusal::CopyChanged { path }.into())
     }
 
-    /// Returns the steps for a batch that has no [objections](Self::objections). For a move within one cluster, the steps also check that each copy is still as it was read.
+    /// Returns the steps for a batch that has no [objections](Self::objections). For a move within
+    /// one cluster, the steps also check that each copy is still as it was read.
     pub(super) fn steps(&self, batch: &[&Change]) -> Steps {
         let other = |path| self.others.get(path)?.as_ref().ok();
 
@@ -147,7 +153,8 @@ impl Evidence {
     }
 }
 
-/// Reads znodes after a sync, so that even a follower answers with all confirmed writes. Each path comes with the expected size of its data.
+/// Reads znodes after a sync, so that even a follower answers with all confirmed writes. Each path
+/// comes with the expected size of its data.
 async fn read_current(
     session: &SessionHandle,
     znodes: &[(ZnodePath, i32)],
@@ -163,7 +170,8 @@ async fn read_current(
     Ok(reads)
 }
 
-/// Finds all changes of a refused batch that cannot succeed, so that the batch does not have to be retried once for each of them.
+/// Finds all changes of a refused batch that cannot succeed, so that the batch does not have to be
+/// retried once for each of them.
 pub(super) async fn refused_changes(
     session: &SessionHandle,
     batch: &[&Change],
@@ -219,7 +227,8 @@ pub(super) async fn refused_changes(
     }
 }
 
-/// Like [`conflict`], but a deletion also fails if the znode has more children than the batch deletes.
+/// Like [`conflict`], but a deletion also fails if the znode has more children than the batch
+/// deletes.
 fn conflict_in_batch(change: &Change, read: &ZnodeRead, deleted_children: i32) -> Option<Refusal> {
     let stat = read.as_ref().map(|(_, stat)| stat);
     if let Some(refusal) = conflict(change, stat) {

@@ -1,6 +1,10 @@
-//! Keeps two consoles from moving the same znodes in opposite directions. No transaction spans two clusters, so each console would see a copy on the other side, and both would delete their source.
+//! Keeps two consoles from moving the same znodes in opposite directions. No transaction spans two
+//! clusters, so each console would see a copy on the other side, and both would delete their
+//! source.
 //!
-//! Before a job deletes moved znodes, it creates an ephemeral notice below `/zooscope/moves` with the session that will delete them. Then it looks for notices in the cluster of the copies. Of two opposite jobs, at least the later one finds the other's notice.
+//! Before a job deletes moved znodes, it creates an ephemeral notice below `/zooscope/moves` with
+//! the session that will delete them. Then it looks for notices in the cluster of the copies. Of
+//! two opposite jobs, at least the later one finds the other's notice.
 
 use std::iter::successors;
 
@@ -42,7 +46,8 @@ pub(super) struct PostedNotice {
 }
 
 impl CrossMove {
-    /// Returns the part of a job that moves znodes between clusters, if there is one. A move, or its undo, goes in only one direction.
+    /// Returns the part of a job that moves znodes between clusters, if there is one. A move, or
+    /// its undo, goes in only one direction.
     pub(super) fn of(job: &TreeJob, app: &App) -> Option<Self> {
         let mut clusters = None;
         let mut deleted = Vec::new();
@@ -58,7 +63,8 @@ impl CrossMove {
             }
         }
 
-        // Each notice names its console, which ignores its own notices. After a crash they stay until their sessions expire, and must not delay an undo.
+        // Each notice names its console, which ignores its own notices. After a crash they stay
+        // until their sessions expire, and must not delay an undo.
         let console = format!("{} {}", app.digest_key.expose(), app.public_url);
         let (source, target) = clusters?;
         Some(Self {
@@ -115,7 +121,8 @@ impl CrossMove {
         })
     }
 
-    /// Whether another console has announced that it will delete the copies. That console may use any chroot at or above the copies, so each of those is searched for notices.
+    /// Whether another console has announced that it will delete the copies. That console may use
+    /// any chroot at or above the copies, so each of those is searched for notices.
     async fn has_opposite(&self, session: &SessionHandle) -> Result<bool, Error> {
         session.sync().await?;
         let copies = absolute(&self.copies, session);
@@ -145,7 +152,8 @@ impl PostedNotice {
     }
 }
 
-/// Reads the notices in a directory. Unreadable znodes are skipped, because consoles let everyone read their notices.
+/// Reads the notices in a directory. Unreadable znodes are skipped, because consoles let everyone
+/// read their notices.
 async fn read_notices(
     session: &SessionHandle,
     directory: &ZnodePath,

@@ -141,7 +141,8 @@ fn merge_head(editor: Editor) -> impl IntoView {
     }
 }
 
-/// Renders lines that no version has changed. The lines in `folded` are hidden, and only their number is shown.
+/// Renders lines that no version has changed. The lines in `folded` are hidden, and only their
+/// number is shown.
 fn unchanged_rows(lines: &[String], folded: Range<usize>, numbers: &mut LineNumbers) -> AnyView {
     let start = merge_row("", [&lines[..folded.start]; 3], numbers);
     for number in numbers.iter_mut() {

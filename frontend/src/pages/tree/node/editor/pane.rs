@@ -1,4 +1,5 @@
-//! The Data tab of a znode, with its tools and the editor. The editor also displays data that cannot be edited.
+//! The Data tab of a znode, with its tools and the editor. The editor also displays data that
+//! cannot be edited.
 
 use leptos::html::Input;
 use leptos::prelude::*;
@@ -87,7 +88,8 @@ fn language_of(editor: Editor, shows_draft: bool) -> Language {
         return Language::Text;
     };
     if !shows_draft {
-        // Text that is cut off or escaped would make the editor report a syntax error that the data does not have.
+        // Text that is cut off or escaped would make the editor report a syntax error that the data
+        // does not have.
         return if editor.view.is_verbatim() {
             language
         } else {
@@ -103,7 +105,8 @@ fn language_of(editor: Editor, shows_draft: bool) -> Language {
     editor.with_draft(of_draft).unwrap_or(Language::Text)
 }
 
-/// Renders the Data tab. The caller must not render it again when the znode changes, because the user may be typing.
+/// Renders the Data tab. The caller must not render it again when the znode changes, because the
+/// user may be typing.
 pub(in crate::pages::tree::node) fn editor_pane(
     editor: Editor,
     is_deleted: Signal<bool>,
@@ -131,7 +134,8 @@ pub(in crate::pages::tree::node) fn editor_pane(
         }
     };
 
-    // The editor handles the save shortcut itself, but the shortcut must also work while a button has the focus.
+    // The editor handles the save shortcut itself, but the shortcut must also work while a button
+    // has the focus.
     let save_by_key = move |event: web_sys::KeyboardEvent| {
         let is_save = event.key() == "s" && (event.ctrl_key() || event.meta_key());
         if is_save && !event.default_prevented() {
@@ -152,7 +156,8 @@ pub(in crate::pages::tree::node) fn editor_pane(
 fn text_field(pane: Pane) -> AnyView {
     let editor = pane.editor;
 
-    // This memo keeps the original text from being recomputed on each keystroke, which would indent the whole text each time.
+    // This memo keeps the original text from being recomputed on each keystroke, which would indent
+    // the whole text each time.
     let form = memo(move |_| {
         let edit = editor.edit.read();
         let edit = edit.as_ref()?;
@@ -187,7 +192,8 @@ fn tools(pane: Pane) -> AnyView {
     let editor = pane.editor;
     let view = editor.view;
 
-    // During an edit only some formats are offered. The others would show the stored data instead of the draft.
+    // During an edit only some formats are offered. The others would show the stored data instead
+    // of the draft.
     let formats = memo(move |_| {
         let mut formats = view.formats();
         if pane.is_edited.get() {

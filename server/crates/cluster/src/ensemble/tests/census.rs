@@ -8,7 +8,8 @@ const WEIGHTED_LEADER: &str = include_str!("../../../tests/fixtures/weighted-ens
 const WEIGHTED_FOLLOWER: &str =
     include_str!("../../../tests/fixtures/weighted-ensemble/follower.txt");
 
-/// Returns the numbers of serving, unavailable and unknown servers, and how many more losses the quorum tolerates.
+/// Returns the numbers of serving, unavailable and unknown servers, and how many more losses the
+/// quorum tolerates.
 fn numbers(ensemble: &Ensemble) -> ([u32; 3], Option<u32>) {
     let count = ensemble.count;
     (
@@ -206,7 +207,8 @@ fn removed_server_is_neither_serving_nor_out() {
         );
     }
 
-    // If the id of the fourth server is unknown, that server still does not make up for the lost member.
+    // If the id of the fourth server is unknown, that server still does not make up for the lost
+    // member.
     let forget_id: fn(&mut [Sample]) = |samples| samples[3].id = None;
     let ensemble = servers.answer_with([LEADER, FOLLOWER, SILENT, FOLLOWER], forget_id);
     assert_eq!(numbers(&ensemble), ([2, 1, 0], Some(0)));

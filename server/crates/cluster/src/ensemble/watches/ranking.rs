@@ -13,7 +13,8 @@ use crate::servers::{WatchList, below_chroot};
 const MAX_ROWS: usize = 10;
 const MAX_PATH_BYTES: usize = 1_024;
 const MAX_DEPTH: usize = 32;
-/// The threshold for folding sibling directories into one `*`. They are folded if at least this many of them each have at most `1 / MIN_SIBLINGS` of the watches below their parent.
+/// The threshold for folding sibling directories into one `*`. They are folded if at least this
+/// many of them each have at most `1 / MIN_SIBLINGS` of the watches below their parent.
 const MIN_SIBLINGS: usize = 20;
 
 /// Decides how much of a watched path may be shown.
@@ -21,7 +22,8 @@ const MIN_SIBLINGS: usize = 20;
 pub(super) struct Scope {
     pub(super) chroot: ZnodePath,
     pub(super) tree: Tree,
-    /// Whether the mirror has finished its first scan. Until then, the tree does not show which directories are private.
+    /// Whether the mirror has finished its first scan. Until then, the tree does not show which
+    /// directories are private.
     pub(super) is_scanned: bool,
 }
 
@@ -44,12 +46,14 @@ struct Watched<'a> {
 struct Totals {
     /// The directories with the most watches so far.
     directories: Vec<WatchedDirectory>,
-    /// For each session, the directory in which it has the most watches, and the number of those watches.
+    /// For each session, the directory in which it has the most watches, and the number of those
+    /// watches.
     top_directories: BTreeMap<SessionId, (String, u64)>,
 }
 
 impl Scope {
-    /// Returns a watched path relative to the chroot. Names inside a private or left-out directory are replaced by `*`, because the servers list watches regardless of ACLs.
+    /// Returns a watched path relative to the chroot. Names inside a private or left-out directory
+    /// are replaced by `*`, because the servers list watches regardless of ACLs.
     fn shown_path<'a>(&self, server_path: &'a str) -> Option<Cow<'a, str>> {
         let path = below_chroot(&self.chroot, server_path)?;
         let names = path.strip_prefix('/')?.split('/');
@@ -155,7 +159,9 @@ fn top_sessions(
 }
 
 impl Totals {
-    /// Adds up the watches below `pattern`, which is empty for the root. Many sibling directories with few watches each count as one directory, whatever their names, because a watch leak often has one directory per request, with one watch in it.
+    /// Adds up the watches below `pattern`, which is empty for the root. Many sibling directories
+    /// with few watches each count as one directory, whatever their names, because a watch leak
+    /// often has one directory per request, with one watch in it.
     fn add_subtree(&mut self, pattern: &str, watched: Vec<Watched<'_>>) {
         let total = watch_count(&watched);
 

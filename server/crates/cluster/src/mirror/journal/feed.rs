@@ -1,4 +1,5 @@
-//! Follows the journal for one reader, and keeps the newest events that match a filter. Each update examines only the events since the previous update.
+//! Follows the journal for one reader, and keeps the newest events that match a filter. Each update
+//! examines only the events since the previous update.
 
 use std::collections::VecDeque;
 
@@ -9,7 +10,8 @@ use zooscope_protocol::{Event, EventKind};
 
 use super::{Journal, is_in_scope};
 
-/// The newest events that match a filter. A feed must always be updated with the same filter and the same reader.
+/// The newest events that match a filter. A feed must always be updated with the same filter and
+/// the same reader.
 #[derive(Debug, Default)]
 pub struct EventFeed {
     /// The number of the last event that was examined. `None` before the first update.
@@ -21,7 +23,8 @@ pub struct EventFeed {
 }
 
 impl EventFeed {
-    /// Returns the feed's content, or `None` if it has not changed since the last call. The first call searches all events of the journal.
+    /// Returns the feed's content, or `None` if it has not changed since the last call. The first
+    /// call searches all events of the journal.
     pub fn update(
         &mut self,
         journal: &Journal,
@@ -35,7 +38,8 @@ impl EventFeed {
         let query = filter.query.to_lowercase();
         let words: Vec<&str> = query.split_whitespace().collect();
         for mut event in news {
-            // Redact before searching, so that a search cannot reveal data that the reader may not see.
+            // Redact before searching, so that a search cannot reveal data that the reader may not
+            // see.
             event.redact(reader);
             if has_words(&event, &words) {
                 has_changed |= self.add(event, filter.limit as usize);
@@ -55,7 +59,9 @@ impl EventFeed {
         self.cursor.unwrap_or_default()
     }
 
-    /// Returns the events after the cursor, and whether the journal has ever dropped events. An event that reports the cause of an earlier deletion is replaced by that deletion, which now includes the cause.
+    /// Returns the events after the cursor, and whether the journal has ever dropped events. An
+    /// event that reports the cause of an earlier deletion is replaced by that deletion, which now
+    /// includes the cause.
     fn take_news(
         &mut self,
         journal: &Journal,
@@ -104,7 +110,8 @@ impl EventFeed {
     }
 }
 
-/// Returns whether an event's text contains all `words`, which must be in lower case. A gap always matches, because the events in it are unknown.
+/// Returns whether an event's text contains all `words`, which must be in lower case. A gap always
+/// matches, because the events in it are unknown.
 fn has_words(event: &Event, words: &[&str]) -> bool {
     if words.is_empty() || event.kind == EventKind::Gap {
         return true;

@@ -1,4 +1,5 @@
-//! Runs one script against the simulated server and a real one, and compares their events and replies.
+//! Runs one script against the simulated server and a real one, and compares their events and
+//! replies.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -45,7 +46,8 @@ async fn simulated_server_answers_like_a_real_one() {
     comparison.commit(&schedule.setting.first_tree()).await;
     for _ in 0..STEPS {
         for transaction in schedule.next_transactions(&comparison.simulated) {
-            // Set a watch only now and then, so that a watch that has ended silently stays missing for a while.
+            // Set a watch only now and then, so that a watch that has ended silently stays missing
+            // for a while.
             if schedule.random.u8(..3) == 0 {
                 comparison.watch(lock(schedule.random.usize(..2))).await;
             }
@@ -133,7 +135,8 @@ impl Comparison {
         }
         assert_eq!(events, expected_events, "{transaction:?}");
 
-        // The client also passes the recursive watch's event about a deletion to a child watch that the server has dropped.
+        // The client also passes the recursive watch's event about a deletion to a child watch that
+        // the server has dropped.
         for (kind, path, _) in events {
             if kind == zooscope_protocol::EventKind::Deleted
                 && self.child_watches.contains_key(&path)
@@ -175,7 +178,8 @@ impl Comparison {
     }
 }
 
-/// Returns the ACL for a znode. A private znode lacks only the READ permission, so that the same session can still write it.
+/// Returns the ACL for a znode. A private znode lacks only the READ permission, so that the same
+/// session can still write it.
 fn acl(is_private: bool) -> Vec<AclEntry> {
     vec![AclEntry {
         scheme: "world".to_owned(),
@@ -199,7 +203,8 @@ fn real_write(write: &Write) -> real::Write {
     }
 }
 
-/// Clears the fields of a stat that cannot be compared. The simulated server has no timestamps, and makes up the owners.
+/// Clears the fields of a stat that cannot be compared. The simulated server has no timestamps, and
+/// makes up the owners.
 fn comparable(stat: Stat) -> Stat {
     Stat {
         ctime: Timestamp(0),

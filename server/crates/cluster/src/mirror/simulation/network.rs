@@ -1,4 +1,6 @@
-//! Simulates the connection between the mirror and the server. Each direction keeps its order, as TCP does. Events and replies are then delivered separately, as the client library does, so a reply can overtake an event.
+//! Simulates the connection between the mirror and the server. Each direction keeps its order, as
+//! TCP does. Events and replies are then delivered separately, as the client library does, so a
+//! reply can overtake an event.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -311,7 +313,8 @@ impl Session for SimulatedSession {
         })
     }
 
-    /// Executes a batch of reads, and sometimes splits it even if it is small. The mirror splits large batches itself, so it must not rely on a multi-read being atomic.
+    /// Executes a batch of reads, and sometimes splits it even if it is small. The mirror splits
+    /// large batches itself, so it must not rely on a multi-read being atomic.
     fn read<'a>(&'a self, reads: &'a [Read]) -> Answer<'a, Vec<ReadResult>> {
         let is_split = self.software.kind == ServerKind::Old
             || reads.len() < 10 && self.state.lock().random.u8(..4) == 0;

@@ -56,7 +56,8 @@ impl History {
             .any(|nodes| nodes.get(path).is_some_and(|node| node.is_private))
     }
 
-    /// Finds a znode at or below `top` whose state in the tree matches none of the server's states from index `state` on. The children of a znode that was private are allowed to be missing.
+    /// Finds a znode at or below `top` whose state in the tree matches none of the server's states
+    /// from index `state` on. The children of a znode that was private are allowed to be missing.
     pub(super) fn find_outdated(
         &self,
         tree: &Tree,
@@ -71,7 +72,8 @@ impl History {
             _ => false,
         };
 
-        // A znode that one multi has deleted and created again was missing in between, so the tree may lack it.
+        // A znode that one multi has deleted and created again was missing in between, so the tree
+        // may lack it.
         let first = self.0[state].1.get(top);
         let is_replaced = |node: Option<&Node>| {
             node.map(|node| node.stat.czxid) != first.map(|node| node.stat.czxid)
@@ -155,7 +157,9 @@ fn holder<'a>(nodes: &'a Nodes, lock: &ZnodePath) -> Option<&'a ZnodePath> {
     members.min_by_key(|member| member_number(member.name()))
 }
 
-/// Returns whether a mirrored znode matches the server's. The whole stat is compared only if `is_at_rest`, because during writes the counts of children may be from another moment than the data.
+/// Returns whether a mirrored znode matches the server's. The whole stat is compared only if
+/// `is_at_rest`, because during writes the counts of children may be from another moment than the
+/// data.
 fn is_equal(znode: &Znode, node: &Node, is_at_rest: bool) -> bool {
     if node.is_private || !znode.readable() {
         return node.is_private != znode.readable();

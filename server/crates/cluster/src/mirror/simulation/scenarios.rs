@@ -1,4 +1,5 @@
-//! Hand-written scenarios for cases that random schedules rarely reach, and for the mirror's guarantees about time and load.
+//! Hand-written scenarios for cases that random schedules rarely reach, and for the mirror's
+//! guarantees about time and load.
 
 use std::time::Duration;
 
@@ -56,7 +57,8 @@ fn seed_repeats_exactly() {
     }
 }
 
-/// The waiter has the same name as a member of the old directory, so its name does not reveal that it is new.
+/// The waiter has the same name as a member of the old directory, so its name does not reveal that
+/// it is new.
 #[tokio::test(start_paused = true)]
 async fn waiter_in_a_recreated_directory_never_holds() {
     let simulation = Simulation::start_settled(Setting::PLAIN).await;
@@ -91,7 +93,8 @@ async fn age_is_true_while_each_request_takes_half_a_second() {
     }
 }
 
-/// This needs larger batches than usual. Usual batches hold at most 381 znodes, which would allow only about 1,900 a second.
+/// This needs larger batches than usual. Usual batches hold at most 381 znodes, which would allow
+/// only about 1,900 a second.
 #[tokio::test(start_paused = true)]
 async fn slow_server_is_followed_through_2500_new_znodes_a_second() {
     const PER_STEP: usize = 500;
@@ -215,7 +218,8 @@ async fn forgotten_lock_loses_its_watch_and_returns_with_its_next_contender() {
     assert!(simulation.shows_within(&member(&readable, 1), SECOND).await);
     assert!(is_followed(&readable));
 
-    // The lock is being polled again, so its private waiter is found even though the transaction also sends an event.
+    // The lock is being polled again, so its private waiter is found even though the transaction
+    // also sends an event.
     let visible_write = Write::SetData(path("/app/a"), 1);
     simulation.commit([visible_write, create(member(&readable, 2), true)]);
     assert!(
@@ -343,7 +347,9 @@ async fn leaves_are_searched_slowly_and_only_after_writes() {
     assert_eq!(simulation.take_read_count(), 0);
 }
 
-/// The mirror treats an empty directory that is not a known lock as a leaf. If all its first members are private, only the background search finds them, and the mirror's stated age does not apply to them.
+/// The mirror treats an empty directory that is not a known lock as a leaf. If all its first
+/// members are private, only the background search finds them, and the mirror's stated age does not
+/// apply to them.
 #[tokio::test(start_paused = true)]
 async fn unlisted_lock_appears_with_its_private_members() {
     let simulation = Simulation::start_settled(Setting {
@@ -377,7 +383,8 @@ async fn unlisted_lock_appears_with_its_private_members() {
     add_members(&mixed, false);
     assert!(simulation.shows_within(&member(&mixed, 0), SECOND).await);
 
-    // The previous write has started a search. Wait, because the next search may not start right after it.
+    // The previous write has started a search. Wait, because the next search may not start right
+    // after it.
     sleep(2 * SECOND).await;
     add_members(&private, true);
     assert!(!simulation.shows_within(&member(&private, 0), SECOND).await);

@@ -1,4 +1,5 @@
-//! Generates everything that depends on the random seed: the kind of server, the network, and the writes of other clients.
+//! Generates everything that depends on the random seed: the kind of server, the network, and the
+//! writes of other clients.
 
 use std::time::Duration;
 
@@ -29,7 +30,8 @@ pub(super) struct Setting {
     pub(super) max_pause_ms: u64,
     pub(super) private_percent: u8,
     pub(super) busy_locks: usize,
-    /// The number of additional locks without activity. With enough of them, the mirror uses child watches instead of polling.
+    /// The number of additional locks without activity. With enough of them, the mirror uses child
+    /// watches instead of polling.
     pub(super) idle_locks: usize,
 }
 
@@ -47,7 +49,8 @@ pub(super) fn lock(number: usize) -> ZnodePath {
     path(&format!("/app/lock-{number:03}"))
 }
 
-/// Returns the path of a lock's member, named as kazoo would. The names sort differently from the numbers, and the same names are used again in a recreated directory.
+/// Returns the path of a lock's member, named as kazoo would. The names sort differently from the
+/// numbers, and the same names are used again in a recreated directory.
 pub(super) fn member(lock: &ZnodePath, number: u32) -> ZnodePath {
     lock.child(&format!(
         "{:032x}__lock__{number:010}",
@@ -118,7 +121,8 @@ impl Schedule {
         Self { setting, random }
     }
 
-    /// Returns the pause before the next write. It is usually about as long as a request, so that writes fall between the mirror's requests.
+    /// Returns the pause before the next write. It is usually about as long as a request, so that
+    /// writes fall between the mirror's requests.
     pub(super) fn next_pause(&mut self) -> Duration {
         let max = match self.random.u8(..10) {
             0 => 1_000,
@@ -212,7 +216,8 @@ impl Schedule {
             .collect()
     }
 
-    /// Removes a member from a lock. It may be a waiter that gives up, so not every member becomes the holder.
+    /// Removes a member from a lock. It may be a waiter that gives up, so not every member becomes
+    /// the holder.
     fn leave(&mut self, server: &Server, lock: &ZnodePath) -> Vec<Write> {
         let mut members = server.subtree(lock);
         members.pop();

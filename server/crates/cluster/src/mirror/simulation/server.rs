@@ -1,4 +1,5 @@
-//! Simulates ZooKeeper's tree, ACLs and watches for one session. `conformance.rs` compares this simulation with a real server.
+//! Simulates ZooKeeper's tree, ACLs and watches for one session. `conformance.rs` compares this
+//! simulation with a real server.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -47,7 +48,8 @@ pub(super) struct Server {
     pub(super) nodes: BTreeMap<ZnodePath, Node>,
     pub(super) zxid: Zxid,
     pub(super) child_watches: BTreeSet<ZnodePath>,
-    /// Whether the server withholds the events and stats of private znodes. Old servers send them regardless of the ACL.
+    /// Whether the server withholds the events and stats of private znodes. Old servers send them
+    /// regardless of the ACL.
     hides_private: bool,
     notifications: Vec<Notification>,
 }
@@ -163,7 +165,8 @@ impl Server {
         Some(())
     }
 
-    /// Fires the child watch of a directory. The watch is removed even if its event is withheld because the directory is private.
+    /// Fires the child watch of a directory. The watch is removed even if its event is withheld
+    /// because the directory is private.
     fn fire_child_watch(&mut self, directory: &ZnodePath, is_private: bool) {
         if self.child_watches.remove(directory) {
             self.notify(is_private, Notification::ChildWatchFired(directory.clone()));

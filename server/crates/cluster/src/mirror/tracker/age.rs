@@ -21,15 +21,19 @@ type Status = (ClusterStatus, Option<MirrorError>);
 pub(super) struct Age {
     pub(super) health: Health,
     checkpoints: VecDeque<Checkpoint>,
-    /// When the scan ended, or `None` once the first checkpoint has been passed. Until then the mirror is not live: a scan is not atomic, so it may show locks in a state that they never had.
+    /// When the scan ended, or `None` once the first checkpoint has been passed. Until then the
+    /// mirror is not live: a scan is not atomic, so it may show locks in a state that they never
+    /// had.
     unconfirmed_since: Option<Instant>,
-    /// When the console resumed after a pause, or `None` once the tree has all changes from before that time.
+    /// When the console resumed after a pause, or `None` once the tree has all changes from before
+    /// that time.
     resumed_at: Option<Instant>,
     has_new_answer: bool,
     published: Option<Status>,
 }
 
-/// Records that by `noticed_at`, all changes from before `synced_at` were either in the tree or in the backlog.
+/// Records that by `noticed_at`, all changes from before `synced_at` were either in the tree or in
+/// the backlog.
 #[derive(Debug)]
 struct Checkpoint {
     synced_at: Instant,
@@ -94,7 +98,8 @@ impl Age {
         }
     }
 
-    /// Returns the status that the mirror should have now. Returns `None` to keep the current status while the mirror is still catching up after a scan or a pause.
+    /// Returns the status that the mirror should have now. Returns `None` to keep the current
+    /// status while the mirror is still catching up after a scan or a pause.
     fn status(&self, oldest: Option<Instant>, step: &mut Step<'_>) -> Option<Status> {
         let waiting_since = self.unconfirmed_since.or(oldest);
         let is_behind = waiting_since.is_some_and(|since| step.is_due(since + MAX_LAG));

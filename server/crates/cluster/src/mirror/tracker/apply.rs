@@ -1,6 +1,10 @@
 //! Applies the reply of an update to the tree.
 //!
-//! Most znodes are simply stored as they were read. *Members*, the children with a sequence number, need more care, because a waiter looks like the holder as soon as a member ahead of it is missing. So members are added and removed only together with a stat of their directory for which the exact set of children is known. Any other change of a member is postponed until the directory has been listed.
+//! Most znodes are simply stored as they were read. *Members*, the children with a sequence number,
+//! need more care, because a waiter looks like the holder as soon as a member ahead of it is
+//! missing. So members are added and removed only together with a stat of their directory for which
+//! the exact set of children is known. Any other change of a member is postponed until the
+//! directory has been listed.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
@@ -15,24 +19,29 @@ use super::step::Step;
 use crate::mirror::rollback::went_back;
 use crate::zookeeper::{Error, Listing};
 
-/// The most children that a directory can have and still count as small. Listing a larger directory whenever its children are in doubt is too expensive, so its members are stored like other znodes.
+/// The most children that a directory can have and still count as small. Listing a larger directory
+/// whenever its children are in doubt is too expensive, so its members are stored like other
+/// znodes.
 pub(super) const MAX_SMALL_DIRECTORY: usize = 1_000;
 
 #[derive(Debug)]
 pub(super) struct Update {
-    /// When the update began. `synced_at` and `known_zxid` are the connection's values at that time, before the first request.
+    /// When the update began. `synced_at` and `known_zxid` are the connection's values at that
+    /// time, before the first request.
     pub(super) started: Instant,
     pub(super) synced_at: Instant,
     pub(super) known_zxid: Zxid,
     pub(super) reads: Reads,
-    /// The listings that the update fetched before its reads. A listing is `None` if the directory was missing or private.
+    /// The listings that the update fetched before its reads. A listing is `None` if the directory
+    /// was missing or private.
     pub(super) listings: BTreeMap<ZnodePath, Option<Listing>>,
 }
 
 /// Says whether the exact children for a directory's stat are known, and from which source.
 enum Children<'a> {
     Listed(&'a [String]),
-    /// An event has arrived for every change of children between the stat in the tree and the new stat.
+    /// An event has arrived for every change of children between the stat in the tree and the new
+    /// stat.
     Explained {
         deleted_members: Vec<ZnodePath>,
     },
@@ -43,7 +52,8 @@ enum Children<'a> {
 #[derive(Clone, Copy)]
 enum Admission {
     Listed,
-    /// The directory may gain the readable members whose number is lower than that of the first member that is still unread.
+    /// The directory may gain the readable members whose number is lower than that of the first
+    /// member that is still unread.
     Explained {
         first_unread: Option<i32>,
     },
@@ -59,7 +69,9 @@ struct Applier<'a, 'b> {
 
 /// Applies the znodes that an update has read to the step's tree.
 ///
-/// `znodes` must be in the order of the update's reads: parents before children, and members by their sequence number. This order matters, because applying a directory decides which of its members may be added afterwards.
+/// `znodes` must be in the order of the update's reads: parents before children, and members by
+/// their sequence number. This order matters, because applying a directory decides which of its
+/// members may be added afterwards.
 pub(super) fn apply(
     update: &Update,
     znodes: Vec<(ZnodePath, Option<Record>)>,
@@ -84,9 +96,11 @@ pub(super) fn apply(
 }
 
 impl<'a> Applier<'a, '_> {
-    /// Applies one znode that was read. `record` is `None` if the znode does not exist, and `since` is when its change was noticed.
+    /// Applies one znode that was read. `record` is `None` if the znode does not exist, and `since`
+    /// is when its change was noticed.
     ///
-    /// The checks come before any change of the tree: a state that is older than the tree's ends the session, and a member that does not agree with its directory is postponed.
+    /// The checks come before any change of the tree: a state that is older than the tree's ends
+    /// the session, and a member that does not agree with its directory is postponed.
     fn apply_znode(
         &mut self,
         key: &Key,
@@ -107,7 +121,8 @@ impl<'a> Applier<'a, '_> {
             .filter(|record| record.readable)
             .map(|record| &record.stat);
 
-        // Stop relying on the znode's child watch and child events if it may have been missing or private.
+        // Stop relying on the znode's child watch and child events if it may have been missing or
+        // private.
         self.backlog.watches.compare(path, stat);
         if stat.is_none() {
             self.backlog.child_events.forget(path);
@@ -116,7 +131,8 @@ impl<'a> Applier<'a, '_> {
         if let Some(directory) = &key.parent
             && !self.fits_directory(key, directory, record.as_ref())
         {
-            // Postpone this member until the directory is listed. The new members behind it must wait too, or one of them could seem to hold the lock.
+            // Postpone this member until the directory is listed. The new members behind it must
+            // wait too, or one of them could seem to hold the lock.
             self.admissions.remove(directory);
             self.backlog
                 .listings
@@ -136,7 +152,9 @@ impl<'a> Applier<'a, '_> {
         Ok(())
     }
 
-    /// Returns whether a znode may be stored as it was read. This can be false only for a member of a small, readable directory, if storing it would not agree with the directory's stat in the tree.
+    /// Returns whether a znode may be stored as it was read. This can be false only for a member of
+    /// a small, readable directory, if storing it would not agree with the directory's stat in the
+    /// tree.
     fn fits_directory(&self, key: &Key, directory: &ZnodePath, record: Option<&Record>) -> bool {
         let Some(number) = key.number else {
             return true;
@@ -150,7 +168,8 @@ impl<'a> Applier<'a, '_> {
             return true;
         };
 
-        // A deleted member is removed only when its directory is applied, so that all members that were deleted by then disappear in the same revision.
+        // A deleted member is removed only when its directory is applied, so that all members that
+        // were deleted by then disappear in the same revision.
         let known = parent.child(key.path.name());
         let Some(Record { stat, .. }) = record else {
             return known.is_none();
@@ -161,7 +180,9 @@ impl<'a> Applier<'a, '_> {
             return true;
         }
 
-        // A member that is newer than its directory's `pzxid` may belong to a new directory of the same name. Only recently created members are suspected, because a `pzxid` can be wrong permanently (ZOOKEEPER-3125).
+        // A member that is newer than its directory's `pzxid` may belong to a new directory of the
+        // same name. Only recently created members are suspected, because a `pzxid` can be wrong
+        // permanently (ZOOKEEPER-3125).
         let is_recent =
             stat.czxid > self.update.known_zxid && stat.czxid <= self.step.connection.progress.zxid;
         if is_recent && stat.czxid > parent.stat().pzxid {
@@ -180,7 +201,8 @@ impl<'a> Applier<'a, '_> {
 
     /// Stores a readable znode, and updates the set of its children.
     ///
-    /// The children are determined first, because a small directory whose children are unknown must keep its old state until it is listed.
+    /// The children are determined first, because a small directory whose children are unknown must
+    /// keep its old state until it is listed.
     fn put_readable(&mut self, path: &ZnodePath, mut record: Record, since: Instant) {
         // The root of a left-out subtree has no children in the tree.
         if self.step.setup.leave_out.place(path) == Place::Top {
@@ -193,7 +215,9 @@ impl<'a> Applier<'a, '_> {
         if let Children::Unknown = children {
             self.backlog.listings.request(path, since);
 
-            // A small directory is not stored until it is listed, so that the tree keeps a state that the server really had. The exception is a new directory that is itself a member, which must appear together with its parent's stat.
+            // A small directory is not stored until it is listed, so that the tree keeps a state
+            // that the server really had. The exception is a new directory that is itself a member,
+            // which must appear together with its parent's stat.
             let may_wait = known.is_none_or(is_small) && has_few_children(&record.stat);
             if may_wait && !(is_new && has_unique_name(path)) {
                 return;
@@ -208,9 +232,11 @@ impl<'a> Applier<'a, '_> {
         self.set_children(path, children);
     }
 
-    /// Determines the children that belong to a directory's new stat, from this update's listing or from the events.
+    /// Determines the children that belong to a directory's new stat, from this update's listing or
+    /// from the events.
     ///
-    /// If the children have changed between the listing and the read, `stat` is rewritten to agree with the listing, and the directory is marked as dirty again.
+    /// If the children have changed between the listing and the read, `stat` is rewritten to agree
+    /// with the listing, and the directory is marked as dirty again.
     fn find_children(&mut self, path: &ZnodePath, stat: &mut Stat) -> Children<'a> {
         let attempt = self.update.listings.get(path);
         let listing = attempt
@@ -228,11 +254,13 @@ impl<'a> Applier<'a, '_> {
             };
         }
 
-        // Find the earlier stat from which the child events can be counted. Without one, only a listing can show the children.
+        // Find the earlier stat from which the child events can be counted. Without one, only a
+        // listing can show the children.
         let before = match self.step.tree.get(path) {
             Some(znode) if is_same_directory(znode, stat) => Some(znode.stat()),
             Some(znode) if !(znode.readable() && is_small(znode)) => None,
-            // The directory is new to the tree. If its ACL has never changed, it has been readable since its creation, so its child events can be counted from zero.
+            // The directory is new to the tree. If its ACL has never changed, it has been readable
+            // since its creation, so its child events can be counted from zero.
             _ => (stat.aversion == 0 && stat.cversion != 0).then(Stat::default),
         };
         let explained = self
@@ -252,7 +280,8 @@ impl<'a> Applier<'a, '_> {
         }
     }
 
-    /// Removes the children that are gone, and records which new members the directory may gain in this update.
+    /// Removes the children that are gone, and records which new members the directory may gain in
+    /// this update.
     fn set_children(&mut self, path: &ZnodePath, children: Children<'_>) {
         let (gone, admission) = match children {
             Children::Listed(names) => {
@@ -261,7 +290,8 @@ impl<'a> Applier<'a, '_> {
                 (gone, (!names.is_empty()).then_some(Admission::Listed))
             }
             Children::Explained { deleted_members } => {
-                // Members behind a dirty one that has not been read yet must wait for it, or one of them could seem to hold the lock.
+                // Members behind a dirty one that has not been read yet must wait for it, or one of
+                // them could seem to hold the lock.
                 let first_unread = self
                     .backlog
                     .dirty
@@ -284,7 +314,9 @@ impl<'a> Applier<'a, '_> {
             .extend(admission.map(|admission| (path.clone(), admission)));
     }
 
-    /// Discards the old children of a directory that was recreated, or may have been recreated while it was private. Members are removed, because sequence numbers start again in a new directory. Most other children are only marked as dirty.
+    /// Discards the old children of a directory that was recreated, or may have been recreated
+    /// while it was private. Members are removed, because sequence numbers start again in a new
+    /// directory. Most other children are only marked as dirty.
     fn replace_children(&mut self, path: &ZnodePath, stat: &Stat, since: Instant) {
         let is_recreated = self.step.tree.get(path).is_some_and(Znode::readable);
 
@@ -304,7 +336,8 @@ impl<'a> Applier<'a, '_> {
         }
     }
 
-    /// Requests a child watch for a new directory whose parent has one. The new directory may become a lock, and without a recursive watch no event would report its members.
+    /// Requests a child watch for a new directory whose parent has one. The new directory may
+    /// become a lock, and without a recursive watch no event would report its members.
     fn watch_new_directory(&mut self, path: &ZnodePath, stat: &Stat) {
         if self.step.setup.has_recursive_watch || stat.owner().is_some() || has_unique_name(path) {
             return;
@@ -317,7 +350,8 @@ impl<'a> Applier<'a, '_> {
         }
     }
 
-    /// Stores a znode that the console may not read. If the server has withheld its stat, the znode's owner is requested separately.
+    /// Stores a znode that the console may not read. If the server has withheld its stat, the
+    /// znode's owner is requested separately.
     fn put_private(&mut self, path: &ZnodePath, mut record: Record, since: Instant) {
         let known = self.step.tree.get(path);
         if !record.stat.is_known() {
@@ -328,7 +362,8 @@ impl<'a> Applier<'a, '_> {
             self.needs_owners = true;
         }
 
-        // The znode has just become private. Read its children again, because their ACLs are often changed at the same time.
+        // The znode has just become private. Read its children again, because their ACLs are often
+        // changed at the same time.
         if known.is_some_and(Znode::readable) {
             for child in self.children_where(path, |_| true) {
                 self.backlog.dirty.mark(child, since);
@@ -339,14 +374,16 @@ impl<'a> Applier<'a, '_> {
         self.put(path, record, since);
     }
 
-    /// Stores a record in the tree, or schedules another read if the znode's parent is not in the tree yet.
+    /// Stores a record in the tree, or schedules another read if the znode's parent is not in the
+    /// tree yet.
     fn put(&mut self, path: &ZnodePath, record: Record, since: Instant) {
         let record = self.step.setup.leave_out.apply(path, record);
         if self.step.tree.put(path, record) != PutResult::Orphan {
             return;
         }
 
-        // The znode's parent is not in the tree: it waits for a listing, or has just been created or deleted. Read the znode again after that listing, or else together with its parent.
+        // The znode's parent is not in the tree: it waits for a listing, or has just been created
+        // or deleted. Read the znode again after that listing, or else together with its parent.
         let mut ancestors = self.step.tree.missing_ancestors(path);
         let postponed = ancestors.first().filter(|top| has_unique_name(top));
         ancestors.extend(postponed.and_then(ZnodePath::parent));
@@ -401,7 +438,8 @@ fn has_few_children(stat: &Stat) -> bool {
 pub(super) fn add_owners(report: &SessionReport, step: &mut Step<'_>) {
     for (path, owner) in &report.owners {
         let known = step.tree.get(path).filter(|znode| !znode.stat().is_known());
-        // Ignore a report that is older than the znode, unless the name is unique. It may be about an earlier znode with the same name.
+        // Ignore a report that is older than the znode, unless the name is unique. It may be about
+        // an earlier znode with the same name.
         let Some(known) = known
             .map(Znode::record)
             .filter(|record| has_unique_name(path) || report.owners_at >= record.stat.ctime)

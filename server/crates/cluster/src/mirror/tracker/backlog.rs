@@ -1,6 +1,8 @@
 //! Tracks the changes that the mirror has noticed, but not yet applied to the tree.
 //!
-//! Each piece of work carries the time at which its change was noticed, and follow-up work inherits that time. So a single comparison shows whether all changes up to some time have been applied, however many requests that took.
+//! Each piece of work carries the time at which its change was noticed, and follow-up work inherits
+//! that time. So a single comparison shows whether all changes up to some time have been applied,
+//! however many requests that took.
 
 use std::collections::BTreeSet;
 
@@ -26,7 +28,8 @@ pub(super) struct Backlog {
     pub(super) watches: ChildWatches,
     /// The directories with children that the console may not read.
     pub(super) private_parents: BTreeSet<ZnodePath>,
-    /// The roots of left-out subtrees whose children have changed. These roots are read only once a second, however busy they are.
+    /// The roots of left-out subtrees whose children have changed. These roots are read only once a
+    /// second, however busy they are.
     changed_tops: BTreeSet<ZnodePath>,
 }
 
@@ -64,7 +67,8 @@ impl Backlog {
     pub(super) fn note_fired_watch(&mut self, directory: ZnodePath, step: &Step<'_>) {
         self.watches.end(&directory);
 
-        // With a recursive watch, events may account for the change, so reading the stat comes first. Without one, only a listing can show what has changed.
+        // With a recursive watch, events may account for the change, so reading the stat comes
+        // first. Without one, only a listing can show what has changed.
         if step.setup.has_recursive_watch {
             self.dirty.mark(directory, step.now);
         } else {
@@ -78,7 +82,8 @@ impl Backlog {
         }
     }
 
-    /// Returns when the oldest unfinished change was noticed. For a paused listing, the end of its pause counts instead.
+    /// Returns when the oldest unfinished change was noticed. For a paused listing, the end of its
+    /// pause counts instead.
     pub(super) fn oldest(&self) -> Option<Instant> {
         let times = [
             self.updating_since,
@@ -105,7 +110,9 @@ impl Backlog {
         !self.private_parents.is_empty()
     }
 
-    /// Does the upkeep that is due once a second: marks the changed roots of left-out subtrees as dirty, forgets outdated state, and requests listings to set missing child watches. `is_followed` returns whether a known lock or queue depends on a path.
+    /// Does the upkeep that is due once a second: marks the changed roots of left-out subtrees as
+    /// dirty, forgets outdated state, and requests listings to set missing child watches.
+    /// `is_followed` returns whether a known lock or queue depends on a path.
     pub(super) fn keep_up(&mut self, step: &Step<'_>, is_followed: impl Fn(&ZnodePath) -> bool) {
         let tops = std::mem::take(&mut self.changed_tops);
         self.mark_all(tops, step);
@@ -129,18 +136,21 @@ impl Backlog {
         }
     }
 
-    /// Returns the directories of locks and queues that need a child watch, because no recursive watch reports their members.
+    /// Returns the directories of locks and queues that need a child watch, because no recursive
+    /// watch reports their members.
     fn directories_to_watch(
         &self,
         step: &Step<'_>,
         is_followed: impl Fn(&ZnodePath) -> bool,
     ) -> BTreeSet<ZnodePath> {
         let mut paths: BTreeSet<ZnodePath> = if step.setup.has_recursive_watch {
-            // Before 3.9, a second watch on the root would change the mode of the recursive one (ZOOKEEPER-4466).
+            // Before 3.9, a second watch on the root would change the mode of the recursive one
+            // (ZOOKEEPER-4466).
             let parents = self.private_parents.iter().filter(|path| !path.is_root());
             parents.filter(|path| is_followed(path)).cloned().collect()
         } else {
-            // Watch the parents too, because Curator's lock directories are deleted while nobody holds the lock.
+            // Watch the parents too, because Curator's lock directories are deleted while nobody
+            // holds the lock.
             let paths = step.moment.revision.coordination_paths();
             let parents: Vec<ZnodePath> = paths.iter().filter_map(ZnodePath::parent).collect();
             paths.into_iter().chain(parents).collect()

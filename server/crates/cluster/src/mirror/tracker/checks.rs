@@ -1,6 +1,8 @@
 //! Finds the changes that no watch reports, by comparing stats with the mirror.
 //!
-//! A recursive watch gets no event about a znode that the session may not read (since the fix of CVE-2024-23944), and no watch gets an event about an ACL. If the server has no recursive watch, these checks are the only way to find changes outside locks and queues.
+//! A recursive watch gets no event about a znode that the session may not read (since the fix of
+//! CVE-2024-23944), and no watch gets an event about an ACL. If the server has no recursive watch,
+//! these checks are the only way to find changes outside locks and queues.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -13,17 +15,20 @@ use super::step::Step;
 use crate::mirror::batch::{Batch, BatchSizer, answer_bytes};
 use crate::zookeeper::{Error, Read, ReadResult};
 
-/// The largest data of a leaf that is read just to get its stat. A multi-read cannot return a stat alone, so a leaf with more data is listed instead, which is cheaper.
+/// The largest data of a leaf that is read just to get its stat. A multi-read cannot return a stat
+/// alone, so a leaf with more data is listed instead, which is cheaper.
 const MAX_DATA_BYTES: i32 = 256;
 
 /// The kinds of change that the check of a leaf must detect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Detail {
-    /// Detects that the leaf has gained a child or has become unreadable. This is cheap, because the listing of a leaf has only 13 bytes.
+    /// Detects that the leaf has gained a child or has become unreadable. This is cheap, because
+    /// the listing of a leaf has only 13 bytes.
     Children,
     /// Detects a new ACL version too, unless the leaf's data is large.
     Stat,
-    /// Detects any change, unless the leaf's data is too large to be kept in the tree. An export reads such data itself.
+    /// Detects any change, unless the leaf's data is too large to be kept in the tree. An export
+    /// reads such data itself.
     Data,
 }
 
@@ -47,7 +52,8 @@ impl Checks {
         }
     }
 
-    /// Creates a batch that checks stats, and fills it with as many paths from the front of the queue as fit.
+    /// Creates a batch that checks stats, and fills it with as many paths from the front of the
+    /// queue as fit.
     pub(super) fn take(paths: &mut VecDeque<ZnodePath>, step: &Step<'_>) -> Self {
         let mut checks = Self::new(Detail::Stat, step);
         while paths
@@ -57,7 +63,8 @@ impl Checks {
         checks
     }
 
-    /// Adds the check of a znode, or returns `false` if the batch is full. A path that is not in the tree is skipped.
+    /// Adds the check of a znode, or returns `false` if the batch is full. A path that is not in
+    /// the tree is skipped.
     pub(super) fn try_add(&mut self, path: &ZnodePath, step: &Step<'_>) -> bool {
         let Some(znode) = step.tree.get(path) else {
             return true;
@@ -73,7 +80,8 @@ impl Checks {
             return false;
         }
 
-        // Old servers return a stat whatever the ACL says, so only the data shows that a znode has become readable.
+        // Old servers return a stat whatever the ACL says, so only the data shows that a znode has
+        // become readable.
         if matches!(read, Read::Stat(_)) && !znode.readable() {
             self.reads.push(Read::Data(path.clone()));
         }
@@ -108,7 +116,8 @@ impl Checks {
         count
     }
 
-    /// Like [`Self::send`], but also delays the lane's next request to stay below `znodes_per_second`.
+    /// Like [`Self::send`], but also delays the lane's next request to stay below
+    /// `znodes_per_second`.
     pub(super) fn send_paced(
         self,
         lane: Lane,
@@ -126,7 +135,8 @@ pub(super) fn time_for(znodes: usize, znodes_per_second: f64) -> Duration {
     Duration::from_secs_f64(znodes as f64 / znodes_per_second)
 }
 
-/// Returns the znodes that differ from the tree, and keeps the lane within its share of the read budget.
+/// Returns the znodes that differ from the tree, and keeps the lane within its share of the read
+/// budget.
 pub(super) fn find_changed(
     lane: Lane,
     reads: Vec<Read>,

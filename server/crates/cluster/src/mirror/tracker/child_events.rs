@@ -1,6 +1,7 @@
 //! Checks whether an event has arrived for every change of children that a directory's stat counts.
 //!
-//! The server sends an event before any reply that reflects the change. So a stat includes exactly those events that arrived while the last known zxid was still below the stat's `pzxid`.
+//! The server sends an event before any reply that reflects the change. So a stat includes exactly
+//! those events that arrived while the last known zxid was still below the stat's `pzxid`.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -13,7 +14,8 @@ use crate::zookeeper::ZnodeEvent;
 #[derive(Debug, Default)]
 pub(super) struct ChildEvents(HashMap<ZnodePath, DirectoryEvents>);
 
-/// The child events of one directory. Each event is identified by the last zxid that was known before it arrived.
+/// The child events of one directory. Each event is identified by the last zxid that was known
+/// before it arrived.
 #[derive(Debug, Default)]
 struct DirectoryEvents {
     counts: BTreeMap<Zxid, i32>,
@@ -28,7 +30,8 @@ impl ChildEvents {
 
         if event.kind == EventKind::Created {
             events.deleted_members.remove(&event.path);
-            // The created znode may replace a directory of the same name. Forget the events of that directory, or they would be counted in place of changes that have sent no event.
+            // The created znode may replace a directory of the same name. Forget the events of that
+            // directory, or they would be counted in place of changes that have sent no event.
             self.forget(&event.path);
         } else if has_unique_name(&event.path) {
             events
@@ -37,7 +40,9 @@ impl ChildEvents {
         }
     }
 
-    /// Checks that an event has arrived for each change of children between the stats `before` and `after`. Returns the members that were deleted in between, or `None` if an event is missing. In both cases, the events up to `after` are consumed.
+    /// Checks that an event has arrived for each change of children between the stats `before` and
+    /// `after`. Returns the members that were deleted in between, or `None` if an event is missing.
+    /// In both cases, the events up to `after` are consumed.
     pub(super) fn explain(
         &mut self,
         directory: &ZnodePath,
@@ -76,7 +81,8 @@ impl ChildEvents {
 mod tests {
     use super::*;
 
-    /// Returns whether events with these previous zxids account for two changes of children between the zxids 10 and 20.
+    /// Returns whether events with these previous zxids account for two changes of children between
+    /// the zxids 10 and 20.
     fn is_explained(previous_zxids: &[i64]) -> bool {
         let directory = ZnodePath::root();
         let mut events = ChildEvents::default();

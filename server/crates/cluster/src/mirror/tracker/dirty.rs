@@ -1,4 +1,5 @@
-//! The znodes that may have changed since they were last read, and the order in which they are read.
+//! The znodes that may have changed since they were last read, and the order in which they are
+//! read.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -71,14 +72,16 @@ impl DirtyPaths {
         Some(since)
     }
 
-    /// Adds a znode to the reads of an update that is about to be sent, and removes it from the dirty paths.
+    /// Adds a znode to the reads of an update that is about to be sent, and removes it from the
+    /// dirty paths.
     pub(super) fn move_to(&mut self, reads: &mut Reads, key: Key, since: Instant) {
         let since = self.remove(&key).map_or(since, |marked| marked.min(since));
         let planned = reads.entry(key).or_insert(since);
         *planned = since.min(*planned);
     }
 
-    /// Removes and returns about `limit` dirty paths, the oldest first. The directory of each member is included, even if it is not dirty.
+    /// Removes and returns about `limit` dirty paths, the oldest first. The directory of each
+    /// member is included, even if it is not dirty.
     pub(super) fn take(&mut self, limit: usize) -> Reads {
         let mut reads = Reads::new();
         while reads.len() < limit

@@ -1,4 +1,5 @@
-//! Tracks the directories that wait for a listing. A large directory pauses between two listings, to stay within the read budget.
+//! Tracks the directories that wait for a listing. A large directory pauses between two listings,
+//! to stay within the read budget.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
@@ -10,17 +11,20 @@ pub(super) struct Listings {
     waiting: HashMap<ZnodePath, PendingListing>,
     by_time: BTreeSet<(Instant, ZnodePath)>,
     paused_until: HashMap<ZnodePath, Instant>,
-    /// Maps the end of each pause to the time at which the oldest change that waits for it was noticed.
+    /// Maps the end of each pause to the time at which the oldest change that waits for it was
+    /// noticed.
     delays: BTreeMap<Instant, Instant>,
 }
 
 #[derive(Debug)]
 pub(super) struct PendingListing {
-    /// When the directory's change was noticed. For a paused directory, this is the end of the pause.
+    /// When the directory's change was noticed. For a paused directory, this is the end of the
+    /// pause.
     pub(super) since: Instant,
     /// The members that could not be applied, and must be read again after the listing.
     pub(super) postponed: BTreeSet<ZnodePath>,
-    /// The descendants that could not be stored because their parent was not in the tree. They are marked as dirty again after the listing.
+    /// The descendants that could not be stored because their parent was not in the tree. They are
+    /// marked as dirty again after the listing.
     pub(super) orphans: BTreeSet<ZnodePath>,
 }
 
@@ -54,7 +58,8 @@ impl Listings {
         self.waiting.contains_key(directory)
     }
 
-    /// Returns the time at which the first listing is due. That time is in the future if all waiting directories are paused.
+    /// Returns the time at which the first listing is due. That time is in the future if all
+    /// waiting directories are paused.
     pub(super) fn oldest(&self) -> Option<Instant> {
         self.by_time.first().map(|(since, _)| *since)
     }
@@ -81,7 +86,8 @@ impl Listings {
         }
     }
 
-    /// Returns when the oldest change was noticed that had to wait for a pause. Only pauses that end at `oldest` or later are considered.
+    /// Returns when the oldest change was noticed that had to wait for a pause. Only pauses that
+    /// end at `oldest` or later are considered.
     pub(super) fn oldest_delayed(&self, oldest: Instant) -> Option<Instant> {
         self.delays
             .range(oldest..)

@@ -1,6 +1,10 @@
-//! Polls the directories of known locks and queues, so that their private members are found within a second. Changed directories are only marked as dirty here.
+//! Polls the directories of known locks and queues, so that their private members are found within
+//! a second. Changed directories are only marked as dirty here.
 //!
-//! The directories are polled whenever the zxid has moved, because even a transaction with an event may also have changed a private member. If there are many directories, the quiet ones get a child watch instead. Only a new ACL can silence such a watch, so watched directories are checked only after a transaction that sent no event.
+//! The directories are polled whenever the zxid has moved, because even a transaction with an event
+//! may also have changed a private member. If there are many directories, the quiet ones get a
+//! child watch instead. Only a new ACL can silence such a watch, so watched directories are checked
+//! only after a transaction that sent no event.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::sync::Arc;
@@ -18,17 +22,21 @@ use crate::zookeeper::{Listing, Progress};
 
 /// How often the directories are polled, unless a round takes longer because of [`MAX_RATE`].
 const ROUND_INTERVAL: Duration = Duration::from_millis(400);
-/// The interval between rounds if there are no locks or queues. Such a round only sends a ping, which ends the session if the server no longer answers.
+/// The interval between rounds if there are no locks or queues. Such a round only sends a ping,
+/// which ends the session if the server no longer answers.
 const EMPTY_ROUND_INTERVAL: Duration = Duration::from_secs(4);
 /// The highest polling rate, in znodes per second.
 const MAX_RATE: f64 = 10_000.0;
-/// The highest average rate at which watched directories are checked, in znodes per second. They are checked constantly on servers before 3.9, and while sessions come and go.
+/// The highest average rate at which watched directories are checked, in znodes per second. They
+/// are checked constantly on servers before 3.9, and while sessions come and go.
 const MAX_WATCHED_RATE: f64 = 3_000.0;
 
-/// Up to this many directories are always polled. That is cheap, and needs no watches on the server.
+/// Up to this many directories are always polled. That is cheap, and needs no watches on the
+/// server.
 const MAX_POLLED: usize = 100;
 const MAX_WATCHED: usize = 50_000;
-/// A directory with more children than this is polled instead of watched. Setting a watch lists the directory, which must not cost much more than a poll.
+/// A directory with more children than this is polled instead of watched. Setting a watch lists the
+/// directory, which must not cost much more than a poll.
 const MAX_WATCHED_CHILDREN: usize = 32;
 
 #[derive(Debug)]
@@ -37,7 +45,8 @@ pub(super) struct LockPolls {
     /// The revision from which `directories` was last updated.
     revision: Arc<Revision>,
     round: Option<Round>,
-    /// Whether the first round has yet to finish. It runs without pauses, because the mirror is not live until it ends.
+    /// Whether the first round has yet to finish. It runs without pauses, because the mirror is not
+    /// live until it ends.
     is_first_round: bool,
     next_round: Instant,
     next_empty_round: Instant,
@@ -61,7 +70,9 @@ struct AclCheck {
     not_before: Instant,
 }
 
-/// The directories that known locks and queues depend on, which are their [coordination paths](zooscope_model::ClusterState::coordination_paths). Each directory is either polled or watched.
+/// The directories that known locks and queues depend on, which are their [coordination
+/// paths](zooscope_model::ClusterState::coordination_paths). Each directory is either polled or
+/// watched.
 #[derive(Debug, Default)]
 struct Directories {
     /// How many locks and queues depend on each directory.
@@ -96,9 +107,11 @@ impl LockPolls {
         }
     }
 
-    /// Sends the polls and sets the watches that are due. `without_event` is the number of transactions so far that have sent no event.
+    /// Sends the polls and sets the watches that are due. `without_event` is the number of
+    /// transactions so far that have sent no event.
     ///
-    /// When a round ends, this returns the time before which all changes of known locks and queues have been noticed.
+    /// When a round ends, this returns the time before which all changes of known locks and queues
+    /// have been noticed.
     pub(super) fn advance(
         &mut self,
         without_event: u64,
@@ -130,7 +143,8 @@ impl LockPolls {
         self.directories.uses.contains_key(path)
     }
 
-    /// Starts a round of polls after the reply to a ping. A directory is polled only if the zxid has moved since its last poll.
+    /// Starts a round of polls after the reply to a ping. A directory is polled only if the zxid
+    /// has moved since its last poll.
     pub(super) fn start_round(
         &mut self,
         synced_at: Instant,
@@ -201,7 +215,8 @@ impl LockPolls {
             .directories
             .update(self.revision.coordination_changes(&earlier));
 
-        // Remove the watches only if the server has a recursive watch. Other servers may be unable to remove a watch.
+        // Remove the watches only if the server has a recursive watch. Other servers may be unable
+        // to remove a watch.
         for directory in removed
             .into_iter()
             .filter(|_| step.setup.has_recursive_watch)
@@ -218,7 +233,8 @@ impl LockPolls {
     fn choose_quiet(&mut self, step: &Step<'_>) {
         let is_idle = self.to_watch.is_empty() && !step.connection.is_waiting(Lane::NewWatches);
 
-        // Without a recursive watch, keep polling everything, because a child watch does not report changes to the data of a lease or a semaphore.
+        // Without a recursive watch, keep polling everything, because a child watch does not report
+        // changes to the data of a lease or a semaphore.
         if is_idle && step.setup.has_recursive_watch {
             let limit = step.setup.limits.max_new_watches(ROUND_INTERVAL);
             self.to_watch = self.directories.find_quiet(&step.tree, limit).into();
@@ -236,7 +252,8 @@ impl LockPolls {
         }
     }
 
-    /// Records the child watches that these listings have set. Polling of a directory stops only if its watch was set on the same state that the tree has.
+    /// Records the child watches that these listings have set. Polling of a directory stops only if
+    /// its watch was set on the same state that the tree has.
     pub(super) fn add_watches(
         &mut self,
         listings: Vec<(ZnodePath, Option<Listing>)>,
@@ -266,7 +283,8 @@ impl LockPolls {
 
 impl AclCheck {
     fn advance(&mut self, without_event: u64, directories: &Directories, step: &mut Step<'_>) {
-        // A watch whose reply is still outstanding may have been set before the transaction, so the check must be repeated later.
+        // A watch whose reply is still outstanding may have been set before the transaction, so the
+        // check must be repeated later.
         let is_complete = !step.connection.is_waiting(Lane::NewWatches);
         if self.unchecked.is_empty()
             && self.covered != without_event
@@ -287,7 +305,8 @@ impl AclCheck {
 }
 
 impl Directories {
-    /// Applies changes to the number of locks and queues that use each path. Returns the paths that are no longer used.
+    /// Applies changes to the number of locks and queues that use each path. Returns the paths that
+    /// are no longer used.
     fn update(&mut self, changes: BTreeMap<ZnodePath, i32>) -> Vec<ZnodePath> {
         let mut removed = Vec::new();
         for (path, change) in changes {
@@ -318,7 +337,8 @@ impl Directories {
         }
     }
 
-    /// Returns the directories that have not been polled at this progress, and marks them as polled.
+    /// Returns the directories that have not been polled at this progress, and marks them as
+    /// polled.
     fn take_due(&mut self, progress: Progress) -> Vec<ZnodePath> {
         let mut due = Vec::new();
         for (path, directory) in &mut self.polled {
@@ -329,7 +349,9 @@ impl Directories {
         due
     }
 
-    /// Chooses up to `limit` polled directories that should get a watch instead, among those whose children have not changed since the previous call. Free locks are chosen first, so that held locks stay polled: polling notices a new ACL sooner.
+    /// Chooses up to `limit` polled directories that should get a watch instead, among those whose
+    /// children have not changed since the previous call. Free locks are chosen first, so that held
+    /// locks stay polled: polling notices a new ACL sooner.
     fn find_quiet(&mut self, tree: &Tree, limit: usize) -> Vec<ZnodePath> {
         let surplus = self.polled.len().saturating_sub(MAX_POLLED);
         let room = MAX_WATCHED.saturating_sub(self.watched.len());
@@ -340,7 +362,8 @@ impl Directories {
 
         let mut quiet = Vec::new();
         for (path, directory) in &mut self.polled {
-            // Before 3.9, a second watch on the root would change the mode of the recursive one (ZOOKEEPER-4466).
+            // Before 3.9, a second watch on the root would change the mode of the recursive one
+            // (ZOOKEEPER-4466).
             let znode = tree.get(path).filter(|_| !path.is_root());
             let Some(znode) = znode.filter(|znode| znode.shows_children()) else {
                 continue;

@@ -22,7 +22,8 @@ pub(in crate::mirror) struct Setup {
     pub(in crate::mirror) has_multi_read: bool,
     pub(in crate::mirror) limits: ReadLimits,
     pub(in crate::mirror) leave_out: LeaveOut,
-    /// The server's progress before the scan began. The scan sees all transactions up to this point.
+    /// The server's progress before the scan began. The scan sees all transactions up to this
+    /// point.
     pub(in crate::mirror) scan_start: Progress,
 }
 
@@ -30,15 +31,18 @@ pub(in crate::mirror) struct Setup {
 #[derive(Debug)]
 pub(in crate::mirror) struct Moment {
     pub(in crate::mirror) now: Instant,
-    /// The newest revision. It has the tree that the tracker last published, and the locks and queues in that tree.
+    /// The newest revision. It has the tree that the tracker last published, and the locks and
+    /// queues in that tree.
     pub(in crate::mirror) revision: Arc<Revision>,
-    /// When the relay will have delivered the current bunch of events. The relay delivers events in bunches only on a busy ensemble.
+    /// When the relay will have delivered the current bunch of events. The relay delivers events in
+    /// bunches only on a busy ensemble.
     pub(in crate::mirror) bunch_end: Option<Instant>,
     pub(in crate::mirror) is_throttled: bool,
     pub(in crate::mirror) is_read_only: bool,
 }
 
-/// An input for the tracker. If an input has a [`Progress`], the tracker has already received the events of all transactions up to that point. A failed health probe is the exception.
+/// An input for the tracker. If an input has a [`Progress`], the tracker has already received the
+/// events of all transactions up to that point. A failed health probe is the exception.
 #[derive(Debug)]
 pub(in crate::mirror) enum Input {
     Scanned(ScanGaps),
@@ -75,7 +79,8 @@ pub(in crate::mirror) enum Health {
 /// The part of the tree that a refresh brings up to date.
 #[derive(Debug)]
 pub(in crate::mirror) enum Goal {
-    /// All confirmed writes that send an event. A caller must reach this goal before it asks for any other.
+    /// All confirmed writes that send an event. A caller must reach this goal before it asks for
+    /// any other.
     Events,
     /// These znodes and the names of their children.
     Znodes(Vec<ZnodePath>),
@@ -105,11 +110,13 @@ pub(in crate::mirror) enum News {
     Answered {
         lag: Duration,
     },
-    /// The tree has all changes before this time that send an event or concern a known lock or queue. The mirror's age is measured from this time.
+    /// The tree has all changes before this time that send an event or concern a known lock or
+    /// queue. The mirror's age is measured from this time.
     Confirmed(Instant),
     /// The background search has found all changes from before this time.
     Searched(Instant),
-    /// The tree has private znodes whose owners are unknown, and must be requested from the servers.
+    /// The tree has private znodes whose owners are unknown, and must be requested from the
+    /// servers.
     OwnersUnknown,
     Report(Arc<SessionReport>),
     SecondPassed,
@@ -141,33 +148,38 @@ pub(in crate::mirror) enum Request {
     Count,
 }
 
-/// The reply to a [`Request`]. There is no variant for errors, because a failed request ends the session.
+/// The reply to a [`Request`]. There is no variant for errors, because a failed request ends the
+/// session.
 #[derive(Debug)]
 pub(in crate::mirror) enum Reply {
     /// The znodes that were read. The record is `None` if the znode does not exist.
     Znodes(Vec<(ZnodePath, Option<Record>)>),
-    /// The directories that were listed. The listing is `None` if the directory is missing or private.
+    /// The directories that were listed. The listing is `None` if the directory is missing or
+    /// private.
     Listings(Vec<(ZnodePath, Option<Listing>)>),
     Checked(Vec<Read>, Vec<ReadResult>),
     Pong,
     Synced,
-    /// The server's last transaction and its number of znodes at that point, or `None` if there is no reliable count.
+    /// The server's last transaction and its number of znodes at that point, or `None` if there is
+    /// no reliable count.
     Count(Option<(Zxid, i64)>),
 }
 
 /// Why the mirror needs a new session and a new scan.
 #[derive(Debug)]
 pub(in crate::mirror) enum Interruption {
-    /// The session or a request has failed. [`Error::NoNode`] and [`Error::NoAuth`] refer to the root.
+    /// The session or a request has failed. [`Error::NoNode`] and [`Error::NoAuth`] refer to the
+    /// root.
     Failed(Error),
-    /// The server has returned an earlier state of a znode. The AdminServer's `restore` replaces the tree and drops all watches, but
-    /// keeps the connections (observed with 3.9.6).
+    /// The server has returned an earlier state of a znode. The AdminServer's `restore` replaces
+    /// the tree and drops all watches, but keeps the connections (observed with 3.9.6).
     WentBack,
     NoRoom(NoRoom),
 }
 
 impl Setup {
-    /// Returns whether the mirror keeps this path. That is false only below the root of a left-out subtree.
+    /// Returns whether the mirror keeps this path. That is false only below the root of a left-out
+    /// subtree.
     pub(in crate::mirror) fn mirrors(&self, path: &ZnodePath) -> bool {
         matches!(self.leave_out.place(path), Place::Mirrored | Place::Top)
     }

@@ -1,13 +1,16 @@
-//! A cursor that circles through the tree to search for changes without an event. It moves only while a [`Doubt`] is open.
+//! A cursor that circles through the tree to search for changes without an event. It moves only
+//! while a [`Doubt`] is open.
 //!
-//! A doubt is cleared when the cursor has made one full lap from where it was when the doubt was raised. So a new doubt never restarts the pass, and no znode waits longer than one lap.
+//! A doubt is cleared when the cursor has made one full lap from where it was when the doubt was
+//! raised. So a new doubt never restarts the pass, and no znode waits longer than one lap.
 
 use std::collections::BTreeMap;
 
 use zooscope_model::Tree;
 use zooscope_protocol::ZnodePath;
 
-/// The kind of change that may have happened without an event. Each variant includes the ones before it.
+/// The kind of change that may have happened without an event. Each variant includes the ones
+/// before it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Doubt {
     /// Something was written, and nothing points to a hidden change.
@@ -20,7 +23,8 @@ pub(super) enum Doubt {
 
 #[derive(Debug)]
 pub(super) struct Pass {
-    /// The next znode to check. It is stored as a path, because an iterator would keep an old tree in memory.
+    /// The next znode to check. It is stored as a path, because an iterator would keep an old tree
+    /// in memory.
     cursor: Position,
     /// The position at which each open doubt will be cleared.
     ends: BTreeMap<Doubt, Position>,
@@ -63,7 +67,8 @@ impl Pass {
         &self.cursor.path
     }
 
-    /// Moves the cursor to the next znode in the order of [`Tree::walk`]. After the last znode, it wraps around to the root.
+    /// Moves the cursor to the next znode in the order of [`Tree::walk`]. After the last znode, it
+    /// wraps around to the root.
     pub(super) fn advance(&mut self, tree: &Tree) {
         let root = ZnodePath::root();
         let next = tree.next_path(&root, &self.cursor.path);
@@ -81,7 +86,9 @@ impl Position {
     }
 }
 
-/// Returns the next znode after `path` that has children, in the order of [`Tree::walk`]. Children that are left out count too. A directory that contains only leaves is skipped over in constant time.
+/// Returns the next znode after `path` that has children, in the order of [`Tree::walk`]. Children
+/// that are left out count too. A directory that contains only leaves is skipped over in constant
+/// time.
 pub(super) fn next_directory(tree: &Tree, path: &ZnodePath) -> Option<ZnodePath> {
     // No name is empty, so this starts at the first child if `name` is empty.
     let first_after = |parent: &ZnodePath, name: &str| {

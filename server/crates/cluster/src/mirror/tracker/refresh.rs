@@ -1,6 +1,7 @@
 //! Brings a part of the tree up to date for a waiting caller.
 //!
-//! A refresh marks the znodes that differ as dirty, and then waits until the backlog has processed them, including any listings and new children that follow from them.
+//! A refresh marks the znodes that differ as dirty, and then waits until the backlog has processed
+//! them, including any listings and new children that follow from them.
 
 use std::ops::ControlFlow;
 
@@ -13,7 +14,8 @@ use super::messages::{Goal, Lane, Output, RefreshId, Request};
 use super::pass::next_directory;
 use super::step::Step;
 
-/// From this size on, a refresh skips the leaves of a subtree and relies on the recursive watch. That watch misses only a leaf's new ACL and its first private children.
+/// From this size on, a refresh skips the leaves of a subtree and relies on the recursive watch.
+/// That watch misses only a leaf's new ACL and its first private children.
 const MAX_VERIFIED_ZNODES: u64 = 10_000;
 
 #[derive(Debug)]
@@ -28,7 +30,8 @@ enum Stage {
     Checking(Option<Cursor>),
     /// The refresh waits until the changes that were noticed by this time have been applied.
     Waiting(Instant),
-    /// The refresh has ended the pauses of the large directories within its goal, and waits for their listings.
+    /// The refresh has ended the pauses of the large directories within its goal, and waits for
+    /// their listings.
     WaitingForListings(Instant),
 }
 

@@ -1,6 +1,8 @@
-//! Decides when and how fast the tree is searched for changes that have sent no event. Nothing is read while the zxid stays the same.
+//! Decides when and how fast the tree is searched for changes that have sent no event. Nothing is
+//! read while the zxid stays the same.
 //!
-//! New zxids and the server's count of znodes raise [doubts](Doubt). A quick *sweep* then checks the likeliest places, and a slow [`Pass`] checks the whole tree.
+//! New zxids and the server's count of znodes raise [doubts](Doubt). A quick *sweep* then checks
+//! the likeliest places, and a slow [`Pass`] checks the whole tree.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
@@ -17,14 +19,20 @@ use super::step::Step;
 use super::transactions::Transactions;
 use crate::zookeeper::{Progress, ZnodeEvent};
 
-/// The rate of the pass, in znodes per second, at which a million znodes take 56 minutes. It is low because the pass never ends on a real ensemble, where each new session causes an unexplained zxid.
+/// The rate of the pass, in znodes per second, at which a million znodes take 56 minutes. It is low
+/// because the pass never ends on a real ensemble, where each new session causes an unexplained
+/// zxid.
 const LEAF_RATE: f64 = 300.0;
-/// The rate of sweeps on a quiet ensemble, in znodes per second. The pass uses it too if there is no recursive watch.
+/// The rate of sweeps on a quiet ensemble, in znodes per second. The pass uses it too if there is
+/// no recursive watch.
 const FAST_RATE: f64 = 5_000.0;
 const SLOW_RATE: f64 = 1_250.0;
-/// Above this many transactions per second, the ensemble counts as busy and is searched at the slow rate. Some transactions of a busy ensemble are always unexplained, so a fast search would never stop.
+/// Above this many transactions per second, the ensemble counts as busy and is searched at the slow
+/// rate. Some transactions of a busy ensemble are always unexplained, so a fast search would never
+/// stop.
 const MAX_QUIET_RATE: f64 = 25.0;
-/// A pass may start with a burst of this much time's worth of reads. That makes up for the delay between a transaction and the doubt that it raises.
+/// A pass may start with a burst of this much time's worth of reads. That makes up for the delay
+/// between a transaction and the doubt that it raises.
 const HEAD_START: Duration = Duration::from_secs(3);
 
 const ZXID_INTERVAL: Duration = Duration::from_millis(250);
@@ -32,7 +40,8 @@ const COUNT_INTERVAL: Duration = Duration::from_secs(2);
 /// The shortest time between the starts of two laps, unless the second has a stronger doubt.
 const LAP_INTERVAL: Duration = Duration::from_secs(4);
 
-/// How many paths each sweep checks first, from the newest events and again from the changes that the search has found.
+/// How many paths each sweep checks first, from the newest events and again from the changes that
+/// the search has found.
 const MAX_RECENT_PATHS: usize = 200;
 /// The time from the start of one sweep to the next, as a multiple of the sweep's duration.
 const SWEEP_INTERVAL_FACTOR: u32 = 10;
@@ -66,7 +75,8 @@ struct Activity {
 /// After a doubt, a sweep checks the znodes that have changed lately, and then all directories.
 #[derive(Debug, Default)]
 struct Sweeps {
-    /// The paths of the newest events. Clients often set the ACL of a znode that they have just created, and write again where they have written before.
+    /// The paths of the newest events. Clients often set the ACL of a znode that they have just
+    /// created, and write again where they have written before.
     recent_events: VecDeque<ZnodePath>,
     recent_finds: VecDeque<ZnodePath>,
     /// The strongest doubt that was raised since the last sweep began.
@@ -77,7 +87,8 @@ struct Sweeps {
 #[derive(Debug)]
 struct Sweep {
     started: Instant,
-    /// How long the sweep has taken so far, but at least the time that its reads would take at the slow rate.
+    /// How long the sweep has taken so far, but at least the time that its reads would take at the
+    /// slow rate.
     duration: Duration,
     recent: VecDeque<ZnodePath>,
     /// The next directory to check, or `None` when the sweep has finished.
@@ -111,9 +122,11 @@ struct Pace {
 /// Compares the server's count of znodes with the events.
 #[derive(Debug, Default)]
 struct CountCheck {
-    /// The server's last count of znodes, minus the growth that events have reported. This value changes only if a znode is created or deleted without an event.
+    /// The server's last count of znodes, minus the growth that events have reported. This value
+    /// changes only if a znode is created or deleted without an event.
     offset: Option<i64>,
-    /// Whether there have been transactions since the last count, or since the start of the scan, that may have changed private znodes and have not been checked yet.
+    /// Whether there have been transactions since the last count, or since the start of the scan,
+    /// that may have changed private znodes and have not been checked yet.
     has_unchecked_writes: bool,
 }
 
@@ -155,7 +168,8 @@ impl Search {
         }
     }
 
-    /// Remembers the changed znodes that a sweep or the pass has found, so that the next sweeps check them first.
+    /// Remembers the changed znodes that a sweep or the pass has found, so that the next sweeps
+    /// check them first.
     pub(super) fn remember(&mut self, lane: Lane, changed: &[ZnodePath]) {
         if matches!(lane, Lane::Directories | Lane::Pass) {
             for path in changed {
@@ -164,7 +178,8 @@ impl Search {
         }
     }
 
-    /// Returns the number of transactions that have sent no event with their zxid. That includes every transaction on servers before 3.9, and on servers without a recursive watch.
+    /// Returns the number of transactions that have sent no event with their zxid. That includes
+    /// every transaction on servers before 3.9, and on servers without a recursive watch.
     pub(super) fn count_without_event(&mut self, step: &Step<'_>) -> u64 {
         self.transactions
             .count_without_event(step.connection.progress)
@@ -184,9 +199,11 @@ impl Search {
         self.sweeps.doubt = self.sweeps.doubt.max(Some(doubt));
     }
 
-    /// Raises a doubt whenever the zxid has moved. This needs no requests of its own, because the health probe gets a reply with the zxid every second.
+    /// Raises a doubt whenever the zxid has moved. This needs no requests of its own, because the
+    /// health probe gets a reply with the zxid every second.
     fn assess_zxids(&mut self, backlog: &Backlog, step: &mut Step<'_>) {
-        // Wait for the pending updates first. Their stats may account for the new zxids, and they add znodes to the tree that the pass must not miss.
+        // Wait for the pending updates first. Their stats may account for the new zxids, and they
+        // add znodes to the tree that the pass must not miss.
         let is_ready = |(_, seen): &mut (Progress, Instant)| {
             step.is_due(*seen + ZXID_INTERVAL) && backlog.is_worked_off(*seen)
         };
@@ -194,7 +211,8 @@ impl Search {
             let count = self.transactions.count_unexplained(progress);
             let is_explained = std::mem::replace(&mut self.unexplained, count) == count;
 
-            // Without a recursive watch, even an explained zxid leaves every stat in doubt, because one znode's stat says nothing about the rest of a multi.
+            // Without a recursive watch, even an explained zxid leaves every stat in doubt, because
+            // one znode's stat says nothing about the rest of a multi.
             self.raise(if is_explained && step.setup.has_recursive_watch {
                 Doubt::Written
             } else {
@@ -209,7 +227,8 @@ impl Search {
         }
     }
 
-    /// Finds out whether the ensemble is busy, and whether explained transactions may have created or deleted private znodes.
+    /// Finds out whether the ensemble is busy, and whether explained transactions may have created
+    /// or deleted private znodes.
     fn assess_activity(&mut self, has_private_znodes: bool, step: &mut Step<'_>) {
         let is_due = self.activity.is_first || step.is_due(self.activity.at + COUNT_INTERVAL);
         if !is_due || !step.may_send(Lane::Count) {
@@ -237,7 +256,8 @@ impl Search {
             return;
         }
 
-        // The count is useful only if there are no private znodes. Otherwise one transaction could delete a private znode and create another, and leave the count unchanged.
+        // The count is useful only if there are no private znodes. Otherwise one transaction could
+        // delete a private znode and create another, and leave the count unchanged.
         if !has_private_znodes && !earlier.has_private_znodes {
             step.send(Lane::Count, Request::Count);
         } else if self.count_check.is_doubtful(None, false) {
@@ -267,7 +287,9 @@ fn full_rate(is_busy: bool) -> f64 {
     if is_busy { SLOW_RATE } else { FAST_RATE }
 }
 
-/// Returns the private znodes that a sweep should treat as directories. A private znode looks like a leaf, but may hide a whole application. The list is empty without a recursive watch, because the pass is then fast enough.
+/// Returns the private znodes that a sweep should treat as directories. A private znode looks like
+/// a leaf, but may hide a whole application. The list is empty without a recursive watch, because
+/// the pass is then fast enough.
 fn possible_directories(backlog: &Backlog, step: &Step<'_>) -> Vec<ZnodePath> {
     let mut paths = Vec::new();
     for parent in backlog
@@ -334,7 +356,8 @@ impl Sweeps {
             return true;
         };
 
-        // However many directories there are, none waits longer than a fast pass over the whole tree would take.
+        // However many directories there are, none waits longer than a fast pass over the whole
+        // tree would take.
         let znodes = step.tree.len() as usize;
         let usual = last.duration * SWEEP_INTERVAL_FACTOR;
         let interval = match doubt {
@@ -347,7 +370,8 @@ impl Sweeps {
 }
 
 impl Laps {
-    /// Sends the next batch of the pass if it is due. `is_assessed` says whether all known transactions have already raised their doubts.
+    /// Sends the next batch of the pass if it is due. `is_assessed` says whether all known
+    /// transactions have already raised their doubts.
     fn advance(&mut self, is_busy: bool, is_assessed: bool, step: &mut Step<'_>) {
         if step.connection.is_waiting(Lane::Pass) {
             return;
@@ -378,7 +402,8 @@ impl Laps {
         step.connection.space(Lane::Pass, due - step.now);
     }
 
-    /// Publishes the time before which all changes have been found, which is the start of the last finished lap. While nothing is written, that time moves forward without a new lap.
+    /// Publishes the time before which all changes have been found, which is the start of the last
+    /// finished lap. While nothing is written, that time moves forward without a new lap.
     fn report(&mut self, is_assessed: bool, step: &mut Step<'_>) {
         let synced_at = step.connection.synced_at;
         let is_old = self
@@ -396,7 +421,8 @@ impl Laps {
         step.publish(News::Searched(searched));
     }
 
-    /// Fills the next batch of checks. The batch ends early when the lap ends or the doubt is cleared.
+    /// Fills the next batch of checks. The batch ends early when the lap ends or the doubt is
+    /// cleared.
     fn next_checks(&mut self, doubt: Doubt, step: &Step<'_>) -> Checks {
         let detail = match doubt {
             Doubt::Written | Doubt::Children => Detail::Children,
@@ -435,7 +461,9 @@ impl Pace {
 }
 
 impl CountCheck {
-    /// Returns whether private znodes may have been created or deleted since the last count. `offset` is `None` if there is no new count. In that case, `may_wait` leaves the decision to the next count.
+    /// Returns whether private znodes may have been created or deleted since the last count.
+    /// `offset` is `None` if there is no new count. In that case, `may_wait` leaves the decision to
+    /// the next count.
     fn is_doubtful(&mut self, offset: Option<i64>, may_wait: bool) -> bool {
         if offset.is_none() && may_wait {
             return false;

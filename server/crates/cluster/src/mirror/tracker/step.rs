@@ -1,4 +1,5 @@
-//! Holds the state of one step of the tracker: the time and the tree that all its parts see, and the outputs and the next deadline that they produce.
+//! Holds the state of one step of the tracker: the time and the tree that all its parts see, and
+//! the outputs and the next deadline that they produce.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -27,7 +28,8 @@ pub(super) struct Step<'a> {
 pub(super) struct Connection {
     /// The server's progress according to its last reply.
     pub(super) progress: Progress,
-    /// The time of the last successful `sync`. The server has all transactions that were confirmed before it.
+    /// The time of the last successful `sync`. The server has all transactions that were confirmed
+    /// before it.
     pub(super) synced_at: Instant,
     lanes: BTreeMap<Lane, LastRequest>,
 }
@@ -98,7 +100,8 @@ impl<'a> Step<'a> {
         at <= self.now
     }
 
-    /// Like [`Self::is_due`], but for a recurring timer: when `next` is due, it is moved forward by `interval`.
+    /// Like [`Self::is_due`], but for a recurring timer: when `next` is due, it is moved forward by
+    /// `interval`.
     pub(super) fn repeats(&mut self, next: &mut Instant, interval: Duration) -> bool {
         let is_due = self.is_due(*next);
         if is_due {
@@ -132,7 +135,8 @@ impl<'a> Step<'a> {
         self.outputs.push(Output::Publish(news));
     }
 
-    /// Publishes the tree if it has changed. The tree goes to the front of the outputs, because the other outputs may refer to it.
+    /// Publishes the tree if it has changed. The tree goes to the front of the outputs, because the
+    /// other outputs may refer to it.
     pub(super) fn publish_tree(&mut self, has_private_znodes: bool) {
         let newest = &self.moment.revision;
         if !self.tree.is_same(&newest.tree) || has_private_znodes != newest.info.has_private_znodes

@@ -1,8 +1,12 @@
-//! Counts the transactions that the mirror cannot account for, from the zxids in replies, events and stats.
+//! Counts the transactions that the mirror cannot account for, from the zxids in replies, events
+//! and stats.
 //!
-//! Every change has a zxid, and every reply carries the server's last zxid. A zxid that appears in no event and no stat may be a `setACL` or a write to a private znode. It may also be a new session, a closed session or a failed write, and the mirror cannot tell these apart.
+//! Every change has a zxid, and every reply carries the server's last zxid. A zxid that appears in
+//! no event and no stat may be a `setACL` or a write to a private znode. It may also be a new
+//! session, a closed session or a failed write, and the mirror cannot tell these apart.
 //!
-//! A zxid that does appear in an event or a stat is not a `setACL`, because a multi cannot contain one. But that transaction may still have created or deleted private znodes as well.
+//! A zxid that does appear in an event or a stat is not a `setACL`, because a multi cannot contain
+//! one. But that transaction may still have created or deleted private znodes as well.
 
 use std::cmp::Ordering;
 use std::collections::BTreeSet;
@@ -39,7 +43,8 @@ struct Growth {
 }
 
 impl Transactions {
-    /// Starts counting at `scan_start`. Earlier transactions need no explanation, because the scan sees their results.
+    /// Starts counting at `scan_start`. Earlier transactions need no explanation, because the scan
+    /// sees their results.
     pub(super) fn new(scan_start: Progress) -> Self {
         let tally = || Tally {
             settled: scan_start,
@@ -52,7 +57,8 @@ impl Transactions {
         }
     }
 
-    /// Records an event of the recursive watch. Events must be recorded in the server's order. `zxid` is `None` on servers before 3.9.
+    /// Records an event of the recursive watch. Events must be recorded in the server's order.
+    /// `zxid` is `None` on servers before 3.9.
     pub(super) fn record_event(
         &mut self,
         kind: EventKind,
@@ -75,20 +81,25 @@ impl Transactions {
         }
     }
 
-    /// Returns how many transactions since the start of the scan have sent no event with their zxid. The count runs up to `progress`, or up to the last event if that is later.
+    /// Returns how many transactions since the start of the scan have sent no event with their
+    /// zxid. The count runs up to `progress`, or up to the last event if that is later.
     pub(super) fn count_without_event(&mut self, progress: Progress) -> u64 {
         self.events.settle(progress);
         self.events.unnamed
     }
 
-    /// Returns how many transactions between the start of the scan and `progress` have appeared in no event and no stat. Events and stats that arrive after this call no longer lower the count.
+    /// Returns how many transactions between the start of the scan and `progress` have appeared in
+    /// no event and no stat. Events and stats that arrive after this call no longer lower the
+    /// count.
     pub(super) fn count_unexplained(&mut self, progress: Progress) -> u64 {
         let tally = &mut self.events_and_stats;
         tally.settle(progress);
         tally.unnamed
     }
 
-    /// Returns the net number of znodes that events had added when the first reply with this zxid arrived. All those events must have been recorded. Returns `None` if that is no longer known, because an event has arrived after a newer reply.
+    /// Returns the net number of znodes that events had added when the first reply with this zxid
+    /// arrived. All those events must have been recorded. Returns `None` if that is no longer
+    /// known, because an event has arrived after a newer reply.
     pub(super) fn growth_at(&self, zxid: Zxid) -> Option<i64> {
         let growth = &self.growth;
         match growth.reply_zxid.cmp(&zxid) {
@@ -100,7 +111,8 @@ impl Transactions {
 }
 
 impl Tally {
-    /// The maximum number of remembered zxids. A limit is needed because nothing is settled during a scan, which may take minutes.
+    /// The maximum number of remembered zxids. A limit is needed because nothing is settled during
+    /// a scan, which may take minutes.
     const MAX_NAMED: usize = 50_000;
 
     fn name(&mut self, zxid: Zxid) {
@@ -115,7 +127,8 @@ impl Tally {
         }
     }
 
-    /// Finalizes the count up to `progress`. Each time that the server's zxid went backwards counts as one unexplained transaction.
+    /// Finalizes the count up to `progress`. Each time that the server's zxid went backwards counts
+    /// as one unexplained transaction.
     fn settle(&mut self, progress: Progress) {
         let setbacks = progress.setbacks.saturating_sub(self.settled.setbacks);
         self.settled.setbacks += setbacks;

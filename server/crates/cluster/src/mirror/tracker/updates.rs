@@ -1,6 +1,8 @@
-//! Works through the backlog, the oldest change first. Only one update runs at a time, so that replies are applied in the server's order.
+//! Works through the backlog, the oldest change first. Only one update runs at a time, so that
+//! replies are applied in the server's order.
 //!
-//! An update either reads dirty znodes, or lists directories and then reads them together with their new children.
+//! An update either reads dirty znodes, or lists directories and then reads them together with
+//! their new children.
 
 use std::collections::{BTreeMap, HashSet};
 
@@ -22,18 +24,23 @@ const MAX_PATHS_AT_ONCE: usize = 2_000;
 #[derive(Debug, Default)]
 pub(super) struct Updates {
     current: Option<Update>,
-    /// The listings that the current update has requested, each with a flag that says whether it sets a child watch.
+    /// The listings that the current update has requested, each with a flag that says whether it
+    /// sets a child watch.
     listing: Vec<(PendingListing, bool)>,
-    /// When the relay will have delivered the current bunch of events. Reads wait until then, because reading earlier would cost an extra request and an extra revision.
+    /// When the relay will have delivered the current bunch of events. Reads wait until then,
+    /// because reading earlier would cost an extra request and an extra revision.
     bunch_end: Option<Instant>,
-    /// Whether the last update began with listings. Listings and reads of dirty znodes take turns, so that retries of one kind cannot block the other.
+    /// Whether the last update began with listings. Listings and reads of dirty znodes take turns,
+    /// so that retries of one kind cannot block the other.
     has_just_listed: bool,
-    /// The earliest time for the next listings, which keeps small directories within their share of the read budget. Each large directory has its own pause instead.
+    /// The earliest time for the next listings, which keeps small directories within their share of
+    /// the read budget. Each large directory has its own pause instead.
     next_listing: Option<Instant>,
 }
 
 impl Updates {
-    /// Updates `bunch_end`. While znodes are dirty, it stays at the end of the bunch in which the oldest of them arrived, so that later bunches don't keep postponing the read.
+    /// Updates `bunch_end`. While znodes are dirty, it stays at the end of the bunch in which the
+    /// oldest of them arrived, so that later bunches don't keep postponing the read.
     pub(super) fn follow_bunches(&mut self, backlog: &Backlog, step: &Step<'_>) {
         if backlog.dirty.oldest().is_none() || step.moment.bunch_end.is_none() {
             self.bunch_end = step.moment.bunch_end;
@@ -45,7 +52,8 @@ impl Updates {
         step.outputs.push(Output::HurryEvents);
     }
 
-    /// Returns a time such that all future replies to updates include every transaction that was confirmed before it.
+    /// Returns a time such that all future replies to updates include every transaction that was
+    /// confirmed before it.
     pub(super) fn synced_at(&self, step: &Step<'_>) -> Instant {
         self.current
             .as_ref()
@@ -54,7 +62,8 @@ impl Updates {
 
     /// Starts the next update, unless one is running.
     ///
-    /// Listings go first, but alternate with reads of dirty znodes while both are due. Work that is not due yet schedules a later step through [`Step::is_due`].
+    /// Listings go first, but alternate with reads of dirty znodes while both are due. Work that is
+    /// not due yet schedules a later step through [`Step::is_due`].
     pub(super) fn advance(&mut self, backlog: &mut Backlog, step: &mut Step<'_>) {
         if self.current.is_some() {
             return;
@@ -99,7 +108,8 @@ impl Updates {
             self.listing.push((pending, with_watch));
             directories.push((directory, with_watch));
 
-            // List at most one large directory at once, because other clients would have to wait behind several large replies.
+            // List at most one large directory at once, because other clients would have to wait
+            // behind several large replies.
             if is_large {
                 break;
             }
@@ -119,9 +129,11 @@ impl Updates {
         self.current = Some(update);
     }
 
-    /// Continues the current update after its listings have arrived, by reading the listed directories and their new children.
+    /// Continues the current update after its listings have arrived, by reading the listed
+    /// directories and their new children.
     ///
-    /// A directory is read together with its children, so that they appear in the same revision. A directory whose listing agrees with the tree is not read at all.
+    /// A directory is read together with its children, so that they appear in the same revision. A
+    /// directory whose listing agrees with the tree is not read at all.
     pub(super) fn read_listed(
         &mut self,
         listings: Vec<(ZnodePath, Option<Listing>)>,
@@ -141,7 +153,8 @@ impl Updates {
             }
 
             if let Some(listing) = &listing {
-                // Charge the listing to the read budget. Small directories delay all further listings, while a large one delays only its own.
+                // Charge the listing to the read budget. Small directories delay all further
+                // listings, while a large one delays only its own.
                 let cost = step
                     .setup
                     .limits
@@ -191,9 +204,11 @@ impl Updates {
     }
 }
 
-/// Schedules reads for the children of a listed directory that are missing from the tree or may be outdated. Returns whether the directory may differ from the tree.
+/// Schedules reads for the children of a listed directory that are missing from the tree or may be
+/// outdated. Returns whether the directory may differ from the tree.
 ///
-/// The children of a small directory are added to `reads`, the current update. Those of a large directory are only marked as dirty.
+/// The children of a small directory are added to `reads`, the current update. Those of a large
+/// directory are only marked as dirty.
 fn plan_children(
     directory: &ZnodePath,
     listing: &Listing,
@@ -209,7 +224,9 @@ fn plan_children(
     let is_new = |name: &str| known.is_none_or(|znode| znode.child(name).is_none());
     let is_small = listing.names.len() <= MAX_SMALL_DIRECTORY;
 
-    // A listing does not show that a child was deleted and created again, but the stat counts that creation. So if there were more creations than new names, the known children are read again. In a large directory, this is left to the background search.
+    // A listing does not show that a child was deleted and created again, but the stat counts that
+    // creation. So if there were more creations than new names, the known children are read again.
+    // In a large directory, this is left to the background search.
     let new_count = listing.names.iter().filter(|name| is_new(name)).count();
     let may_be_replaced = is_small
         && known.is_some_and(|znode| {

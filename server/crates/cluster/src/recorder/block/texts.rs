@@ -1,8 +1,10 @@
 //! A column of paths, or of their parts. Each text stores only how it differs from the one before.
 //!
-//! Clients put UUIDs into names. Those are stored apart as 16 bytes, so that the rest of successive names is often the same.
+//! Clients put UUIDs into names. Those are stored apart as 16 bytes, so that the rest of successive
+//! names is often the same.
 
-/// The formats in which Java and Python write UUIDs. In a stored text, each UUID is replaced by one byte: the index of its format, starting at 1. No path contains these control characters.
+/// The formats in which Java and Python write UUIDs. In a stored text, each UUID is replaced by one
+/// byte: the index of its format, starting at 1. No path contains these control characters.
 const UUID_SHAPES: [&[u8]; 2] = [
     b"xxxxxxxx-xxxx-xxxx-xxxx-xxxxxxxxxxxx",
     b"xxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxx",
@@ -89,7 +91,8 @@ impl<'a> TextReader<'a> {
     }
 }
 
-/// If a text begins with a UUID, returns the byte that marks its format, its value, and the rest of the text.
+/// If a text begins with a UUID, returns the byte that marks its format, its value, and the rest of
+/// the text.
 fn leading_uuid(text: &[u8]) -> Option<(u8, u128, &[u8])> {
     if text.len() < MIN_UUID_LENGTH || !text[0].is_ascii_hexdigit() {
         return None;

@@ -1,4 +1,5 @@
-//! Feeds the profiler with revisions and with the current time, and splits its sums into time columns.
+//! Feeds the profiler with revisions and with the current time, and splits its sums into time
+//! columns.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -12,10 +13,12 @@ use super::columns::{Column, SECOND_MS, narrowest_column};
 use super::counters::{ContentionCounters, Counters};
 use crate::options::Options;
 
-/// The maximum number of columns that wait to be saved. While the database cannot be written, older columns are dropped, and the charts show a gap.
+/// The maximum number of columns that wait to be saved. While the database cannot be written, older
+/// columns are dropped, and the charts show a gap.
 const MAX_FINISHED_COLUMNS: usize = 3_600;
 const MAX_FINISHED_SUMS: usize = 200_000;
-/// If time advances by more than this in one step, the clock was changed or the console was suspended.
+/// If time advances by more than this in one step, the clock was changed or the console was
+/// suspended.
 const MAX_STEP_MS: i64 = 5_000;
 
 #[derive(Debug, Default)]
@@ -23,7 +26,8 @@ pub(crate) struct Collector {
     /// The latest revision, or `None` while the mirror is not live.
     revision: Option<Arc<Revision>>,
     now: Timestamp,
-    /// The time at which the data directory ends, if one is being replayed. Times long before that end get wider columns.
+    /// The time at which the data directory ends, if one is being replayed. Times long before that
+    /// end get wider columns.
     replay_end: Option<Timestamp>,
     profiler: Profiler,
     counters: Counters,
@@ -54,7 +58,8 @@ impl Collector {
         }
     }
 
-    /// Like [`Self::advance`], but also counts long steps of the clock. The cost is linear in the number of columns that the step crosses.
+    /// Like [`Self::advance`], but also counts long steps of the clock. The cost is linear in the
+    /// number of columns that the step crosses.
     pub(crate) fn advance_by_columns(&mut self, to: Timestamp) {
         if self.revision.is_none() || to < self.now {
             return self.begin_column(to);
@@ -76,7 +81,8 @@ impl Collector {
         self.restart(None, self.now);
     }
 
-    /// Continues with the newest revision. If the mirror is not live, or a revision was skipped, that is a gap.
+    /// Continues with the newest revision. If the mirror is not live, or a revision was skipped,
+    /// that is a gap.
     pub(crate) fn update(&mut self, revision: &Arc<Revision>, at: Timestamp) {
         let is_live = revision.info.status == ClusterStatus::Live;
         let has_skipped = |before: &Arc<Revision>| before.id.0 + 1 != revision.id.0;
@@ -103,7 +109,8 @@ impl Collector {
         self.revision = revision;
     }
 
-    /// Returns the columns that were collected since the last call, the oldest first. The current column is cut off now, and the next call returns its remainder.
+    /// Returns the columns that were collected since the last call, the oldest first. The current
+    /// column is cut off now, and the next call returns its remainder.
     pub(crate) fn take(&mut self) -> Vec<Column> {
         self.begin_column(self.now);
         self.finished_sums = 0;
@@ -114,7 +121,8 @@ impl Collector {
         self.counters.snapshot()
     }
 
-    /// Ends the running column now, and continues at the time `at`. The time in between is not counted.
+    /// Ends the running column now, and continues at the time `at`. The time in between is not
+    /// counted.
     fn begin_column(&mut self, at: Timestamp) {
         let width = self
             .replay_end

@@ -1,4 +1,5 @@
-//! Defines the widths of the time columns in which contention sums are stored, and how much space each width gets.
+//! Defines the widths of the time columns in which contention sums are stored, and how much space
+//! each width gets.
 
 use std::sync::Arc;
 
@@ -19,7 +20,8 @@ pub(super) struct Level {
     pub(super) max_bytes: usize,
 }
 
-/// The column widths, each a multiple of the previous one. When all columns are full, their rows take 136 MiB.
+/// The column widths, each a multiple of the previous one. When all columns are full, their rows
+/// take 136 MiB.
 pub(super) const LEVELS: [Level; 6] = [
     Level::new(SECOND_MS, 10 * MINUTE_MS, 4),
     Level::new(5 * SECOND_MS, 30 * MINUTE_MS, 12),
@@ -69,9 +71,11 @@ pub(super) fn column_start(at: i64, width: i64) -> i64 {
     at - at.rem_euclid(width)
 }
 
-/// Returns the width of the narrowest columns in which the time `at` is still available to a query at the time `now`.
+/// Returns the width of the narrowest columns in which the time `at` is still available to a query
+/// at the time `now`.
 pub(super) fn narrowest_column(at: Timestamp, now: Timestamp) -> i64 {
-    // A margin is added to the retention, because a range begins at the start of a column, and the wider column before it must have ended.
+    // A margin is added to the retention, because a range begins at the start of a column, and the
+    // wider column before it must have ended.
     let is_kept = |level: &&Level| at.0 >= now.0 - level.keep_ms - HOUR_MS.min(level.keep_ms);
     LEVELS.iter().find(is_kept).map_or(HOUR_MS, |it| it.width)
 }

@@ -1,4 +1,5 @@
-//! Contention counters since the console's start, for Prometheus. Only some locks get their own counters, because each lock adds time series.
+//! Contention counters since the console's start, for Prometheus. Only some locks get their own
+//! counters, because each lock adds time series.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +9,8 @@ use zooscope_protocol::{PathPattern, Timestamp, ZnodePath};
 
 use super::columns::{Column, HOUR_MS};
 
-/// The maximum number of locks with their own counters. The limit applies once to the locks that `[[metric]]` configures, and once to all other locks.
+/// The maximum number of locks with their own counters. The limit applies once to the locks that
+/// `[[metric]]` configures, and once to all other locks.
 const MAX_PLACES: usize = 50;
 const MIN_STAY_MS: u64 = 24 * HOUR_MS as u64;
 /// A lock gets its own counters only after it has had this much waiting time within one second.
@@ -16,9 +18,11 @@ const MIN_WAITING_MS: u64 = 100;
 
 #[derive(Debug, Clone, Default)]
 pub struct ContentionCounters {
-    /// The counters for all locks together. They exclude the time spent waiting and holding at locks that may be elections.
+    /// The counters for all locks together. They exclude the time spent waiting and holding at
+    /// locks that may be elections.
     pub total: Option<LockCounters>,
-    /// The counters by lock path or family pattern. Each entry counts from the time at which it was added.
+    /// The counters by lock path or family pattern. Each entry counts from the time at which it was
+    /// added.
     pub locks: Vec<(ZnodePath, LockCounters)>,
 }
 
@@ -128,7 +132,9 @@ impl Places {
         }
     }
 
-    /// Returns whether there is room for a new entry, evicting an old one if necessary. An entry can be evicted after one day, if it is unused, or if its average waiting per second is below the newcomer's waiting in this second.
+    /// Returns whether there is room for a new entry, evicting an old one if necessary. An entry
+    /// can be evicted after one day, if it is unused, or if its average waiting per second is below
+    /// the newcomer's waiting in this second.
     fn make_room(&mut self, newcomer: LockCounters, at: Timestamp) -> bool {
         if self.0.len() < MAX_PLACES {
             return true;

@@ -1,4 +1,5 @@
-//! Shrinks the sums of a time column to fit its size limit. Whatever is removed from a lock is added to an "others" row, so the totals stay the same.
+//! Shrinks the sums of a time column to fit its size limit. Whatever is removed from a lock is
+//! added to an "others" row, so the totals stay the same.
 
 use std::cmp::Reverse;
 use std::collections::HashMap;
@@ -10,10 +11,12 @@ use zooscope_protocol::ZnodePath;
 pub(super) type StoredSums = LockSums<i64>;
 pub(super) type Cells = HashMap<Place, StoredSums>;
 
-/// Only this many locks of one family are ranked normally. The family's remaining locks rank below all other locks.
+/// Only this many locks of one family are ranked normally. The family's remaining locks rank below
+/// all other locks.
 const MAX_LOCKS_PER_FAMILY: usize = 20;
 
-/// Estimates the disk space of a row whose sums take `sums_bytes`. SQLite stores the overflow of a long row in whole pages.
+/// Estimates the disk space of a row whose sums take `sums_bytes`. SQLite stores the overflow of a
+/// long row in whole pages.
 pub(super) fn row_bytes(sums_bytes: usize) -> usize {
     const KEY_BYTES: usize = 24;
     const MAX_INLINE_BYTES: usize = 970;
@@ -31,7 +34,9 @@ fn bytes(sums: &StoredSums) -> usize {
     row_bytes(postcard::experimental::serialized_size(sums).unwrap_or_default())
 }
 
-/// Reduces the detail of a column until it fits into `max_bytes`. The locks with the most waiting keep their clients and distributions, the next ones keep only their totals, and the rest are summed up by family. Each of these three groups gets a share of the space.
+/// Reduces the detail of a column until it fits into `max_bytes`. The locks with the most waiting
+/// keep their clients and distributions, the next ones keep only their totals, and the rest are
+/// summed up by family. Each of these three groups gets a share of the space.
 pub(super) fn fitted(cells: Cells, max_bytes: usize) -> Cells {
     if cells.values().map(bytes).sum::<usize>() <= max_bytes {
         return cells;
@@ -79,7 +84,8 @@ pub(super) fn fitted(cells: Cells, max_bytes: usize) -> Cells {
     kept
 }
 
-/// Adds the sums of a lock to an "others" row. The waiting at a possible election is dropped, because that row cannot distinguish standbys from blocked clients.
+/// Adds the sums of a lock to an "others" row. The waiting at a possible election is dropped,
+/// because that row cannot distinguish standbys from blocked clients.
 pub(super) fn add_to<C: Ord + Clone>(others: &mut LockSums<C>, mut sums: LockSums<C>) {
     if sums.may_be_election && sums.total.waited_ms > 0 {
         sums = LockSums {

@@ -1,4 +1,5 @@
-//! Builds the contention map: the waiting time and the acquisitions in each time column, by lock, client or session.
+//! Builds the contention map: the waiting time and the acquisitions in each time column, by lock,
+//! client or session.
 
 use std::cmp::Reverse;
 use std::collections::{HashMap, HashSet};
@@ -8,7 +9,8 @@ use zooscope_protocol::access::redact::Reader;
 use zooscope_protocol::history::{ContentionBy, ContentionMap, ContentionRow};
 use zooscope_protocol::{SessionId, Timestamp, ZnodePath};
 
-/// If a family has more locks than this in the time range, the map shows the family instead of its individual locks.
+/// If a family has more locks than this in the time range, the map shows the family instead of its
+/// individual locks.
 const MAX_UNFOLDED_LOCKS: usize = 20;
 
 /// A query for a part of the contention map.
@@ -32,7 +34,8 @@ struct Value {
 /// The values of each row of the map, keyed by the name of the row.
 type Rows = HashMap<String, Vec<Value>>;
 
-/// Builds the contention map, without its gaps and marks. `range` must contain only what `reader` may see.
+/// Builds the contention map, without its gaps and marks. `range` must contain only what `reader`
+/// may see.
 pub(crate) fn contention_map(
     range: &SumsRange,
     query: &ContentionQuery,
@@ -61,7 +64,8 @@ pub(crate) fn contention_map(
             continue;
         }
 
-        // At a possible election, the waiting is ignored, but acquisitions still count, because they show that the leadership changes hands.
+        // At a possible election, the waiting is ignored, but acquisitions still count, because
+        // they show that the leadership changes hands.
         let is_election = range.is_possible_election(place);
         let values = cells.iter().map(|cell| Value {
             waiting_ms: if is_election {
@@ -161,7 +165,8 @@ fn add_values(rows: &mut Rows, place: &Place, cells: &[Cell], by: ContentionBy) 
     }
 }
 
-/// Adds the top rows to the map. The locks of large families have a separate row limit, so that they do not crowd out the other locks.
+/// Adds the top rows to the map. The locks of large families have a separate row limit, so that
+/// they do not crowd out the other locks.
 fn add_rows(
     map: &mut ContentionMap,
     mut rows: Rows,
@@ -207,7 +212,8 @@ fn add_rows(
     }
 }
 
-/// Returns the `limit` rows with the most waiting, and the number of omitted rows that also have waiting.
+/// Returns the `limit` rows with the most waiting, and the number of omitted rows that also have
+/// waiting.
 fn top_rows(rows: Rows, column_count: usize, limit: usize) -> (Vec<ContentionRow>, u32) {
     let total = |values: &[Value]| {
         let sum = |part: fn(&Value) -> u64| values.iter().map(part).sum::<u64>();
@@ -241,7 +247,9 @@ fn top_rows(rows: Rows, column_count: usize, limit: usize) -> (Vec<ContentionRow
     (rows, u32::try_from(left_out).unwrap_or(u32::MAX))
 }
 
-/// Removes the acquisition counts that cannot be shown: sums over several locks that may include a hidden lock, and all counts if the range has columns from early versions of the console, which did not count acquisitions.
+/// Removes the acquisition counts that cannot be shown: sums over several locks that may include a
+/// hidden lock, and all counts if the range has columns from early versions of the console, which
+/// did not count acquisitions.
 fn clear_unknown_acquisitions(
     map: &mut ContentionMap,
     range: &SumsRange,

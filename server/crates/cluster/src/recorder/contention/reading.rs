@@ -1,4 +1,5 @@
-//! Reads the sums of a time range. Hidden locks and masked names are left out first, by the reader's present rules.
+//! Reads the sums of a time range. Hidden locks and masked names are left out first, by the
+//! reader's present rules.
 
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
@@ -16,7 +17,8 @@ use super::crowding::StoredSums;
 use super::store::{decode, place};
 use crate::recorder::summary_database::KEEP_MS;
 
-/// The maximum number of columns in a range; a longer range gets wider columns. Only profiles have a higher limit, which gives one hour 15-second columns, so that a change can be dated.
+/// The maximum number of columns in a range; a longer range gets wider columns. Only profiles have
+/// a higher limit, which gives one hour 15-second columns, so that a change can be dated.
 const MAX_COLUMNS: i64 = 200;
 const MAX_PROFILE_COLUMNS: i64 = 240;
 
@@ -49,7 +51,8 @@ struct VisiblePlace {
     cells: Vec<Cell>,
 }
 
-/// A client's name and its host. The name is omitted unless the reader may see the data from which it was derived.
+/// A client's name and its host. The name is omitted unless the reader may see the data from which
+/// it was derived.
 type Labels = (Option<ClientName>, Option<ClientName>);
 
 pub(crate) fn read_range(
@@ -166,7 +169,8 @@ fn empty_range(
         }
     }
 
-    // Earlier versions of the console did not store a family's distributions in columns narrower than a minute.
+    // Earlier versions of the console did not store a family's distributions in columns narrower
+    // than a minute.
     let min_width = match scope {
         Scope::Family(_) => MINUTE_MS,
         _ => 0,
@@ -190,7 +194,8 @@ fn empty_range(
 }
 
 impl VisiblePlace {
-    /// Returns `None` if the place is outside the scope of the query, or may include a lock that is hidden from the reader.
+    /// Returns `None` if the place is outside the scope of the query, or may include a lock that is
+    /// hidden from the reader.
     fn of(place: Place, scope: Scope<'_>, reader: &dyn Reader) -> Option<Self> {
         let (top, is_visible) = match &place {
             Place::Lock(path) => (path.clone(), reader.can_see(path)),
@@ -243,7 +248,8 @@ fn read_labels(
     Ok((name, key.host.map(ClientName::from)))
 }
 
-/// Returns the statistics of the lock family to which `path` belongs. They are empty if any lock of the family may be hidden from the reader.
+/// Returns the statistics of the lock family to which `path` belongs. They are empty if any lock of
+/// the family may be hidden from the reader.
 pub(crate) fn family_statistics(
     database: &Connection,
     query: &RangeQuery<'_>,
@@ -269,7 +275,8 @@ pub(crate) fn family_statistics(
 
     Ok(FamilyStatistics {
         recorded_ms: figures.recorded_ms,
-        // Earlier versions of the console did not count the acquisitions of a lock that consists of a single znode.
+        // Earlier versions of the console did not count the acquisitions of a lock that consists of
+        // a single znode.
         acquisitions: sums.total.acquired.max(sums.holds.count()),
         held: figures.held,
         waited: figures.waited,

@@ -23,7 +23,8 @@ struct Addition {
     cells: Cells,
 }
 
-/// Adds the collected partial columns to the stored columns of each width. Columns that have expired at `retention_time` are deleted.
+/// Adds the collected partial columns to the stored columns of each width. Columns that have
+/// expired at `retention_time` are deleted.
 pub(crate) fn save(
     database: &Connection,
     parts: &[Column],
@@ -60,7 +61,8 @@ pub(crate) fn save(
             let cells = fitted(addition.cells, level.max_bytes);
             add_cells(database, level.width, start, cells)?;
 
-            // The current column may grow to twice its limit, so that a lock that appears late can catch up with earlier locks before it is trimmed.
+            // The current column may grow to twice its limit, so that a lock that appears late can
+            // catch up with earlier locks before it is trimmed.
             trim_column(database, level, start, 2 * level.max_bytes)?;
         }
     }
@@ -68,7 +70,8 @@ pub(crate) fn save(
     Ok(())
 }
 
-/// Converts each partial column into the cells that are stored. If an application uses a new lock for each request, the locks without waiting are only counted as part of their family.
+/// Converts each partial column into the cells that are stored. If an application uses a new lock
+/// for each request, the locks without waiting are only counted as part of their family.
 fn stored_cells(database: &Connection, parts: &[Column]) -> rusqlite::Result<Vec<Cells>> {
     const MAX_SINGLE_USES: usize = 100;
     const MAX_SINGLE_CLIENTS: usize = 20;
@@ -99,7 +102,8 @@ fn stored_cells(database: &Connection, parts: &[Column]) -> rusqlite::Result<Vec
             let family = single.get(lock);
             let family = family.filter(|it| families[it].0 > MAX_SINGLE_USES);
 
-            // Client names are dropped if many clients use such single-use locks. There may be thousands of them, none has waited, and their names would fill the file.
+            // Client names are dropped if many clients use such single-use locks. There may be
+            // thousands of them, none has waited, and their names would fill the file.
             let has_names = family.is_none_or(|it| families[it].1.len() <= MAX_SINGLE_CLIENTS);
             for client in sums.clients.keys().filter(|_| has_names) {
                 if let Entry::Vacant(unknown) = ids.entry(client) {
@@ -134,7 +138,8 @@ pub(super) fn client_id(
     (database.prepare_cached(sql)?).query_row(values, |row| row.get(0))
 }
 
-/// Returns the start of the previous stored column, if a new column begins at `next` and thereby completes it.
+/// Returns the start of the previous stored column, if a new column begins at `next` and thereby
+/// completes it.
 fn ended_column(database: &Connection, width: i64, next: i64) -> rusqlite::Result<Option<i64>> {
     // Columns after `next` are ignored, because they were written while the clock was ahead.
     let sql = "SELECT max(start) FROM coverage WHERE width = ? AND start <= ?";
@@ -146,7 +151,8 @@ fn ended_column(database: &Connection, width: i64, next: i64) -> rusqlite::Resul
 
 /// Deletes the expired columns of one width. Returns whether any sums were deleted.
 fn delete_columns(database: &Connection, level: Level, now: Timestamp) -> rusqlite::Result<bool> {
-    // One extra column is kept, because a range begins with the whole column that contains its start.
+    // One extra column is kept, because a range begins with the whole column that contains its
+    // start.
     let before = now.0 - level.keep_ms - level.width;
     let delete = |sql| database.prepare_cached(sql)?.execute([level.width, before]);
 
@@ -164,7 +170,8 @@ fn delete_unused_names(database: &Connection, now: Timestamp) -> rusqlite::Resul
     Ok(())
 }
 
-/// Adds to the recorded time of a column. An existing row keeps its `has_all_sums`, so that a column that began before an upgrade stays marked as incomplete.
+/// Adds to the recorded time of a column. An existing row keeps its `has_all_sums`, so that a
+/// column that began before an upgrade stays marked as incomplete.
 fn add_coverage(
     database: &Connection,
     width: i64,
@@ -228,7 +235,8 @@ pub(super) fn add_cells(
     Ok(())
 }
 
-/// Shrinks a column to the size limit of its width, if it has grown beyond `limit` bytes. Columns grow because each save can add new locks and clients.
+/// Shrinks a column to the size limit of its width, if it has grown beyond `limit` bytes. Columns
+/// grow because each save can add new locks and clients.
 fn trim_column(
     database: &Connection,
     level: Level,

@@ -69,7 +69,8 @@ fn client(number: i64) -> Arc<ClientKey> {
     })
 }
 
-/// Creates the sums of a lock at which each given client waited for the given time, and then acquired the lock.
+/// Creates the sums of a lock at which each given client waited for the given time, and then
+/// acquired the lock.
 fn waits(lock: &str, clients: &[(i64, u64)]) -> (ZnodePath, Sums) {
     let mut sums = Sums::default();
     for &(number, waited_ms) in clients {
@@ -574,7 +575,8 @@ mod heavy {
         (0..1_000).map(lock).collect()
     }
 
-    /// The size is extrapolated: the test fills a few columns of each width in several saves, and scales their pages to the number of columns that are kept.
+    /// The size is extrapolated: the test fills a few columns of each width in several saves, and
+    /// scales their pages to the number of columns that are kept.
     #[test]
     fn fortnight_of_a_thousand_locks_fits_and_adds_up() {
         const COLUMNS: i64 = 12;

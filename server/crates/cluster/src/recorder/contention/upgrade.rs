@@ -1,4 +1,5 @@
-//! Moves the contention sums of earlier console versions into the current table. SQL cannot produce the new format, so this runs after the schema migrations.
+//! Moves the contention sums of earlier console versions into the current table. SQL cannot produce
+//! the new format, so this runs after the schema migrations.
 
 use rusqlite::Connection;
 use zooscope_model::contention::{ClientKey, Place, TurnSums};
@@ -67,7 +68,8 @@ fn add_waits(database: &Connection, column: [i64; 2], cells: &mut Cells) -> rusq
     Ok(())
 }
 
-/// Adds the histograms of earlier versions, which stored them by family, in columns of a minute or wider. The format of a histogram has not changed.
+/// Adds the histograms of earlier versions, which stored them by family, in columns of a minute or
+/// wider. The format of a histogram has not changed.
 fn add_distributions(
     database: &Connection,
     column: [i64; 2],

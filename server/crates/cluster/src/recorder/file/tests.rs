@@ -1,4 +1,5 @@
-//! Writes files with enough holds for their rows to move into blocks, and checks that the same holds are read back.
+//! Writes files with enough holds for their rows to move into blocks, and checks that the same
+//! holds are read back.
 
 use std::hash::{DefaultHasher, Hash, Hasher as _};
 use std::path::PathBuf;
@@ -93,7 +94,8 @@ fn member(client: i64) -> Life {
     }
 }
 
-/// Returns the lock directory and the holder's znode of one hold. ZooKeeper deletes the empty containers in no particular order.
+/// Returns the lock directory and the holder's znode of one hold. ZooKeeper deletes the empty
+/// containers in no particular order.
 fn hold(number: i64) -> [Life; 2] {
     let created = number * 1_000 / HOLDS_PER_SECOND + random((number, "created"), 4);
     let since = created + 1 + random((number, "read"), 30);

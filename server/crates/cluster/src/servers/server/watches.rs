@@ -1,4 +1,6 @@
-//! Lists the watches of one server. The server applies no writes while it builds the list, and the console's timeout does not stop it. So a server is only asked if it has just reported a small enough number of watches, and no other server is listing its watches.
+//! Lists the watches of one server. The server applies no writes while it builds the list, and the
+//! console's timeout does not stop it. So a server is only asked if it has just reported a small
+//! enough number of watches, and no other server is listing its watches.
 
 use std::time::{Duration, Instant};
 
@@ -11,9 +13,11 @@ use crate::servers::admin_server::AdminServer;
 use crate::servers::four_letter;
 use crate::servers::responses::{WatchFilter, WatchedPaths};
 
-/// If the total number of watches is older than this, it is queried again before the watches are listed.
+/// If the total number of watches is older than this, it is queried again before the watches are
+/// listed.
 const MAX_TOTAL_AGE: Duration = Duration::from_secs(1);
-/// How long other servers wait after one server's listing has timed out, because that server may still be busy with it.
+/// How long other servers wait after one server's listing has timed out, because that server may
+/// still be busy with it.
 const PAUSE_AFTER_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a listing waits for other servers to finish their listings.
 const TURN_TIMEOUT: Duration = Duration::from_secs(5);
@@ -26,7 +30,8 @@ struct CheckedTotal {
 }
 
 impl PolledServer {
-    /// Lists all watches of the server. `limit` only applies if the AdminServer is used. The caller must have checked that the address is not a load balancer.
+    /// Lists all watches of the server. `limit` only applies if the AdminServer is used. The caller
+    /// must have checked that the address is not a load balancer.
     pub(in crate::servers) async fn all_watches(
         &self,
         limit: WatchLimit,
@@ -40,7 +45,9 @@ impl PolledServer {
         self.list_in_turn(checked, listing).await
     }
 
-    /// Lists the watches that match the filter. The connections are listed before and after, because a client takes its watches along when it moves to another server. The caller must have checked that the address is not a load balancer.
+    /// Lists the watches that match the filter. The connections are listed before and after,
+    /// because a client takes its watches along when it moves to another server. The caller must
+    /// have checked that the address is not a load balancer.
     pub(in crate::servers) async fn watches(
         &self,
         filter: &WatchFilter,
@@ -83,7 +90,8 @@ impl PolledServer {
             return Err(QueryError::TooManyWatches { count, limit });
         }
 
-        // The whitelist is checked after the total, because the total decides whether enabling the AdminServer would help.
+        // The whitelist is checked after the total, because the total decides whether enabling the
+        // AdminServer would help.
         if !self.has_interface(StatusQuery::Watches) {
             return Err(QueryError::NotAllowed);
         }
@@ -93,7 +101,8 @@ impl PolledServer {
         })
     }
 
-    /// Returns the number of watches that a listing would have. The count in `mntr` is only a fallback, because it includes watches that are not listed.
+    /// Returns the number of watches that a listing would have. The count in `mntr` is only a
+    /// fallback, because it includes watches that are not listed.
     async fn watch_total(&self) -> Result<u64, QueryError> {
         let total = self.query_either(
             StatusQuery::WatchTotal,

@@ -22,9 +22,11 @@ use crate::zookeeper::route::{Route, RouteError};
 
 const KDC_TIMEOUT: Duration = Duration::from_secs(3);
 const MAX_REPLY_BYTES: usize = 1024 * 1024;
-/// How long a KDC may take before the next one is asked too. A login must fit into the client's timeout for connections.
+/// How long a KDC may take before the next one is asked too. A login must fit into the client's
+/// timeout for connections.
 const FAILOVER_DELAY: Duration = Duration::from_millis(250);
-/// The ciphers that the console accepts for the session key that it shares with ZooKeeper. Java 8 supports only the first two.
+/// The ciphers that the console accepts for the session key that it shares with ZooKeeper. Java 8
+/// supports only the first two.
 const SESSION_CIPHERS: [Etype; 4] = [
     Etype::Aes256CtsHmacSha196,
     Etype::Aes128CtsHmacSha196,
@@ -76,7 +78,8 @@ impl KerberosLogin {
         let reply = self.decode_reply(&reply, TAG_AS_REP, &service)?;
         let key = find_key(reply.enc_part.etype).ok_or(LoginError::NoCommonCipher)?;
 
-        // If the KDC required no pre-authentication, this is the first use of the key, so a failure here means that the key is wrong.
+        // If the KDC required no pre-authentication, this is the first use of the key, so a failure
+        // here means that the key is wrong.
         let secret = crypto::decrypt(
             key.cipher,
             &key.bytes,
@@ -161,7 +164,8 @@ impl KerberosLogin {
                     .connect(kdc, |_| {})
                     .await
                     .map_err(|error| match error {
-                        // The usual message for this error mentions ZooKeeper, which would be wrong for a KDC.
+                        // The usual message for this error mentions ZooKeeper, which would be wrong
+                        // for a KDC.
                         RouteError::Refused => "the connection was refused".to_owned(),
                         error => error.to_string(),
                     })?;
@@ -203,14 +207,16 @@ impl KerberosLogin {
             14 => LoginError::NoCommonCipher,
             // PREAUTH_FAILED, BAD_INTEGRITY
             24 | 31 => LoginError::WrongKey(principal),
-            // NEVER_VALID, TKT_EXPIRED, TKT_NYV, SKEW. The ticket is only a moment old, so all of these mean that the clocks differ.
+            // NEVER_VALID, TKT_EXPIRED, TKT_NYV, SKEW. The ticket is only a moment old, so all of
+            // these mean that the clocks differ.
             11 | 32 | 33 | 37 => LoginError::ClockSkew,
             code => LoginError::Kdc(code),
         })
     }
 }
 
-/// Sends a request to a KDC and reads the reply. Over TCP, each message is preceded by its length (RFC 4120, 7.2.2).
+/// Sends a request to a KDC and reads the reply. Over TCP, each message is preceded by its length
+/// (RFC 4120, 7.2.2).
 async fn exchange(mut stream: TcpStream, request: &[u8]) -> io::Result<Vec<u8>> {
     let length = u32::try_from(request.len()).map_err(io::Error::other)?;
     stream

@@ -23,7 +23,8 @@ pub(super) fn read_keys(path: &Path, name: &str, realm: &str) -> Result<Vec<Key>
     let is_own = |entry: &KeytabEntry| entry.principal == name && entry.realm == realm;
     let (mut own, others): (Vec<_>, Vec<_>) = keytab.entries.into_iter().partition(is_own);
 
-    // Sort by the time of the export before the key version, because the version has only 8 bits here.
+    // Sort by the time of the export before the key version, because the version has only 8 bits
+    // here.
     own.sort_by_key(|entry| Reverse((entry.etype as i32, entry.timestamp, entry.kvno)));
     own.dedup_by_key(|entry| entry.etype);
 
@@ -50,7 +51,8 @@ pub(super) fn read_keys(path: &Path, name: &str, realm: &str) -> Result<Vec<Key>
     ))
 }
 
-/// Returns a keytab without the holes that `ktremove` leaves, which are entries with a negative length. `krb5_gss` (0.2.0) would stop reading at the first hole.
+/// Returns a keytab without the holes that `ktremove` leaves, which are entries with a negative
+/// length. `krb5_gss` (0.2.0) would stop reading at the first hole.
 fn without_holes(file: &[u8]) -> Zeroizing<Vec<u8>> {
     let mut compact = Zeroizing::new(Vec::with_capacity(file.len()));
     let (version, mut rest) = file.split_at_checked(VERSION_BYTES).unwrap_or_default();

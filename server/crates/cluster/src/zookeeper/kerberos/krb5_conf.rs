@@ -1,4 +1,5 @@
-//! Finds the KDCs of a realm in MIT's configuration files (`krb5.conf(5)`). No other setting is used.
+//! Finds the KDCs of a realm in MIT's configuration files (`krb5.conf(5)`). No other setting is
+//! used.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -8,7 +9,8 @@ use zooscope_host::KRB5_CONFIG_FILE;
 /// The maximum depth of includes, which stops files that include each other.
 const MAX_INCLUDE_DEPTH: u32 = 4;
 
-/// Returns the KDC addresses of a realm, from the files in `KRB5_CONFIG` or from the default file. Fails if there are none.
+/// Returns the KDC addresses of a realm, from the files in `KRB5_CONFIG` or from the default file.
+/// Fails if there are none.
 pub(super) fn find_kdcs(realm: &str) -> Result<Vec<String>, String> {
     let files = std::env::var("KRB5_CONFIG").unwrap_or_else(|_| KRB5_CONFIG_FILE.to_owned());
     let kdcs: Vec<String> = std::env::split_paths(&files)
@@ -86,7 +88,8 @@ fn included_files(line: &str) -> Option<Vec<PathBuf>> {
     }
 }
 
-/// Returns whether a file in an included directory is read. Backup files of editors and package managers are not.
+/// Returns whether a file in an included directory is read. Backup files of editors and package
+/// managers are not.
 fn is_included(name: &str) -> bool {
     let is_plain = name
         .chars()

@@ -1,4 +1,5 @@
-//! Reads the fields of a request or a reply one by one. The formats are defined in `zookeeper.jute`.
+//! Reads the fields of a request or a reply one by one. The formats are defined in
+//! `zookeeper.jute`.
 
 use std::ops::Range;
 
@@ -19,7 +20,8 @@ pub(super) const MULTI_READ: i32 = 22;
 /// The length of a buffer that is `null`.
 pub(super) const NULL_LENGTH: i32 = -1;
 
-/// A cursor over the fields of a message. Its reading methods return `None` at the end of the message.
+/// A cursor over the fields of a message. Its reading methods return `None` at the end of the
+/// message.
 pub(super) struct Fields<'a> {
     message: &'a mut [u8],
     position: usize,
@@ -48,14 +50,16 @@ impl<'a> Fields<'a> {
         self.message[self.position - 4..self.position].copy_from_slice(&value.to_be_bytes());
     }
 
-    /// Skips a buffer and returns its length. This also works for strings, which have the same format.
+    /// Skips a buffer and returns its length. This also works for strings, which have the same
+    /// format.
     pub(super) fn skip_buffer(&mut self) -> Option<i32> {
         let length = self.int()?;
         self.skip(usize::try_from(length).unwrap_or(0))?;
         Some(length)
     }
 
-    /// Skips a buffer, and turns it into `null` if it contains the given bytes. The range of those bytes is then added to `unused`, so that the caller can remove it.
+    /// Skips a buffer, and turns it into `null` if it contains the given bytes. The range of those
+    /// bytes is then added to `unused`, so that the caller can remove it.
     pub(super) fn nullify_buffer(
         &mut self,
         bytes: &[u8],
@@ -71,7 +75,8 @@ impl<'a> Fields<'a> {
         self.skip(length).map(drop)
     }
 
-    /// Skips the rest of the header of one part of a multi: the flag and the error code that follow the operation.
+    /// Skips the rest of the header of one part of a multi: the flag and the error code that follow
+    /// the operation.
     pub(super) fn skip_multi_flags(&mut self) -> Option<bool> {
         let is_done = self.skip(5)?[0] != 0;
         Some(is_done)

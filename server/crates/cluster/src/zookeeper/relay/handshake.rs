@@ -74,9 +74,11 @@ impl ConnectFailure {
 }
 
 impl Upstream {
-    /// Sends the client's `ConnectRequest` and logs in with Kerberos, if configured. Returns the connection and the `ConnectResponse`.
+    /// Sends the client's `ConnectRequest` and logs in with Kerberos, if configured. Returns the
+    /// connection and the `ConnectResponse`.
     ///
-    /// The client can give up at any moment, so each step first records the failure that would explain a timeout.
+    /// The client can give up at any moment, so each step first records the failure that would
+    /// explain a timeout.
     pub(super) async fn handshake(
         &self,
         request: &[u8],
@@ -88,14 +90,16 @@ impl Upstream {
             return Ok((server, response));
         };
 
-        // Get the Kerberos ticket before connecting, so that a failure to get it leaves no session behind.
+        // Get the Kerberos ticket before connecting, so that a failure to get it leaves no session
+        // behind.
         self.record_failure(&login.timeout_error().into());
         let exchange = login.start(&self.server.host, self.dialer.route()).await?;
 
         self.record_failure(&DialError::Silent.into());
         let response = self.request_session(&mut server, request).await?;
 
-        // Don't log in if the session id is 0. That is how the server reports an expired session, and it then closes the connection.
+        // Don't log in if the session id is 0. That is how the server reports an expired session,
+        // and it then closes the connection.
         if response.get(SESSION_ID).is_some_and(|id| id != [0; 8]) {
             sasl::log_in(&mut server, &exchange).await?;
         }
@@ -107,7 +111,8 @@ impl Upstream {
         server: &mut Stream,
         request: &[u8],
     ) -> Result<Vec<u8>, ConnectFailure> {
-        // Later probes use this IP address, because the host name could resolve to another server next time.
+        // Later probes use this IP address, because the host name could resolve to another server
+        // next time.
         let peer = server.plain_peer(self.dialer.route());
         let endpoint = self
             .endpoint()
@@ -138,13 +143,16 @@ impl Upstream {
     }
 }
 
-/// Returns whether a response is a refusal by a read-only server. If such a server has no local sessions, it sends a reply header with the error `NOTREADONLY` instead of a `ConnectResponse`, and keeps the connection open (observed with 3.9.6).
+/// Returns whether a response is a refusal by a read-only server. If such a server has no local
+/// sessions, it sends a reply header with the error `NOTREADONLY` instead of a `ConnectResponse`,
+/// and keeps the connection open (observed with 3.9.6).
 fn is_read_only_refusal(response: &[u8]) -> bool {
     const NOT_READ_ONLY: [u8; 4] = (-119_i32).to_be_bytes();
     response.get(HEADER_BYTES..) == Some(&NOT_READ_ONLY[..])
 }
 
-/// Probes a server to find out why it has refused a session. ZooKeeper just closes the connection, whatever the reason is.
+/// Probes a server to find out why it has refused a session. ZooKeeper just closes the connection,
+/// whatever the reason is.
 async fn diagnose(endpoint: &Endpoint) -> Option<ConnectFailure> {
     let status = probe(endpoint).await;
     if let Some(failure) = status.as_deref().and_then(explain_status) {
@@ -156,7 +164,9 @@ async fn diagnose(endpoint: &Endpoint) -> Option<ConnectFailure> {
         return speaks_tls.ok()?.then_some(ConnectFailure::TlsRequired);
     }
 
-    // The server may lack the X.509 authentication provider, which it loads by itself only with `secureClientPort` (3.9.6, `QuorumPeerConfig.configureSSLAuth`). Without the provider, it closes the connection without a TLS alert.
+    // The server may lack the X.509 authentication provider, which it loads by itself only with
+    // `secureClientPort` (3.9.6, `QuorumPeerConfig.configureSSLAuth`). Without the provider, it
+    // closes the connection without a TLS alert.
     status.filter(String::is_empty)?;
     let plain = endpoint.at(Server {
         tls: false,
@@ -170,7 +180,8 @@ async fn probe(endpoint: &Endpoint) -> Option<String> {
     answer.ok()?.ok()
 }
 
-/// Derives the reason for a refused session from the server's answer to `srvr`. Returns `None` if the text is not such an answer.
+/// Derives the reason for a refused session from the server's answer to `srvr`. Returns `None` if
+/// the text is not such an answer.
 fn explain_status(status: &str) -> Option<ConnectFailure> {
     match SrvrAnswer::parse(status).mode() {
         Some("read-only") => Some(ConnectFailure::ReadOnly),

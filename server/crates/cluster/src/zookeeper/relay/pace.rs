@@ -1,6 +1,8 @@
 //! Decides when the relay collects events into bunches, instead of forwarding each one at once.
 //!
-//! Each delivery wakes three tasks, and costs a request and a revision. On a busy ensemble, that would be most of the console's processor time. Replies are never delayed, and a reply brings all earlier events with it. So the mirror also holds back its reads until the end of the bunch.
+//! Each delivery wakes three tasks, and costs a request and a revision. On a busy ensemble, that
+//! would be most of the console's processor time. Replies are never delayed, and a reply brings all
+//! earlier events with it. So the mirror also holds back its reads until the end of the bunch.
 
 use std::time::{Duration, Instant};
 
@@ -16,7 +18,8 @@ const HURRY_TIME: Duration = Duration::from_secs(10);
 pub(in crate::zookeeper) struct EventPace {
     /// The start of the first bunch.
     origin: Option<Instant>,
-    /// The start of the current window for measuring the event rate, and the number of events before it.
+    /// The start of the current window for measuring the event rate, and the number of events
+    /// before it.
     window: Option<(Instant, u64)>,
     /// Whether the previous window had many events.
     is_busy: bool,
@@ -24,7 +27,8 @@ pub(in crate::zookeeper) struct EventPace {
 }
 
 impl EventPace {
-    /// Returns the time until which the next events may wait in the socket. `events` is the total number of events so far.
+    /// Returns the time until which the next events may wait in the socket. `events` is the total
+    /// number of events so far.
     pub(super) fn collect_until(&mut self, events: u64, now: Instant) -> Option<Instant> {
         self.origin.get_or_insert(now);
         let (start, earlier_events) = *self.window.get_or_insert((now, events));
@@ -38,7 +42,8 @@ impl EventPace {
         self.end_of_bunch(now, now)
     }
 
-    /// Given an event that reached the mirror at `arrived`, returns when the rest of its bunch will have arrived too. Returns `None` if there is nothing to wait for.
+    /// Given an event that reached the mirror at `arrived`, returns when the rest of its bunch will
+    /// have arrived too. Returns `None` if there is nothing to wait for.
     pub(in crate::zookeeper) fn complete_at(
         &self,
         arrived: Instant,

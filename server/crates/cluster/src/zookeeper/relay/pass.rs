@@ -1,6 +1,9 @@
-//! Proves to the relay that a connection comes from this process, even on systems that don't report the user of a socket.
+//! Proves to the relay that a connection comes from this process, even on systems that don't report
+//! the user of a socket.
 //!
-//! The client (0.11.2, `Session::start_once`) sends its `auth` requests right after the `ConnectRequest`, without waiting for the response. The first of them carries a secret, the *pass*. The relay answers that request itself, so ZooKeeper never sees the secret.
+//! The client (0.11.2, `Session::start_once`) sends its `auth` requests right after the
+//! `ConnectRequest`, without waiting for the response. The first of them carries a secret, the
+//! *pass*. The relay answers that request itself, so ZooKeeper never sees the secret.
 
 use std::io;
 
@@ -9,7 +12,8 @@ use zooscope_host::secret::{Secret, random_id};
 
 use super::read_frame;
 
-/// The maximum size of the request with the pass, which is enough for the header, the scheme and the secret.
+/// The maximum size of the request with the pass, which is enough for the header, the scheme and
+/// the secret.
 const MAX_PASS_BYTES: usize = 256;
 
 /// The secret of one relay.
@@ -27,7 +31,8 @@ impl Pass {
         self.0.expose().as_bytes()
     }
 
-    /// Reads the client's next request, and returns the reply to send. Returns `None` if the request does not end with the secret.
+    /// Reads the client's next request, and returns the reply to send. Returns `None` if the
+    /// request does not end with the secret.
     pub(super) async fn check(
         &self,
         client: &mut (impl AsyncRead + Unpin),

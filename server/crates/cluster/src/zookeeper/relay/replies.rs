@@ -1,4 +1,5 @@
-//! Marks `null` data in replies, because the client (0.11.2) returns it as empty data. The mark is a stat with a `dataLength` of -1.
+//! Marks `null` data in replies, because the client (0.11.2) returns it as empty data. The mark is
+//! a stat with a `dataLength` of -1.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +10,8 @@ use super::fields::{ERROR, Fields, GET_CHILDREN, GET_DATA, MULTI_READ, NULL_LENG
 const STAT_BYTES: usize = 68;
 const DATA_LENGTH_OFFSET: usize = 52;
 
-/// The operation code of each unanswered request for data, by xid. The relay must remember it, because a reply does not say which operation it answers.
+/// The operation code of each unanswered request for data, by xid. The relay must remember it,
+/// because a reply does not say which operation it answers.
 #[derive(Debug, Default)]
 pub(super) struct PendingReads(Mutex<BTreeMap<i32, i32>>);
 
@@ -25,7 +27,8 @@ impl PendingReads {
     }
 }
 
-/// Marks `null` data in a reply. `reply` must start at the error code. If the reply is malformed, this stops early and leaves it to the client to report.
+/// Marks `null` data in a reply. `reply` must start at the error code. If the reply is malformed,
+/// this stops early and leaves it to the client to report.
 pub(super) fn mark_null_data(operation: i32, reply: &mut [u8]) -> Option<()> {
     let mut fields = Fields::new(reply);
     if fields.int()? != 0 {

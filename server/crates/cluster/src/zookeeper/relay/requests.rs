@@ -1,6 +1,9 @@
 //! Forwards requests to the server, with two changes that the client (0.11.2) cannot make itself.
 //!
-//! First, the relay replaces `create2` with `create` in transactions, because the client always sends `create2` there and ZooKeeper 3.4 does not know it. Both have the same arguments, and the console does not use the stat that `create2` adds to the result. Second, the client cannot send `null` as data, so the relay replaces the placeholder [`NULL_DATA`] with `null`.
+//! First, the relay replaces `create2` with `create` in transactions, because the client always
+//! sends `create2` there and ZooKeeper 3.4 does not know it. Both have the same arguments, and the
+//! console does not use the stat that `create2` adds to the result. Second, the client cannot send
+//! `null` as data, so the relay replaces the placeholder [`NULL_DATA`] with `null`.
 
 use std::io;
 use std::ops::Range;
@@ -16,7 +19,8 @@ use super::fields::{
 use super::replies::PendingReads;
 use super::{BUFFER_BYTES, MAX_REQUEST_BYTES, read_frame, with_length};
 
-/// Data that is replaced by `null` in `setData` and in transactions. It is random and never leaves the process, so no znode has it.
+/// Data that is replaced by `null` in `setData` and in transactions. It is random and never leaves
+/// the process, so no znode has it.
 pub(in crate::zookeeper) static NULL_DATA: LazyLock<String> = LazyLock::new(random_id);
 
 /// Forwards requests until the client closes its side, and counts each of them in `unanswered`.
@@ -49,7 +53,8 @@ pub(super) async fn forward_requests(
     }
 }
 
-/// Rewrites a request in place. The byte ranges that must then be removed from it are added to `unused`, in order.
+/// Rewrites a request in place. The byte ranges that must then be removed from it are added to
+/// `unused`, in order.
 fn rewrite(request: &mut [u8], reads: &PendingReads, unused: &mut Vec<Range<usize>>) -> Option<()> {
     let mut fields = Fields::new(request);
     let xid = fields.int()?;

@@ -1,11 +1,13 @@
-//! Carries the tokens of a Kerberos login in ZooKeeper's `sasl` requests, before the client gets the connection.
+//! Carries the tokens of a Kerberos login in ZooKeeper's `sasl` requests, before the client gets
+//! the connection.
 
 use super::{HEADER_BYTES, Stream, read_frame, with_length, write_frame};
 use crate::zookeeper::kerberos::{Exchange, LoginError};
 
 /// The operation code of a SASL request (`ZooDefs.OpCode.sasl`).
 const SASL: i32 = 102;
-/// The xid of the login requests. The server only echoes it, so it does no harm if the client uses the same xid later.
+/// The xid of the login requests. The server only echoes it, so it does no harm if the client uses
+/// the same xid later.
 const XID: i32 = 1;
 const MAX_REPLY_BYTES: usize = 64 * 1024;
 
@@ -28,7 +30,8 @@ pub(super) async fn log_in(server: &mut Stream, exchange: &Exchange) -> Result<(
     Ok(())
 }
 
-/// Sends a SASL token and returns the server's token. Returns `None` if the server returns an error or closes the connection.
+/// Sends a SASL token and returns the server's token. Returns `None` if the server returns an error
+/// or closes the connection.
 async fn send_token(server: &mut Stream, token: &[u8]) -> Option<Vec<u8>> {
     let request = [
         &XID.to_be_bytes()[..],

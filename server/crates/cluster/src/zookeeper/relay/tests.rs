@@ -20,7 +20,8 @@ enum Misbehavior {
     Event(usize),
 }
 
-/// Starts a server and connects to it. The counter holds the bytes or events that the relay accepted.
+/// Starts a server and connects to it. The counter holds the bytes or events that the relay
+/// accepted.
 async fn open_session(misbehavior: Misbehavior) -> (SessionHandle, Arc<AtomicU64>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let connect = ConnectString::parse(&listener.local_addr().unwrap().to_string()).unwrap();
@@ -219,7 +220,8 @@ async fn unread_events_are_limited() {
     let before = resident_kib();
     let mut watch = session.watch().await.unwrap();
 
-    // The client reconnects immediately, so its state may not show the lost connection. Wait until the relay accepts no more events.
+    // The client reconnects immediately, so its state may not show the lost connection. Wait until
+    // the relay accepts no more events.
     let mut forwarded = 0;
     while forwarded == 0 || forwarded != accepted.load(Ordering::Relaxed) {
         forwarded = accepted.load(Ordering::Relaxed);

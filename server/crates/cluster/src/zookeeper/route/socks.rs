@@ -1,7 +1,8 @@
 //! Connects through a SOCKS5 proxy without a login, and tells a broken proxy from a dead server.
 //!
-//! `ssh -D` (OpenSSH 9.2) reports a dead server only by closing the connection after its greeting. The errors of `tokio-socks` (0.5)
-//! don't say at which step they happened, so this module counts the bytes from the proxy.
+//! `ssh -D` (OpenSSH 9.2) reports a dead server only by closing the connection after its greeting.
+//! The errors of `tokio-socks` (0.5) don't say at which step they happened, so this module counts
+//! the bytes from the proxy.
 
 use std::time::Duration;
 use std::{fmt, io};
@@ -19,14 +20,16 @@ use crate::zookeeper::Server;
 const DEFAULT_PORT: u16 = 1080;
 /// The time limit for the proxy's greeting, and again for the proxy's connection to the server.
 const STEP_TIMEOUT: Duration = Duration::from_secs(3);
-/// The length of the proxy's greeting, which has its version and its choice of a login method (RFC 1928, section 3).
+/// The length of the proxy's greeting, which has its version and its choice of a login method (RFC
+/// 1928, section 3).
 const GREETING_BYTES: usize = 2;
 
 /// The address of a SOCKS5 proxy that needs no login.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SocksProxy(Server);
 
-/// Why a connection through the proxy failed. Each message completes a sentence that starts with "the SOCKS proxy HOST:PORT".
+/// Why a connection through the proxy failed. Each message completes a sentence that starts with
+/// "the SOCKS proxy HOST:PORT".
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Failure {
     #[error("cannot be reached ({0}); check that it runs")]
@@ -57,7 +60,8 @@ impl Failure {
             | Error::InvalidReservedByte
             | Error::UnknownAddressType => Self::NotSocks,
             Error::NoAcceptableAuthMethods | Error::AuthorizationRequired => Self::NeedsLogin,
-            // This error means a login method only during the greeting. Later it stands for an unknown reply code.
+            // This error means a login method only during the greeting. Later it stands for an
+            // unknown reply code.
             Error::UnknownAuthMethod if bytes_received == GREETING_BYTES => Self::NeedsLogin,
             Error::ConnectionNotAllowedByRuleset => Self::NotAllowed,
             _ => Self::HostUnreachable,
@@ -74,7 +78,8 @@ impl Failure {
 }
 
 impl SocksProxy {
-    /// Parses `HOST[:PORT]`, which may follow `socks5://` or `socks5h://`. The default port is 1080.
+    /// Parses `HOST[:PORT]`, which may follow `socks5://` or `socks5h://`. The default port
+    /// is 1080.
     ///
     /// # Errors
     /// Advice for the operator. It does not repeat the text, which may have a password.
@@ -95,7 +100,8 @@ impl SocksProxy {
             .ok_or("write HOST:PORT, such as 127.0.0.1:1080")
     }
 
-    /// Connects to a server through the proxy. Before each step, `on_step` is called with the failure to report if the caller times out during that step.
+    /// Connects to a server through the proxy. Before each step, `on_step` is called with the
+    /// failure to report if the caller times out during that step.
     pub(super) async fn connect(
         &self,
         server: &Server,
@@ -154,7 +160,8 @@ mod tests {
 
     use super::*;
 
-    /// Connects through a fake proxy that sends only the bytes of `answer`. Returns the bytes left after the handshake or the cause of the failure, and the bytes that the proxy received.
+    /// Connects through a fake proxy that sends only the bytes of `answer`. Returns the bytes left
+    /// after the handshake or the cause of the failure, and the bytes that the proxy received.
     async fn connect(answer: &'static [u8], host: &str) -> (Result<String, ConnectCause>, Vec<u8>) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let proxy = SocksProxy::parse(&listener.local_addr().unwrap().to_string()).unwrap();

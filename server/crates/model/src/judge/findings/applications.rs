@@ -1,4 +1,5 @@
-//! Reports lasting faults of known applications: a missing or wrong leader, work that has stopped, and registrations without a session.
+//! Reports lasting faults of known applications: a missing or wrong leader, work that has stopped,
+//! and registrations without a session.
 
 use zooscope_protocol::fact::{Client, Excerpt, RecipeText, Verbatim};
 use zooscope_protocol::finding::application_members::{
@@ -25,7 +26,8 @@ fn lasting_symptoms(state: &ClusterState, found: &mut Vec<Finding>) {
         };
 
         let about = symptom.about.clone();
-        // Between two attempts to take over, the election has no znode and so is not recognised as a lock.
+        // Between two attempts to take over, the election has no znode and so is not recognised as
+        // a lock.
         let is_election = matches!(symptom.kind, SymptomKind::FailedTakeover { .. });
         let scope = if is_election || state.lock(&about).is_some() {
             FindingScope::Lock(about)
@@ -64,7 +66,8 @@ fn severity(state: &ClusterState, observed: &ObservedSymptom) -> Option<Severity
             (state.seconds_since(since) >= thresholds.queue).then_some(Severity::Warn)
         }
         SymptomKind::InactiveMember => (seconds >= thresholds.abandoned).then_some(Severity::Warn),
-        // Persistent members are only an info, because nothing shows whether their processes still run.
+        // Persistent members are only an info, because nothing shows whether their processes still
+        // run.
         SymptomKind::PersistentMembers => Some(Severity::Info),
         SymptomKind::Backlog { .. } if seconds < thresholds.queue => Some(Severity::Info),
         SymptomKind::Backlog { .. } => Some(Severity::Warn),

@@ -1,4 +1,5 @@
-//! Reports leaders that keep changing or have no successor, and released leaders and holders that may still be running.
+//! Reports leaders that keep changing or have no successor, and released leaders and holders that
+//! may still be running.
 
 use zooscope_protocol::fact::Client;
 use zooscope_protocol::finding::holders::{LeaderExpired, LeaderFlapping, ReleasedHolderAlive};
@@ -62,7 +63,9 @@ fn leader_flapping(state: &ClusterState, found: &mut Vec<Finding>) {
     }
 }
 
-/// Reports released holders that may still be running. The finding is scoped to the directory rather than the lock, so that it is a new problem: the release has already ended the lock's problem.
+/// Reports released holders that may still be running. The finding is scoped to the directory
+/// rather than the lock, so that it is a new problem: the release has already ended the lock's
+/// problem.
 fn released_holder_alive(state: &ClusterState, found: &mut Vec<Finding>) {
     for holder in state.released_holders.iter() {
         let fact = ReleasedHolderAlive {

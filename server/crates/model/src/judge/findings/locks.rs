@@ -33,7 +33,8 @@ pub(super) const CHECKS: &[Check] = &[
     holder_without_session,
 ];
 
-/// Returns the locks at which waiters are blocked. Elections are excluded, because a leader is expected to stay.
+/// Returns the locks at which waiters are blocked. Elections are excluded, because a leader is
+/// expected to stay.
 pub(crate) fn contended_locks(
     state: &ClusterState,
 ) -> impl Iterator<Item = (&ZnodePath, &DetectedLock)> {
@@ -63,7 +64,8 @@ fn long_holds(state: &ClusterState, found: &mut Vec<Finding>) {
 
 /// Returns the finding for the worst of a lock's present holds, if one of them is long.
 ///
-/// Each hold that is old enough is judged as a stall. The highest severity wins, and among equals the oldest hold. The rest of the function collects the evidence for that hold.
+/// Each hold that is old enough is judged as a stall. The highest severity wins, and among equals
+/// the oldest hold. The rest of the function collects the evidence for that hold.
 fn long_hold(state: &ClusterState, judged: JudgedLock<'_>) -> Option<Finding> {
     let JudgedLock { path, lock, .. } = judged;
     let thresholds = &state.thresholds;
@@ -125,7 +127,8 @@ fn long_hold(state: &ClusterState, judged: JudgedLock<'_>) -> Option<Finding> {
         ordinary_ms: verdict.ordinary_ms,
     };
 
-    // If the lock may be an election, the finding says so, unless holds of this length are ordinary here.
+    // If the lock may be an election, the finding says so, unless holds of this length are ordinary
+    // here.
     let may_be_standbys = hold.demand == Demand::Waiters && state.may_be_election(path);
     let fact = match may_be_standbys && hold.ordinary_ms.is_none() {
         true => FindingFact::from(HeldLongOrElection { hold }),
@@ -141,7 +144,8 @@ fn long_hold(state: &ClusterState, judged: JudgedLock<'_>) -> Option<Finding> {
 
 /// Returns the finding for the first waiter of a lock, if it has waited for long.
 ///
-/// The finding is never more severe than `hold`: a lock that changes hands within its limit is healthy, however long its line is.
+/// The finding is never more severe than `hold`: a lock that changes hands within its limit is
+/// healthy, however long its line is.
 fn long_wait(
     state: &ClusterState,
     judged: JudgedLock<'_>,
@@ -155,7 +159,8 @@ fn long_wait(
         .severity(state.seconds_since(since))?;
     let waiter = lock.rule.waiters(&state.directory(path)?, 1).pop()?;
 
-    // In a lock that may be shared, the apparent waiter may be a holder unless its watch proves that it waits.
+    // In a lock that may be shared, the apparent waiter may be a holder unless its watch proves
+    // that it waits.
     if state.observations.may_be_shared(path)
         && !(state.proven_waiters(path).iter()).any(|proven| proven.path == waiter.path)
     {
@@ -171,14 +176,16 @@ fn long_wait(
     Some(lock_finding(path, fact, severity, vec![waiter.path]))
 }
 
-/// Reports locks with a confirmed overload. Such a lock may be free for a moment, so this also checks locks that the tree does not show now.
+/// Reports locks with a confirmed overload. Such a lock may be free for a moment, so this also
+/// checks locks that the tree does not show now.
 fn overloaded(state: &ClusterState, found: &mut Vec<Finding>) {
     for (path, record) in state.observations.locks.checked() {
         let Some(overload) = record.track.overload.as_ref().filter(|it| it.is_confirmed) else {
             continue;
         };
 
-        // Failed attempts are no fault if they may come from standbys or from a liveness probe, or if the lock may be shared.
+        // Failed attempts are no fault if they may come from standbys or from a liveness probe, or
+        // if the lock may be shared.
         if state.may_have_standbys(path) != Some(false)
             || record.detected.recipe.is_probed
             || state.observations.may_be_shared(path)
@@ -196,7 +203,8 @@ fn overloaded(state: &ClusterState, found: &mut Vec<Finding>) {
     }
 }
 
-/// Reports old persistent leases of a kazoo semaphore. They belong to no session, so they remain when their client dies.
+/// Reports old persistent leases of a kazoo semaphore. They belong to no session, so they remain
+/// when their client dies.
 fn possibly_abandoned(state: &ClusterState, found: &mut Vec<Finding>) {
     const MAX_SCANNED: usize = 1_000;
     const MAX_REPORTED: usize = 10;
@@ -265,9 +273,10 @@ fn holder_disconnected(state: &ClusterState, found: &mut Vec<Finding>) {
 
 /// Reports a Curator semaphore that will never grant a lease again.
 ///
-/// Observed with `InterProcessSemaphoreV2`, 5.7.1: if the first znode of `locks` is deleted, the next client creates its lease too early,
-/// and two pending leases wait for each other. A pending lease that is older than the last return of a lease should have been granted
-/// within milliseconds.
+/// Observed with `InterProcessSemaphoreV2`, 5.7.1: if the first znode of `locks` is deleted, the
+/// next client creates its lease too early, and two pending leases wait for each other. A pending
+/// lease that is older than the last return of a lease should have been granted within
+/// milliseconds.
 fn wedged_semaphore(state: &ClusterState, found: &mut Vec<Finding>) {
     for (path, stalled) in state.wedged_semaphores() {
         let fact = WedgedSemaphore {
@@ -279,7 +288,8 @@ fn wedged_semaphore(state: &ClusterState, found: &mut Vec<Finding>) {
     }
 }
 
-/// Reports a semaphore whose inner lock is blocked by a znode that its client has forgotten (kazoo#429).
+/// Reports a semaphore whose inner lock is blocked by a znode that its client has forgotten
+/// (kazoo#429).
 fn blocked_semaphore(state: &ClusterState, found: &mut Vec<Finding>) {
     for (path, stalled) in state.blocked_semaphores() {
         let Some((.., waiter)) = state.contender(&stalled.znode) else {

@@ -48,7 +48,8 @@ fn queue_finding(
     Finding::new(fact, severity, FindingScope::Queue(queue.clone()), members)
 }
 
-/// Reports claims whose items do not exist. Curator deletes an item before its claim, so such a claim is ignored for the first few seconds.
+/// Reports claims whose items do not exist. Curator deletes an item before its claim, so such a
+/// claim is ignored for the first few seconds.
 fn orphaned_claim(state: &ClusterState, found: &mut Vec<Finding>) {
     const GRACE_PERIOD_MS: u64 = 5_000;
 
@@ -73,7 +74,8 @@ fn queues_with_work(
     state: &ClusterState,
 ) -> impl Iterator<Item = (&ZnodePath, &DetectedQueue, &QueueFlow)> {
     let queues = state.catalog.queues.iter().filter(|(_, queue)| {
-        // Dead letters are meant to stay. So are the entries of ClickHouse's DDL log, which every host reads and which is cleared later.
+        // Dead letters are meant to stay. So are the entries of ClickHouse's DDL log, which every
+        // host reads and which is cleared later.
         queue.depth > 0
             && queue.kind != QueueKind::DeadLetter
             && queue.item_kind != MemberKind::ClickhouseQuery
@@ -95,15 +97,19 @@ fn is_past_threshold(state: &ClusterState, since: Timestamp) -> bool {
     state.seconds_since(since) >= state.thresholds.queue
 }
 
-/// Returns the reason why an operator should leave a queue alone. A queue that is merely declared has no such reason: it is protected only because the console cannot move its items.
+/// Returns the reason why an operator should leave a queue alone. A queue that is merely declared
+/// has no such reason: it is protected only because the console cannot move its items.
 fn hands_off(queue: &DetectedQueue) -> Option<Protection> {
     let is_own = queue.recipe.declared.is_some() && queue.recipe.application.is_none();
     queue.recipe.protection().filter(|_| !is_own)
 }
 
-/// Returns the severity for a stalled queue. It depends on whether a known application owns the queue, and on how sure the console is: a queue that is known only by its shape may really be a log.
+/// Returns the severity for a stalled queue. It depends on whether a known application owns the
+/// queue, and on how sure the console is: a queue that is known only by its shape may really be a
+/// log.
 fn stall_severity(state: &ClusterState, path: &ZnodePath, queue: &DetectedQueue) -> Severity {
-    // The entries of a log also leave in order when it is purged. Only a regular rhythm shows that there are consumers.
+    // The entries of a log also leave in order when it is purged. Only a regular rhythm shows that
+    // there are consumers.
     let has_shown_consumers = queue.recipe.confidence == Confidence::Observed
         && Past::of(
             state,
@@ -113,7 +119,8 @@ fn stall_severity(state: &ClusterState, path: &ZnodePath, queue: &DetectedQueue)
         .is_known;
 
     match hands_off(queue) {
-        // TaskFlow is a library, not an application. Its job board is protected only because the console cannot move its jobs.
+        // TaskFlow is a library, not an application. Its job board is protected only because the
+        // console cannot move its jobs.
         Some(_)
             if queue.item_kind == MemberKind::TaskflowJob && queue.recipe.application.is_none() =>
         {
@@ -132,7 +139,8 @@ fn stall_severity(state: &ClusterState, path: &ZnodePath, queue: &DetectedQueue)
     }
 }
 
-/// Whether the mirror may leave out the claims of a queue. If so, a consumer may be working on the first item without the console seeing it.
+/// Whether the mirror may leave out the claims of a queue. If so, a consumer may be working on the
+/// first item without the console seeing it.
 fn has_left_out_claims(state: &ClusterState, queue: &DetectedQueue) -> bool {
     let mut candidates = queue
         .claims
@@ -145,7 +153,8 @@ fn has_left_out_claims(state: &ClusterState, queue: &DetectedQueue) -> bool {
     })
 }
 
-/// Whether the application that owns a queue is stopped or has only just started. A Solr node can leave its last message behind when it stops (observed with 9.10.1).
+/// Whether the application that owns a queue is stopped or has only just started. A Solr node can
+/// leave its last message behind when it stops (observed with 9.10.1).
 fn waits_for_start(state: &ClusterState, queue: &ZnodePath) -> bool {
     let is_new = |member: &&Znode| {
         state
@@ -159,7 +168,8 @@ fn waits_for_start(state: &ClusterState, queue: &ZnodePath) -> bool {
     members.is_some_and(|members| members.iter().all(is_new))
 }
 
-/// Returns the start of the queue's present pause, if the pause is overdue and there is no sign of a consumer.
+/// Returns the start of the queue's present pause, if the pause is overdue and there is no sign of
+/// a consumer.
 fn stopped_since(
     state: &ClusterState,
     path: &ZnodePath,
@@ -200,7 +210,8 @@ fn ceiling(state: &ClusterState, path: &ZnodePath, queue: &DetectedQueue) -> Sev
     }
 }
 
-/// Describes the present pause of a queue as a stall. If the queue is not pausing, describes a pause that begins now.
+/// Describes the present pause of a queue as a stall. If the queue is not pausing, describes a
+/// pause that begins now.
 pub(crate) fn pause_stall(state: &ClusterState, path: &ZnodePath, queue: &DetectedQueue) -> Stall {
     let rhythm = state.observations.flow(path).map(|flow| &flow.rhythm);
     let since = rhythm
@@ -235,7 +246,8 @@ fn claim_stall(
     }
 }
 
-/// Returns the time limit for a pause of this queue, or `None` if a pause never becomes a warning there.
+/// Returns the time limit for a pause of this queue, or `None` if a pause never becomes a warning
+/// there.
 pub(crate) fn pause_limit(
     state: &ClusterState,
     path: &ZnodePath,
@@ -246,7 +258,8 @@ pub(crate) fn pause_limit(
         .then(|| stall.limit(&state.thresholds))
 }
 
-/// Returns the time limit for the oldest claim, or for a claim that begins now if there is none. `None` if the queue has no claims that can be judged.
+/// Returns the time limit for the oldest claim, or for a claim that begins now if there is none.
+/// `None` if the queue has no claims that can be judged.
 pub(crate) fn claim_limit(
     state: &ClusterState,
     path: &ZnodePath,
@@ -257,7 +270,8 @@ pub(crate) fn claim_limit(
     has_claims.then(|| claim_stall(state, path, queue, since).limit(&state.thresholds))
 }
 
-/// Returns the period in which a queue's consumers have been far too slow. `None` if the present pause shows that they have stopped altogether.
+/// Returns the period in which a queue's consumers have been far too slow. `None` if the present
+/// pause shows that they have stopped altogether.
 fn crawl(state: &ClusterState, path: &ZnodePath, queue: &DetectedQueue) -> Option<Crawl> {
     let flow = state.observations.flow(path);
     let rhythm = &flow.filter(|flow| !flow.counts_claims)?.rhythm;
@@ -304,7 +318,8 @@ fn no_consumer(state: &ClusterState, found: &mut Vec<Finding>) {
 
 fn stuck_head(state: &ClusterState, found: &mut Vec<Finding>) {
     for (path, queue, flow) in queues_with_work(state) {
-        // The consumers' next batch may still take the first item, so allow it as much time as a pause.
+        // The consumers' next batch may still take the first item, so allow it as much time as a
+        // pause.
         let limit_ms = pause_stall(state, path, queue)
             .limit(&state.thresholds)
             .warn_ms;
@@ -319,7 +334,8 @@ fn stuck_head(state: &ClusterState, found: &mut Vec<Finding>) {
             continue;
         };
 
-        // A consumer of kazoo 2.11 lists the items once, and works through that list before it looks again.
+        // A consumer of kazoo 2.11 lists the items once, and works through that list before it
+        // looks again.
         let record = state.observations.queues.get(path);
         let may_be_unseen = queue.oldest.is_some_and(|oldest| oldest < item.created)
             && record.is_some_and(|record| record.newest_gone < item.czxid);
@@ -340,7 +356,8 @@ fn stuck_head(state: &ClusterState, found: &mut Vec<Finding>) {
 
 fn queue_grows(state: &ClusterState, found: &mut Vec<Finding>) {
     for (path, queue, flow) in queues_with_work(state) {
-        // A queue with very slow consumers is reported without waiting for the growth threshold, because its pauses are already overdue.
+        // A queue with very slow consumers is reported without waiting for the growth threshold,
+        // because its pauses are already overdue.
         let crawl = crawl(state, path, queue).map(|crawl| (crawl.first, crawl.last));
         let Some((first, last)) = crawl.or(flow.growth.steady()) else {
             continue;
@@ -373,7 +390,8 @@ fn queue_grows(state: &ClusterState, found: &mut Vec<Finding>) {
     }
 }
 
-/// Reports queues that exceed a depth or waiting time that a setting states. This includes dead-letter queues, because a setting may allow no dead letters at all.
+/// Reports queues that exceed a depth or waiting time that a setting states. This includes
+/// dead-letter queues, because a setting may allow no dead letters at all.
 fn over_limits(state: &ClusterState, found: &mut Vec<Finding>) {
     for (path, queue) in &state.catalog.queues {
         let limit = |limit| state.declarations().limit(path, limit);
@@ -402,14 +420,16 @@ fn over_limits(state: &ClusterState, found: &mut Vec<Finding>) {
     }
 }
 
-/// Reports items that a consumer has kept for too long, or whose consumer's session has no connection.
+/// Reports items that a consumer has kept for too long, or whose consumer's session has no
+/// connection.
 fn taken_long(state: &ClusterState, found: &mut Vec<Finding>) {
     for (path, queue) in state
         .catalog
         .queues
         .iter()
         .filter(|(_, queue)| queue.taken_items.in_flight > Some(0))
-        // Skip queues whose items are claimed with whole locks. Their builds take hours, and each such lock has findings of its own.
+        // Skip queues whose items are claimed with whole locks. Their builds take hours, and each
+        // such lock has findings of its own.
         .filter(|(_, queue)| queue.item_kind.item_locks().is_none())
     {
         let Some(items) = state.items(queue) else {

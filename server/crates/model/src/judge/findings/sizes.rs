@@ -1,4 +1,5 @@
-//! Reports data and lists of children whose size approaches `jute.maxbuffer`. Sizes are rounded to tenths of the limit, so that a finding does not change with every write.
+//! Reports data and lists of children whose size approaches `jute.maxbuffer`. Sizes are rounded to
+//! tenths of the limit, so that a finding does not change with every write.
 
 use zooscope_protocol::finding::directories::{DataSize, ListSize};
 use zooscope_protocol::{Finding, FindingScope, Severity};
@@ -13,7 +14,8 @@ pub(super) const CHECKS: &[Check] = &[data_size, list_size];
 const DATA_WARNING_TENTHS: usize = 8;
 const LIST_WARNING_TENTHS: usize = 7;
 
-/// Reports large data. This is never critical: if the server has accepted data above the assumed limit, its real limit is higher.
+/// Reports large data. This is never critical: if the server has accepted data above the assumed
+/// limit, its real limit is higher.
 fn data_size(state: &ClusterState, found: &mut Vec<Finding>) {
     let sizes = &state.catalog.directories.sizes.data;
 

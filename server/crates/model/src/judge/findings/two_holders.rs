@@ -29,7 +29,9 @@ fn shown_by_watches(state: &ClusterState, lock: &ZnodePath) -> Option<Finding> {
     })
 }
 
-/// Reports a reader that may hold the lock behind a writer, when the watches that would tell are missing. The reader is more likely a waiting thread, so this is only a note on a wait that is reported anyway.
+/// Reports a reader that may hold the lock behind a writer, when the watches that would tell are
+/// missing. The reader is more likely a waiting thread, so this is only a note on a wait that is
+/// reported anyway.
 fn unchecked_downgrade(state: &ClusterState, lock: &ZnodePath) -> Option<Finding> {
     // If the report has no entry for this lock, the servers have not been asked about it lately.
     let is_unreported = |reader: &Member| {

@@ -1,4 +1,5 @@
-//! Findings from the watches on a lock: waiters that never wake, waiters without a znode, and many that wake at once.
+//! Findings from the watches on a lock: waiters that never wake, waiters without a znode, and many
+//! that wake at once.
 
 use zooscope_protocol::finding::watches::{
     Herd, HolderWaits, NeverWakes, PhantomWaiter, PredecessorGone, WatchesSuccessor,
@@ -28,7 +29,8 @@ const MAX_REPORTED: usize = 3;
 fn never_wakes(state: &ClusterState, found: &mut Vec<Finding>) {
     for lock in state.watched_locks() {
         let path = lock.directory.path;
-        // These watches contradict the assumed recipe, so it is unknown which watches the waiters should have.
+        // These watches contradict the assumed recipe, so it is unknown which watches the waiters
+        // should have.
         if state.watch_analysis.waiting_holders(path).next().is_some()
             || state.observations.may_be_shared(path)
         {
@@ -54,7 +56,8 @@ fn never_wakes(state: &ClusterState, found: &mut Vec<Finding>) {
     }
 }
 
-/// Builds the finding for a waiter that will never wake. Returns `None` if the znode that it watches was deleted between the two reports.
+/// Builds the finding for a waiter that will never wake. Returns `None` if the znode that it
+/// watches was deleted between the two reports.
 fn silent_waiter_finding(
     state: &ClusterState,
     lock: &WatchedLock<'_>,
@@ -184,7 +187,9 @@ fn phantom_waiter(state: &ClusterState, found: &mut Vec<Finding>) {
 
 /// Whether the znode that was created right after `watched` has been deleted.
 ///
-/// A waiter watches its predecessor. So a session that watches without owning a znode can only be a waiter that lost its znode if the next sequence number was given out and is gone. Otherwise the session is just an observer.
+/// A waiter watches its predecessor. So a session that watches without owning a znode can only be a
+/// waiter that lost its znode if the next sequence number was given out and is gone. Otherwise the
+/// session is just an observer.
 fn has_lost_successor(lock: &WatchedLock<'_>, watched: &Member) -> bool {
     const MAX_SCANNED: usize = 1_000;
 

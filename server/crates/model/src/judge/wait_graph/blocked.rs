@@ -6,9 +6,11 @@
 //! - from a lock to the waiters that wait for its holders
 //! - from a waiter to its session
 //!
-//! Most of the graph is a forest, where the counts can simply be added. Only nodes that can be reached in several ways need a search.
+//! Most of the graph is a forest, where the counts can simply be added. Only nodes that can be
+//! reached in several ways need a search.
 //!
-//! A session that waits for two locks counts as one client. Several waiters of one session at one lock are threads, and each counts as a client.
+//! A session that waits for two locks counts as one client. Several waiters of one session at one
+//! lock are threads, and each counts as a client.
 
 use petgraph::algo::kosaraju_scc;
 use petgraph::graph::{DiGraph, NodeIndex};
@@ -16,7 +18,8 @@ use petgraph::graph::{DiGraph, NodeIndex};
 use super::input::{LockSession, WaitInput};
 use crate::saturating_u32;
 
-/// The budget of search steps. Once it is used up, a waiter that can be reached in several ways is counted several times.
+/// The budget of search steps. Once it is used up, a waiter that can be reached in several ways is
+/// counted several times.
 const MAX_STEPS: usize = 2_000_000;
 
 type Graph = DiGraph<(), (), usize>;
@@ -26,7 +29,8 @@ pub(super) fn count_blocked(input: &WaitInput) -> (Vec<u32>, Vec<u32>) {
     let sessions = input.sessions.len();
     let locks = input.locks.len();
 
-    // The nodes are numbered in this order: all sessions, all locks, the waiters of the first lock, the waiters of the second lock, and so on.
+    // The nodes are numbered in this order: all sessions, all locks, the waiters of the first lock,
+    // the waiters of the second lock, and so on.
     let mut first_waiters = Vec::with_capacity(locks);
     let mut nodes = sessions + locks;
     for lock in &input.locks {
@@ -52,7 +56,8 @@ pub(super) fn count_blocked(input: &WaitInput) -> (Vec<u32>, Vec<u32>) {
     (by_lock.collect(), by_session.collect())
 }
 
-/// Returns the number of clients that each node stands for. A waiter that has a session is counted at the node of its session.
+/// Returns the number of clients that each node stands for. A waiter that has a session is counted
+/// at the node of its session.
 fn weights(input: &WaitInput) -> Vec<usize> {
     let sessions = input.sessions.iter().map(LockSession::waiting_threads);
     let locks = input.locks.iter().map(|_| 0);
@@ -96,7 +101,8 @@ fn graph(input: &WaitInput, first_waiters: &[usize], nodes: usize) -> Graph {
 struct Reachability {
     /// The strongly connected component of each node.
     component: Vec<usize>,
-    /// The number of waiters that can be reached from each component, including the component's own.
+    /// The number of waiters that can be reached from each component, including the component's
+    /// own.
     waiters: Vec<usize>,
 }
 
@@ -172,7 +178,8 @@ struct Search {
 }
 
 impl Search {
-    /// Adds up the waiters of all reachable components. Returns `None` once the budget of steps is used up.
+    /// Adds up the waiters of all reachable components. Returns `None` once the budget of steps is
+    /// used up.
     fn count(
         &mut self,
         start: usize,

@@ -1,4 +1,5 @@
-//! Finds deadlocks. Each deadlock gets one cycle that explains it, and a holder whose release would resolve it.
+//! Finds deadlocks. Each deadlock gets one cycle that explains it, and a holder whose release would
+//! resolve it.
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -20,7 +21,8 @@ use crate::state::ClusterState;
 
 #[derive(Debug, Clone)]
 pub(super) struct TrackedDeadlock {
-    /// The deadlock without the names of its clients, because those depend on what the reader may see.
+    /// The deadlock without the names of its clients, because those depend on what the reader may
+    /// see.
     pub(super) deadlock: Deadlock,
     cycle: Vec<CycleStep>,
     pub(super) znodes: Cycle,
@@ -117,7 +119,8 @@ pub(super) fn find(
     };
     let mut deadlocks = describe_all(&stuck, &components);
 
-    // A new cycle may conceal an older one between other threads of the same sessions, so search again without the recent waits.
+    // A new cycle may conceal an older one between other threads of the same sessions, so search
+    // again without the recent waits.
     if deadlocks.iter().any(|tracked| !tracked.deadlock.confirmed) {
         let mut ignored = stuck.standbys;
         for index in components.iter().flat_map(|component| &component.locks) {
@@ -143,7 +146,8 @@ pub(super) fn find(
     deadlocks
 }
 
-/// Returns the sessions whose wait for the present holder is still shorter than the lock's warning time.
+/// Returns the sessions whose wait for the present holder is still shorter than the lock's warning
+/// time.
 fn young_waits(state: &ClusterState, lock: &ContendedLock) -> BTreeSet<usize> {
     let Some(judged) = JudgedLock::at(state, &lock.path) else {
         return BTreeSet::new();
@@ -167,7 +171,8 @@ fn young_waits(state: &ClusterState, lock: &ContendedLock) -> BTreeSet<usize> {
     &sessions(0) - &sessions(limit_ms)
 }
 
-/// A set of sessions that wait for each other, and the locks between them. Both are given as indexes.
+/// A set of sessions that wait for each other, and the locks between them. Both are given as
+/// indexes.
 struct Component {
     /// The indexes of the sessions, sorted by session id.
     sessions: Vec<usize>,
@@ -177,7 +182,8 @@ struct Component {
 impl Component {
     /// Returns the waits that do not block their session, as pairs of lock and session.
     ///
-    /// If a session began to wait in a possible election and later requested another lock, it evidently kept running, as a standby does.
+    /// If a session began to wait in a possible election and later requested another lock, it
+    /// evidently kept running, as a standby does.
     fn standbys(&self, state: &ClusterState, input: &WaitInput) -> Vec<(usize, usize)> {
         let holders = self
             .locks
@@ -219,7 +225,8 @@ fn newest_by_session<'a>(
 fn find_components(input: &WaitInput, stuck: &StuckSessions) -> Vec<Component> {
     let sessions = input.sessions.len();
 
-    // The edges lead from a session to the locks that block it, and from a lock to the stuck sessions that hold it.
+    // The edges lead from a session to the locks that block it, and from a lock to the stuck
+    // sessions that hold it.
     let mut edges = Vec::new();
     for session in (0..sessions).filter(|session| stuck.sessions[*session]) {
         edges.extend(
@@ -253,7 +260,8 @@ fn find_components(input: &WaitInput, stuck: &StuckSessions) -> Vec<Component> {
     components.collect()
 }
 
-/// The sessions that can never continue. They are found by graph reduction: each unblocked session releases its locks, which may unblock others.
+/// The sessions that can never continue. They are found by graph reduction: each unblocked session
+/// releases its locks, which may unblock others.
 struct StuckSessions {
     /// Whether each session is stuck, by the session's index.
     sessions: Vec<bool>,
@@ -272,7 +280,8 @@ struct LockHolders {
 }
 
 impl StuckSessions {
-    /// Runs the graph reduction. It takes linear time, because each wait stops blocking at most once, and is examined only when a holder of its lock can continue.
+    /// Runs the graph reduction. It takes linear time, because each wait stops blocking at most
+    /// once, and is examined only when a holder of its lock can continue.
     fn of(input: &WaitInput, standbys: BTreeSet<(usize, usize)>) -> Self {
         let sessions: Vec<bool> = input
             .sessions
@@ -335,7 +344,8 @@ impl StuckSessions {
         stuck
     }
 
-    /// Whether a lock blocks a waiting session. In a semaphore all holders must be stuck; otherwise one other stuck holder is enough.
+    /// Whether a lock blocks a waiting session. In a semaphore all holders must be stuck; otherwise
+    /// one other stuck holder is enough.
     fn blocks(&self, input: &WaitInput, lock: usize, session: usize) -> bool {
         if self.standbys.contains(&(lock, session)) {
             return false;
@@ -377,18 +387,21 @@ impl StuckSessions {
                     .filter(|waiter| all_stuck && !is_holder(waiter))
                     .collect()
             }
-            // When the last stuck holder continues, no waiter stays blocked. Waiters that are holders themselves were already unblocked.
+            // When the last stuck holder continues, no waiter stays blocked. Waiters that are
+            // holders themselves were already unblocked.
             1 => waiters
                 .into_iter()
                 .filter(|waiter| !is_holder(waiter))
                 .collect(),
-            // Only one stuck holder remains. If it also waits for this lock, it is now unblocked, because it does not block itself.
+            // Only one stuck holder remains. If it also waits for this lock, it is now unblocked,
+            // because it does not block itself.
             2 => waiters.into_iter().filter(is_holder).collect(),
             _ => Vec::new(),
         }
     }
 
-    /// Returns the waits that block a stuck session. Each is the index of the lock and the position among its waiters.
+    /// Returns the waits that block a stuck session. Each is the index of the lock and the position
+    /// among its waiters.
     fn blocking_waits(&self, input: &WaitInput, session: usize) -> Vec<(usize, usize)> {
         let waits = input.sessions[session].waits.iter().copied();
         waits
@@ -405,7 +418,8 @@ struct CycleStep {
     waiter: usize,
 }
 
-/// Pairs each step of a cycle with the lock that its session holds, which is the lock for which the previous session waits.
+/// Pairs each step of a cycle with the lock that its session holds, which is the lock for which the
+/// previous session waits.
 fn with_held_locks(cycle: &[CycleStep]) -> impl Iterator<Item = (&CycleStep, usize)> {
     cycle.iter().zip(
         cycle
@@ -467,7 +481,8 @@ fn describe(
     // The clock of the servers may be ahead of the console's.
     let since = known.get(&links).copied().unwrap_or(newest).min(state.at);
 
-    // Threads that share a session form brief cycles all the time. So a deadlock is confirmed only once it has outlasted the warning times of its locks.
+    // Threads that share a session form brief cycles all the time. So a deadlock is confirmed only
+    // once it has outlasted the warning times of its locks.
     let limit_ms = judged()
         .map(|(lock, holder)| lock.limit(holder).warn_ms)
         .max();
@@ -518,7 +533,8 @@ fn find_cycle(
             };
             let holders = &stuck.holders[lock].sessions;
 
-            // Visit the holders of each lock only once. A visit from one of the holders does not count, because it skips that holder.
+            // Visit the holders of each lock only once. A visit from one of the holders does not
+            // count, because it skips that holder.
             if !holders.contains(&session) && !known_locks.insert(lock) {
                 continue;
             }
@@ -528,7 +544,8 @@ fn find_cycle(
                 .filter(|holder| members.contains(holder) && **holder != session)
             {
                 if *holder == start {
-                    // Walk the steps backwards. The walk ends at the starting session, because no step leads to it.
+                    // Walk the steps backwards. The walk ends at the starting session, because no
+                    // step leads to it.
                     let mut cycle: Vec<_> =
                         successors(Some(step), |step| steps.get(&step.session).copied()).collect();
                     cycle.reverse();
@@ -554,7 +571,9 @@ fn holder(lock: &ContendedLock, session: usize) -> Option<&Contender> {
 
 /// Chooses the holder whose release resolves the deadlock and affects the fewest waiters.
 ///
-/// Except in a semaphore, it must be the only holder of its lock, because another reader would still block a writer. A path that is certainly a lock is preferred, because a release in an election creates two leaders.
+/// Except in a semaphore, it must be the only holder of its lock, because another reader would
+/// still block a writer. A path that is certainly a lock is preferred, because a release in an
+/// election creates two leaders.
 fn find_victim(state: &ClusterState, input: &WaitInput, cycle: &[CycleStep]) -> Option<Victim> {
     const MAX_CANDIDATES: usize = 100;
 

@@ -1,4 +1,5 @@
-//! The input of the wait analysis: the contended locks with their holders and waiters, which refer to each other by index.
+//! The input of the wait analysis: the contended locks with their holders and waiters, which refer
+//! to each other by index.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -47,7 +48,8 @@ pub(super) struct LockSession {
     pub(super) id: SessionId,
     /// The indexes of the locks that the session holds.
     pub(super) holds: Vec<usize>,
-    /// The waits of the session, sorted by lock. Each is the index of the lock and the position among its waiters.
+    /// The waits of the session, sorted by lock. Each is the index of the lock and the position
+    /// among its waiters.
     pub(super) waits: Vec<(usize, usize)>,
 }
 
@@ -61,7 +63,8 @@ pub(crate) trait Shown {
 }
 
 impl LockSession {
-    /// Returns the largest number of waiters that the session has at any one lock. A client that waits for two locks thus counts once.
+    /// Returns the largest number of waiters that the session has at any one lock. A client that
+    /// waits for two locks thus counts once.
     pub(super) fn waiting_threads(&self) -> usize {
         let by_lock = self.waits.chunk_by(|(lock, _), (other, _)| lock == other);
         by_lock.map(<[_]>::len).max().unwrap_or(0)
@@ -72,9 +75,11 @@ impl LockSession {
 pub(crate) type DeadlockLink = (SessionId, Zxid, Zxid);
 
 impl WaitInput {
-    /// Collects the contended locks. Hidden locks and contenders are left out, and so are elections, whose standbys are not blocked.
+    /// Collects the contended locks. Hidden locks and contenders are left out, and so are
+    /// elections, whose standbys are not blocked.
     pub(super) fn of(state: &ClusterState, is_visible: impl Fn(&ZnodePath) -> bool) -> Self {
-        /// The maximum number of contenders that are read from one lock. This bounds the time for a directory with a million of them.
+        /// The maximum number of contenders that are read from one lock. This bounds the time for a
+        /// directory with a million of them.
         const MAX_CONTENDERS: usize = 50_000;
 
         let mut input = Self::default();

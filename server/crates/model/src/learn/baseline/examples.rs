@@ -11,32 +11,39 @@ use super::{DAY_MS, HOUR_MS, MEMORY_MS, Measure, Sibling};
 
 /// How long an example counts, unless it belongs to a schedule.
 pub(super) const LIFETIME_MS: u64 = 3 * DAY_MS;
-/// The maximum number of examples whose lengths lie between the same two powers of two. With a limit for each length, frequent examples never displace rare and longer ones.
+/// The maximum number of examples whose lengths lie between the same two powers of two. With a
+/// limit for each length, frequent examples never displace rare and longer ones.
 pub(super) const MAX_ALIKE: usize = 24;
 /// The newest examples of each length are never displaced, because they renew the ordinary time.
 const MIN_NEWEST: usize = 4;
 
-/// A hold, a claim or a pause that has ended. A baseline keeps it if it is long enough to raise a limit.
+/// A hold, a claim or a pause that has ended. A baseline keeps it if it is long enough to raise a
+/// limit.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(in crate::learn) struct Example {
     pub(in crate::learn) since: Timestamp,
     pub(in crate::learn) ms: u64,
-    /// The czxid of the holder, the claim or the first item. The console may learn only later that this znode was removed by force.
+    /// The czxid of the holder, the claim or the first item. The console may learn only later that
+    /// this znode was removed by force.
     pub(in crate::learn) czxid: Zxid,
-    /// The session that must take another turn before this example counts. Until it does, the hold may have ended because an operator restarted a hung worker.
+    /// The session that must take another turn before this example counts. Until it does, the hold
+    /// may have ended because an operator restarted a hung worker.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(in crate::learn) awaits: Option<SessionId>,
-    /// Whether the awaited session was so young that it may be a job which has since exited. In that case a schedule can confirm the example, too.
+    /// Whether the awaited session was so young that it may be a job which has since exited. In
+    /// that case a schedule can confirm the example, too.
     #[serde(skip_serializing_if = "is_default")]
     pub(in crate::learn) may_be_job: bool,
-    /// For a pause, the number of items to which consumers must reduce the backlog before this example counts.
+    /// For a pause, the number of items to which consumers must reduce the backlog before this
+    /// example counts.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(in crate::learn) awaits_backlog: Option<u32>,
     /// The lock that had this hold, if it belongs to a family.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(in crate::learn) sibling: Option<Sibling>,
-    /// The start of the incident to which this example belongs. It is `None` if the duration was no surprise.
+    /// The start of the incident to which this example belongs. It is `None` if the duration was no
+    /// surprise.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(in crate::learn) incident: Option<Timestamp>,
     /// The start of an incident that has become ordinary, because it lasted a whole day.
@@ -76,7 +83,8 @@ impl Example {
         self.is_confirmed() || self.may_be_job
     }
 
-    /// Whether the example is too old to count. Days on which the path was not used do not age an example of normal work, but they do age an example from an incident.
+    /// Whether the example is too old to count. Days on which the path was not used do not age an
+    /// example of normal work, but they do age an example from an incident.
     fn has_expired(&self, at: Timestamp) -> bool {
         let idle_ms = self.incident.map_or(self.idle_ms, |_| 0);
         self.until().millis_until(at).saturating_sub(idle_ms) >= LIFETIME_MS
@@ -86,13 +94,16 @@ impl Example {
         self.incident.is_some() && self.incident == other.incident
     }
 
-    /// Whether both examples come from the same incident, even if that incident has since become ordinary.
+    /// Whether both examples come from the same incident, even if that incident has since become
+    /// ordinary.
     pub(super) fn shares_origin(&self, other: &Self) -> bool {
         self.shares_incident(other)
             || self.lasting_change.is_some() && self.lasting_change == other.lasting_change
     }
 
-    /// Whether two examples ran at the same time, as when one slow moment delays many holds. A small overlap is ignored, because the lag of the mirror makes successive holds overlap slightly.
+    /// Whether two examples ran at the same time, as when one slow moment delays many holds. A
+    /// small overlap is ignored, because the lag of the mirror makes successive holds overlap
+    /// slightly.
     fn overlaps(&self, other: &Self) -> bool {
         let start = self.since.max(other.since);
         let shared_ms = start.millis_until(self.until().min(other.until()));
@@ -111,7 +122,9 @@ pub(super) fn insert(examples: &mut Vec<Example>, new: Example) {
     examples.insert(index, new);
 }
 
-/// Chooses the example to drop when there are too many of about this length. It prefers the one that says least about when such durations occur: a repetition on the same day, or else the oldest at the most crowded time of day. Returns `None` while there is still room.
+/// Chooses the example to drop when there are too many of about this length. It prefers the one
+/// that says least about when such durations occur: a repetition on the same day, or else the
+/// oldest at the most crowded time of day. Returns `None` while there is still room.
 fn most_redundant(examples: &[Example], ms: u64) -> Option<usize> {
     let mut alike: Vec<(usize, &Example)> = examples.iter().enumerate().collect();
     alike.retain(|(_, example)| example.ms.checked_ilog2() == ms.checked_ilog2());
@@ -141,13 +154,16 @@ fn most_redundant(examples: &[Example], ms: u64) -> Option<usize> {
     Some(*index)
 }
 
-/// Returns the second-longest of the examples that apply in a slot. Examples of one incident, and those that overlap, count as one.
+/// Returns the second-longest of the examples that apply in a slot. Examples of one incident, and
+/// those that overlap, count as one.
 pub(super) fn ordinary_time(
     examples: &[Example],
     measure: Measure,
     slot: Slot,
 ) -> Option<OrdinaryTime> {
-    // Above this length, an ordinary time needs three examples instead of two, so that two outages cannot hide the next one for hours. The bound is lower for pauses, because a repaired consumer looks like one that has come back by itself.
+    // Above this length, an ordinary time needs three examples instead of two, so that two outages
+    // cannot hide the next one for hours. The bound is lower for pauses, because a repaired
+    // consumer looks like one that has come back by itself.
     let max_by_two_ms = match measure {
         Measure::Pause => HOUR_MS / 12,
         Measure::Hold | Measure::Claim => HOUR_MS,
@@ -171,7 +187,9 @@ pub(super) fn ordinary_time(
     None
 }
 
-/// Returns the examples that apply to a duration which begins in `slot`, the longest first. The runs of a scheduled job apply only when that job is due. All other examples apply until they expire.
+/// Returns the examples that apply to a duration which begins in `slot`, the longest first. The
+/// runs of a scheduled job apply only when that job is due. All other examples apply until they
+/// expire.
 pub(super) fn applicable(
     examples: &[Example],
     slot: Slot,
@@ -191,7 +209,8 @@ pub(super) fn applicable(
     })
 }
 
-/// Returns the examples that are at least half as long as `example` and could be runs of a scheduled job.
+/// Returns the examples that are at least half as long as `example` and could be runs of a
+/// scheduled job.
 fn alike<'a>(example: &'a Example, examples: &'a [Example]) -> impl Iterator<Item = &'a Example> {
     let all = examples.iter();
     all.take_while(|other| other.ms >= example.ms / 2)
@@ -221,7 +240,9 @@ fn is_run_of(example: &Example, examples: &[Example], slot: Slot) -> bool {
 
 /// Whether an example is a run of a scheduled job, so that it counts only when that job is due.
 ///
-/// If long durations are frequent at all times of day, some of them fall on the same time of day by chance. Taking those for a schedule would cost the path its ordinary time. So a daily job needs a day with at most two other long durations, and a rarer job needs a week with at most one.
+/// If long durations are frequent at all times of day, some of them fall on the same time of day by
+/// chance. Taking those for a schedule would cost the path its ordinary time. So a daily job needs
+/// a day with at most two other long durations, and a rarer job needs a week with at most one.
 fn has_own_schedule(example: &Example, examples: &[Example]) -> bool {
     const PART_OF_DAY_MS: u64 = DAY_MS / 6;
 

@@ -1,7 +1,8 @@
 //! Recognises the jobs that run at one time of day, from daily to monthly.
 //!
-//! The runs of a job are a set of days before some moment: bit `n` means that a run began `n` days earlier, at about that time of day.
-//! All dates are in UTC, because the console does not know the time zone of a job.
+//! The runs of a job are a set of days before some moment: bit `n` means that a run began `n` days
+//! earlier, at about that time of day. All dates are in UTC, because the console does not know the
+//! time zone of a job.
 
 use chrono::{DateTime, Datelike as _, Days, Months, NaiveDate};
 use zooscope_protocol::Timestamp;
@@ -13,7 +14,8 @@ pub(super) const MAX_DAYS: u32 = u128::BITS;
 /// How far the start of a job may vary. This includes the change to summer time.
 const TIME_OF_DAY_MS: u64 = 2 * HOUR_MS;
 const MIN_RUNS: u32 = 3;
-/// The maximum number of runs among which a monthly schedule is sought. It leaves room for two monthly jobs at the same time of day.
+/// The maximum number of runs among which a monthly schedule is sought. It leaves room for two
+/// monthly jobs at the same time of day.
 const MAX_MONTHLY_RUNS: u32 = 10;
 
 /// A moment at which a scheduled job may be due.
@@ -32,7 +34,8 @@ impl Slot {
         }
     }
 
-    /// Returns the bit that stands for a run in a set of days. Returns 0 if the run began at another time of day than this slot, or on a later day.
+    /// Returns the bit that stands for a run in a set of days. Returns 0 if the run began at
+    /// another time of day than this slot, or on a later day.
     pub(super) fn day_of(self, run: Timestamp) -> u128 {
         let latest = Timestamp(self.time().0.saturating_add_unsigned(TIME_OF_DAY_MS));
         let days = u32::try_from(run.millis_until(latest) / DAY_MS).unwrap_or(u32::MAX);
@@ -43,7 +46,8 @@ impl Slot {
         }
     }
 
-    /// Returns the subset of `runs` that follows a schedule on which this slot lies. A schedule counts if three of its last four runs took place.
+    /// Returns the subset of `runs` that follows a schedule on which this slot lies. A schedule
+    /// counts if three of its last four runs took place.
     pub(super) fn scheduled_runs(self, runs: u128) -> u128 {
         if runs.count_ones() < MIN_RUNS {
             return 0;
@@ -52,14 +56,16 @@ impl Slot {
         let first = u32::from(matches!(self, Self::Next(_)));
         let steps = || first..=first + MIN_RUNS;
 
-        // The runs of a daily job would fit every longer interval, too. So runs on adjacent days are ignored, except for a weekly schedule.
+        // The runs of a daily job would fit every longer interval, too. So runs on adjacent days
+        // are ignored, except for a weekly schedule.
         let isolated = runs & !(runs << 1) & !(runs >> 1);
         let steady = (2..=31).map(|interval| {
             let days = day_set(steps().map(|step| Some(step * interval)));
             days & if interval == 7 { runs } else { isolated }
         });
 
-        // A monthly schedule is sought only among few runs, because a frequent job runs on the same day of three months by chance.
+        // A monthly schedule is sought only among few runs, because a frequent job runs on the same
+        // day of three months by chance.
         let today = DateTime::from_timestamp_millis(self.time().0)
             .map(|time| time.date_naive())
             .filter(|_| runs.count_ones() <= MAX_MONTHLY_RUNS);
@@ -74,7 +80,8 @@ impl Slot {
             .fold(0, |all, days| all | days)
     }
 
-    /// Returns all runs of the last week if three of them followed a daily pattern. Gaps are allowed because a daily job may skip weekends and holidays.
+    /// Returns all runs of the last week if three of them followed a daily pattern. Gaps are
+    /// allowed because a daily job may skip weekends and holidays.
     fn daily_runs(self, runs: u128) -> u128 {
         let week = match self {
             Self::Next(_) if is_day_off(runs) => 0,
@@ -97,7 +104,8 @@ pub(super) fn has_same_time_of_day(a: Timestamp, b: Timestamp) -> bool {
     time_of_day_offset_ms(a, b) <= TIME_OF_DAY_MS
 }
 
-/// Whether two runs began at almost the same time of day. The margin is so small that a fourth run is still on time if the start keeps drifting as it did over the first three.
+/// Whether two runs began at almost the same time of day. The margin is so small that a fourth run
+/// is still on time if the start keeps drifting as it did over the first three.
 pub(super) fn is_punctual(run: Timestamp, last_run: Timestamp) -> bool {
     time_of_day_offset_ms(run, last_run) <= TIME_OF_DAY_MS * 2 / 3
 }
@@ -112,13 +120,16 @@ fn day_set(days: impl Iterator<Item = Option<u32>>) -> u128 {
         .fold(0, |all, day| all | day)
 }
 
-/// Whether today is probably part of the job's weekend: a week ago the job skipped this weekday and an adjacent one, and two weeks ago it skipped this weekday too. The weekend is not always Saturday and Sunday, least of all in UTC.
+/// Whether today is probably part of the job's weekend: a week ago the job skipped this weekday and
+/// an adjacent one, and two weeks ago it skipped this weekday too. The weekend is not always
+/// Saturday and Sunday, least of all in UTC.
 fn is_day_off(runs: u128) -> bool {
     let is_weekend_before = |day: u32| (runs >> day) & 0b1111 == 0b1001;
     (is_weekend_before(5) || is_weekend_before(6)) && runs & (1 << 14) == 0
 }
 
-/// Finds the day of another month that corresponds to a date. The second argument is the first day of that month.
+/// Finds the day of another month that corresponds to a date. The second argument is the first day
+/// of that month.
 type DayInMonth = fn(NaiveDate, NaiveDate) -> Option<NaiveDate>;
 
 const MONTHLY: [DayInMonth; 3] = [same_day, same_day_from_end, same_weekday];
@@ -127,7 +138,8 @@ fn same_day(date: NaiveDate, month: NaiveDate) -> Option<NaiveDate> {
     month.with_day(date.day().min(month.num_days_in_month().into()))
 }
 
-/// Counts the day from the end of the month. East of Greenwich, a job in the first night of a month runs on the last day of the previous month in UTC.
+/// Counts the day from the end of the month. East of Greenwich, a job in the first night of a month
+/// runs on the last day of the previous month in UTC.
 fn same_day_from_end(date: NaiveDate, month: NaiveDate) -> Option<NaiveDate> {
     let days_left = u32::from(date.num_days_in_month()) - date.day();
     let next_month = month.checked_add_months(Months::new(1))?;
@@ -153,7 +165,8 @@ mod tests {
     use super::super::examples::MAX_ALIKE;
     use super::*;
 
-    /// Simulates a job for a year. Returns the number of runs that were not predicted, and the number of days on which a predicted run did not happen.
+    /// Simulates a job for a year. Returns the number of runs that were not predicted, and the
+    /// number of days on which a predicted run did not happen.
     fn misses(runs_on: impl Fn(NaiveDate) -> bool) -> (usize, usize) {
         let mut runs = Vec::new();
         let (mut unexpected, mut in_vain) = (0, 0);

@@ -1,4 +1,6 @@
-//! Remembers two facts about the clients of each family of hand-written locks, even after their znodes are gone: whether all clients write the same name, and which sessions have held a single-znode lock.
+//! Remembers two facts about the clients of each family of hand-written locks, even after their
+//! znodes are gone: whether all clients write the same name, and which sessions have held a
+//! single-znode lock.
 
 use zooscope_protocol::{Member, SessionId, ZnodePath, Zxid};
 
@@ -11,22 +13,26 @@ use crate::recognize::family_patterns::family_pattern;
 const MAX_COMPARED: usize = 4;
 const MAX_SESSIONS: usize = 32;
 
-/// What is known about the clients of hand-written locks. Both maps are keyed by the pattern of the family. A clone costs a few pointers.
+/// What is known about the clients of hand-written locks. Both maps are keyed by the pattern of the
+/// family. A clone costs a few pointers.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct LockClients {
     names: RecentMap<ZnodePath, CommonName, 2_000>,
-    /// Whether any family has a shared name. Most clusters have none, and this flag saves them a lookup for each contender.
+    /// Whether any family has a shared name. Most clusters have none, and this flag saves them a
+    /// lookup for each contender.
     has_shared_name: bool,
     last_holds: RecentMap<(SessionId, ZnodePath), LastHold, 5_000>,
 }
 
 /// The name that every contender of a family has written so far.
 ///
-/// Whether the name counts as shared depends on the czxid of a contender, so that no client is renamed during its turn.
+/// Whether the name counts as shared depends on the czxid of a contender, so that no client is
+/// renamed during its turn.
 #[derive(Debug, Clone, Default, PartialEq)]
 struct CommonName {
     text: Option<String>,
-    /// The last sessions that wrote the name. They are kept only while they could all be restarts of one client.
+    /// The last sessions that wrote the name. They are kept only while they could all be restarts
+    /// of one client.
     sessions: Vec<SessionId>,
     /// The czxid of the first contender that was known to share the name with another client.
     shared_from: Option<Zxid>,
@@ -43,7 +49,8 @@ pub(crate) struct LastHold {
 }
 
 impl LockClients {
-    /// Whether a contender has written the same name as all other clients of its lock, such as a placeholder copied from a tutorial.
+    /// Whether a contender has written the same name as all other clients of its lock, such as a
+    /// placeholder copied from a tutorial.
     pub(crate) fn shares_name(&self, lock: &ZnodePath, contender: &Member) -> bool {
         if !self.has_shared_name {
             return false;
@@ -65,10 +72,12 @@ impl LockClients {
         let Some((lock, directory)) = step.lock.zip(step.directory) else {
             return;
         };
-        // The first scan finds every held lock at once. Those with a single contender are skipped, because one name cannot be compared with anything.
+        // The first scan finds every held lock at once. Those with a single contender are skipped,
+        // because one name cannot be compared with anything.
         let count = lock.counts.held_by.saturating_add(lock.counts.waiter_count);
         let has_news = step.change.is_complete || count > 1;
-        // Only hand-written locks are followed. If a library defines the data as a name, that name must never depend on other znodes, which may be masked.
+        // Only hand-written locks are followed. If a library defines the data as a name, that name
+        // must never depend on other znodes, which may be masked.
         let is_hand_written = lock.has_free_data() || !lock.rule.shows_waiters();
         if !has_news
             || !is_hand_written
@@ -122,7 +131,8 @@ impl CommonName {
         };
         let mut name = (contenders.iter()).fold(start, |name, member| name.with(member, step));
 
-        // If the lock had no holder before, no client has been shown under this name yet. So the name can count as shared from the very first contender.
+        // If the lock had no holder before, no client has been shown under this name yet. So the
+        // name can count as shared from the very first contender.
         if step.before.is_empty() {
             name.shared_from = name
                 .shared_from
@@ -132,7 +142,9 @@ impl CommonName {
         Some(name)
     }
 
-    /// Adds a contender, and checks whether the name is now known to be shared. Two sessions are different clients if one queues behind the other, or if they alternate, because a restarted client never comes back with its old session.
+    /// Adds a contender, and checks whether the name is now known to be shared. Two sessions are
+    /// different clients if one queues behind the other, or if they alternate, because a restarted
+    /// client never comes back with its old session.
     fn with(mut self, contender: &Member, step: &LockStep<'_>) -> Self {
         let Some(session) = contender.session.filter(|_| self.until.is_none()) else {
             return self;

@@ -1,8 +1,9 @@
 //! Readers of Curator that may have kept the lock after a downgrade.
 //!
-//! Before 5.5 the reader of a downgrade gets a new number, so a writer that queued in the meantime is before it. That writer acquires the
-//! lock when the first one leaves, while the reader still holds it (CURATOR-621, observed with 5.2.0). The waiting reader of another
-//! thread has the same znode: only the watches tell them apart.
+//! Before 5.5 the reader of a downgrade gets a new number, so a writer that queued in the meantime
+//! is before it. That writer acquires the lock when the first one leaves, while the reader still
+//! holds it (CURATOR-621, observed with 5.2.0). The waiting reader of another thread has the same
+//! znode: only the watches tell them apart.
 
 use imbl::OrdSet;
 use zooscope_protocol::LockMode;
@@ -14,7 +15,8 @@ use crate::tree::Name;
 /// The maximum number of such readers that are remembered for each lock.
 const MAX_READERS: usize = 100;
 
-/// Returns the readers that are behind the first writer, and whose session had an earlier writer that has left. Returns `None` if there are no such readers.
+/// Returns the readers that are behind the first writer, and whose session had an earlier writer
+/// that has left. Returns `None` if there are no such readers.
 pub(super) fn possible_downgrades(
     known: Option<&OrdSet<Name>>,
     directory: &Directory<'_>,

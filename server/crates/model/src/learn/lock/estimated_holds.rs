@@ -1,6 +1,9 @@
-//! Estimates the usual hold of a lock from the stats of its directory, which also cover the time before the console started.
+//! Estimates the usual hold of a lock from the stats of its directory, which also cover the time
+//! before the console started.
 //!
-//! The holder's sequence number counts the attempts before it. The creation times of the directory and of the holder say how long those attempts took. But not every attempt is a hold: restarts of candidates and clients that give up count, too.
+//! The holder's sequence number counts the attempts before it. The creation times of the directory
+//! and of the holder say how long those attempts took. But not every attempt is a hold: restarts of
+//! candidates and clients that give up count, too.
 
 use zooscope_protocol::Timestamp;
 
@@ -10,7 +13,8 @@ use crate::recognize::members::Directory;
 use crate::recognize::recipes::DetectedLock;
 use crate::tree::thresholds::Thresholds;
 
-/// The minimum number of past attempts per present contender. Fewer attempts may just be a few deployments of the same daemons.
+/// The minimum number of past attempts per present contender. Fewer attempts may just be a few
+/// deployments of the same daemons.
 const MIN_ROUNDS: u64 = 10;
 /// A lock counts as stopped when this multiple of the usual time has passed.
 const SLOWDOWN: u64 = 4;
@@ -24,7 +28,8 @@ struct Past {
     attempts: u64,
     /// The time between the creation of the directory and the creation of the holder.
     duration_ms: u64,
-    /// The number of transactions in the whole ensemble between the creation of the directory and its last change.
+    /// The number of transactions in the whole ensemble between the creation of the directory and
+    /// its last change.
     transactions: u64,
     /// The number of present contenders, including the holder.
     contenders: u64,
@@ -38,19 +43,23 @@ struct Past {
 pub(crate) struct Estimate {
     /// An upper bound for the mean hold.
     pub(crate) hold_ms: u32,
-    /// The time from which the lock counts as stopped. Until then, its contenders may be the standbys of an election.
+    /// The time from which the lock counts as stopped. Until then, its contenders may be the
+    /// standbys of an election.
     pub(crate) valid_from: Timestamp,
 }
 
-/// Whether a lock could have an estimate. This cheap test rules out most locks without reading the tree.
+/// Whether a lock could have an estimate. This cheap test rules out most locks without reading the
+/// tree.
 pub(crate) fn may_have_estimate(lock: &DetectedLock) -> bool {
     let waiters = u64::from(lock.counts.waiter_count);
     waiters > 0 && u64::from(lock.children_created) > MIN_ROUNDS * waiters
 }
 
-/// Estimates the hold of a lock that used to be busy. Returns `None` unless the counters show that it is a lock and not an election.
+/// Estimates the hold of a lock that used to be busy. Returns `None` unless the counters show that
+/// it is a lock and not an election.
 ///
-/// `was_lock` means that the counters have already shown this earlier in the same tenure. That verdict stands, because waiters that have come or gone since then say nothing about the past.
+/// `was_lock` means that the counters have already shown this earlier in the same tenure. That
+/// verdict stands, because waiters that have come or gone since then say nothing about the past.
 pub(crate) fn estimate_hold(
     directory: &Directory<'_>,
     lock: &DetectedLock,
@@ -108,19 +117,22 @@ impl Past {
         self.duration_ms.div_ceil(self.attempts.max(1))
     }
 
-    /// Returns how long one round used to take, that is, one attempt by each of the present contenders.
+    /// Returns how long one round used to take, that is, one attempt by each of the present
+    /// contenders.
     fn round_ms(&self) -> u64 {
         self.interval_ms().saturating_mul(self.contenders)
     }
 
     fn was_busy(&self, short_ms: u64) -> bool {
-        // A copy or an undo raises the counter of its new directory by many numbers in one transaction.
+        // A copy or an undo raises the counter of its new directory by many numbers in one
+        // transaction.
         let is_raised = self.transactions < self.attempts;
 
         !is_raised && self.attempts >= MIN_ROUNDS * self.contenders && self.interval_ms() < short_ms
     }
 
-    /// Returns the time from which the lock counts as stopped. That time keeps moving into the future while standbys poll, time out or crash at the earlier pace.
+    /// Returns the time from which the lock counts as stopped. That time keeps moving into the
+    /// future while standbys poll, time out or crash at the earlier pace.
     fn stopped_from(&self, thresholds: &Thresholds) -> Timestamp {
         let overdue_ms = |attempts: u64| self.interval_ms().saturating_mul(SLOWDOWN * attempts);
 
@@ -133,7 +145,8 @@ impl Past {
         Timestamp(has_waited.max(self.holder_created.0.saturating_add_unsigned(held_ms)))
     }
 
-    /// Whether the past attempts are too many or too fast to have come from daemons in a crash loop.
+    /// Whether the past attempts are too many or too fast to have come from daemons in a crash
+    /// loop.
     fn rules_out_restarts(&self) -> bool {
         /// A supervisor needs at least about this long to start a process again.
         const RESTART_MS: u64 = 1_000;
@@ -141,18 +154,22 @@ impl Past {
         const MAX_RESTARTS: u64 = 100_000;
         /// No large fleet is restarted at this interval for the whole life of its directory.
         const FLEET_RESTART_MS: u64 = 600_000;
-        /// A process can reconnect faster than it can restart. So with only a few contenders, a fast pace counts only after this many attempts.
+        /// A process can reconnect faster than it can restart. So with only a few contenders, a
+        /// fast pace counts only after this many attempts.
         const MAX_RECONNECTS: u64 = 1_000;
         const FEW: u64 = 4;
-        /// A standby that times out also keeps its session. So kept sessions count only after this many attempts.
+        /// A standby that times out also keeps its session. So kept sessions count only after this
+        /// many attempts.
         const MAX_TIMEOUTS: u64 = 100;
-        /// If the first waiter came more than this long after the holder, it may be the previous leader after a restart.
+        /// If the first waiter came more than this long after the holder, it may be the previous
+        /// leader after a restart.
         const MAX_GAP_MS: u64 = 60_000;
 
         let is_crowd = self.contenders >= CROWD && self.round_ms() < FLEET_RESTART_MS;
         let is_sustained = self.attempts >= MAX_RESTARTS && self.interval_ms() < RESTART_MS;
 
-        // A restart takes three transactions: a session, a znode and the end of the session. A hold takes two.
+        // A restart takes three transactions: a session, a znode and the end of the session. A hold
+        // takes two.
         let has_kept_sessions =
             self.attempts >= MAX_TIMEOUTS && self.transactions < self.attempts * 5 / 2;
         let is_too_fast = self.round_ms() < RESTART_MS

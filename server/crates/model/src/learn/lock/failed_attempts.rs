@@ -1,4 +1,5 @@
-//! Follows the clients that keep trying to acquire a lock and giving up, while the same holder keeps it.
+//! Follows the clients that keep trying to acquire a lock and giving up, while the same holder
+//! keeps it.
 
 use imbl::OrdSet;
 use imbl::ordmap::DiffItem;
@@ -10,12 +11,16 @@ use crate::recognize::holders::HolderRule;
 use crate::saturating_u32;
 
 const MIN_ATTEMPTS: u32 = 3;
-/// Deletions that are closer together than this count as one attempt. A process may exit with many waiters, and the mirror may be late in reading the waiters of earlier holders.
+/// Deletions that are closer together than this count as one attempt. A process may exit with many
+/// waiters, and the mirror may be late in reading the waiters of earlier holders.
 const MIN_INTERVAL_MS: u64 = 1_000;
-/// A waiter that leaves after this long may be a standby that restarts, so the count starts again. If it was really blocked, its long wait has already been reported.
+/// A waiter that leaves after this long may be a standby that restarts, so the count starts again.
+/// If it was really blocked, its long wait has already been reported.
 const MIN_STANDBY_MS: u64 = 120_000;
 
-/// The minimum stay of a contender that counts as having waited. It is a little below a second, because a client's timeout starts before its znode exists, and the mirror reads the znode later still.
+/// The minimum stay of a contender that counts as having waited. It is a little below a second,
+/// because a client's timeout starts before its znode exists, and the mirror reads the znode later
+/// still.
 pub(crate) const MIN_WAIT_MS: u64 = 800;
 
 /// The longest pause after which a client is expected to try again.
@@ -27,9 +32,11 @@ pub(crate) struct FailedAttempts {
     count: u32,
     first: Timestamp,
     last: Timestamp,
-    /// The longest time between two failed attempts. Clients may back off, or all try at about the same time.
+    /// The longest time between two failed attempts. Clients may back off, or all try at about the
+    /// same time.
     interval_ms: u64,
-    /// Whether the attempts have gone on for long enough to count as recurring. A client that merely skips one run is not blocked.
+    /// Whether the attempts have gone on for long enough to count as recurring. A client that
+    /// merely skips one run is not blocked.
     recur: bool,
     pub(crate) timeouts: Option<Timeouts>,
 }
@@ -76,7 +83,8 @@ impl FailedAttempts {
         }
     }
 
-    /// Returns the failed attempts after a step, in which `gave_up` more have failed. Returns `None` if there are none, or if the first holder has changed.
+    /// Returns the failed attempts after a step, in which `gave_up` more have failed. Returns
+    /// `None` if there are none, or if the first holder has changed.
     pub(super) fn after(track: &LockTrack, step: &LockStep<'_>, gave_up: u32) -> Option<Self> {
         let LockStep { path, change, .. } = *step;
         if !stays_taken(step) {
@@ -84,7 +92,8 @@ impl FailedAttempts {
         }
         let known = track.attempts.as_deref();
 
-        // The console's clock may differ from ZooKeeper's, so each wait is capped at the time for which the lock has had waiters.
+        // The console's clock may differ from ZooKeeper's, so each wait is capped at the time for
+        // which the lock has had waiters.
         let contended_ms = track.contended_ms(change.at);
         let gone = ended_waiters(path, change);
         let waited_ms = |waiter: &Member| waiter.created.millis_until(change.at).min(contended_ms);
@@ -131,7 +140,9 @@ impl FailedAttempts {
         self.recur = self.first.millis_until(change.at) / 1_000 >= change.thresholds.waiting.info;
     }
 
-    /// Returns the state to keep once the attempts [have stopped](Self::have_stopped). They no longer count as recurring, but if another attempt fails, they count again from the first one.
+    /// Returns the state to keep once the attempts [have stopped](Self::have_stopped). They no
+    /// longer count as recurring, but if another attempt fails, they count again from the first
+    /// one.
     pub(crate) fn after_pause(&self) -> Option<Self> {
         self.recur.then(|| Self {
             recur: false,
@@ -139,7 +150,8 @@ impl FailedAttempts {
         })
     }
 
-    /// Returns the time of the first failed attempt, if the attempts recur. At least three are needed, because the directory's counters may still be catching up with the previous holder.
+    /// Returns the time of the first failed attempt, if the attempts recur. At least three are
+    /// needed, because the directory's counters may still be catching up with the previous holder.
     pub(crate) fn repeated_since(&self) -> Option<Timestamp> {
         (self.recur && self.count >= MIN_ATTEMPTS).then_some(self.first)
     }
@@ -148,7 +160,8 @@ impl FailedAttempts {
         self.timeouts.as_ref().filter(|_| self.recur)
     }
 
-    /// Whether clients have stopped trying. For recurring attempts, that is after three times their longest interval.
+    /// Whether clients have stopped trying. For recurring attempts, that is after three times their
+    /// longest interval.
     pub(crate) fn have_stopped(&self, now: Timestamp) -> bool {
         const MIN_PAUSE_MS: u64 = 120_000;
 
@@ -161,7 +174,8 @@ impl FailedAttempts {
     }
 }
 
-/// Whether the lock has stayed fully taken by the same holders. It is also false for locks whose failed attempts leave no trace or are expected.
+/// Whether the lock has stayed fully taken by the same holders. It is also false for locks whose
+/// failed attempts leave no trace or are expected.
 fn stays_taken(step: &LockStep<'_>) -> bool {
     let Some(lock) = step.lock.filter(|_| step.keeps_first_holder()) else {
         return false;

@@ -26,7 +26,8 @@ impl Observations {
         }
     }
 
-    /// Learns from the holds that have ended or begun in this step, and counts the short terms of an election. Returns the new value of `LockTrack::standbys_until`.
+    /// Learns from the holds that have ended or begun in this step, and counts the short terms of
+    /// an election. Returns the new value of `LockTrack::standbys_until`.
     pub(super) fn learn_holds(
         &mut self,
         standbys_until: Option<Zxid>,
@@ -104,7 +105,8 @@ impl Observations {
     fn count_term(&self, terms: &mut Option<ShortTerms>, ended: &Tenure, step: &LockStep<'_>) {
         let change = step.change;
 
-        // An application may use a latch as a mutex, as ElasticJob does. So inside an application, a latch is an election only if the application's description says so.
+        // An application may use a latch as a mutex, as ElasticJob does. So inside an application,
+        // a latch is an election only if the application's description says so.
         let is_election = step.old_lock.is_some_and(|lock| {
             let is_described = lock.recipe.application.is_none()
                 || lock.kind_evidence == KindEvidence::Application;
@@ -127,7 +129,8 @@ impl Observations {
     }
 }
 
-/// Whether a child has come and gone in an empty directory before the mirror could read it. In a lock that is a very short hold.
+/// Whether a child has come and gone in an empty directory before the mirror could read it. In a
+/// lock that is a very short hold.
 fn has_missed_hold(path: &ZnodePath, change: &Change<'_>) -> bool {
     let is_empty =
         |znode: &&Znode| change.is_complete && !znode.is_left_out() && znode.child_count() == 0;

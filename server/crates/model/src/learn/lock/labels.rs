@@ -1,4 +1,5 @@
-//! Finds out whether the labels in the directory of a hand-written lock, such as `cart_lock_`, name clients or resources.
+//! Finds out whether the labels in the directory of a hand-written lock, such as `cart_lock_`, name
+//! clients or resources.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +15,8 @@ use crate::recognize::roles::Role;
 
 /// This many handovers in a row from one label to another show that all labels wait in one line.
 const MIN_HANDOVERS: u32 = 10;
-/// This many turns under one label, while an older znode with another label stays, show that the label names a resource.
+/// This many turns under one label, while an older znode with another label stays, show that the
+/// label names a resource.
 const MIN_TURNS: usize = 4;
 const MAX_OVERTAKERS: usize = 32;
 const MAX_SCANNED: usize = 64;
@@ -24,9 +26,11 @@ pub(crate) struct Labels {
     first: Option<String>,
     /// Whether the directory has had contenders with different labels.
     pub(crate) differ: bool,
-    /// Whether a contender with another label has left while the present holder was still there. That contender has either had its turn or given up.
+    /// Whether a contender with another label has left while the present holder was still there.
+    /// That contender has either had its turn or given up.
     pub(crate) is_overtaken: bool,
-    /// Whether two sessions share one label, while no other contender has the label of the first one. Labels that contain an id are compared here, too.
+    /// Whether two sessions share one label, while no other contender has the label of the first
+    /// one. Labels that contain an id are compared here, too.
     pub(crate) has_other_line: bool,
     handovers: u32,
     /// How long the znode of the last holder existed.
@@ -145,7 +149,9 @@ impl Labels {
             .drain(..self.overtakers.len().saturating_sub(MAX_OVERTAKERS));
     }
 
-    /// Whether the label of the last overtaker names a resource. Under a label that names a client, one session follows another. Under a label that names a resource, several sessions wait at once, or alternate.
+    /// Whether the label of the last overtaker names a resource. Under a label that names a client,
+    /// one session follows another. Under a label that names a resource, several sessions wait at
+    /// once, or alternate.
     fn has_resource(&self) -> bool {
         let Some(last) = self.overtakers.last().filter(|_| self.is_overtaken) else {
             return false;
@@ -163,7 +169,8 @@ impl Labels {
             .count()
             > 1;
 
-        // The overtakers may have timed out if their stays are all about equal, and longer than an ordinary wait and hold together.
+        // The overtakers may have timed out if their stays are all about equal, and longer than an
+        // ordinary wait and hold together.
         let is_like_last =
             |turn: &&&Overtaker| turn.stay_ms.abs_diff(last.stay_ms) <= last.stay_ms / 10;
         let may_be_timeouts = last.stay_ms

@@ -1,4 +1,5 @@
-//! Follows the share of a lock's attempts that wait and then give up, while the lock keeps changing hands.
+//! Follows the share of a lock's attempts that wait and then give up, while the lock keeps changing
+//! hands.
 
 use zooscope_protocol::fact::limit::Limit;
 use zooscope_protocol::{Timestamp, ZnodePath, Zxid};
@@ -15,14 +16,16 @@ const MIN_WAIT_MS: u64 = 200;
 const MIN_HOLDS: u32 = 10;
 const DEFAULT_PERCENT: u32 = 10;
 
-/// A period in which clients time out at a lock. It begins with a timeout, and ends when the share of timeouts in the last two minutes falls below half the limit.
+/// A period in which clients time out at a lock. It begins with a timeout, and ends when the share
+/// of timeouts in the last two minutes falls below half the limit.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Overload {
     pub(crate) since: Timestamp,
     pub(crate) is_confirmed: bool,
     /// The limit for the share of timeouts, in percent, with which the lock was last judged.
     limit: u32,
-    /// The time at which `steps[0]` began. That is the newest step, and the rest of `steps` goes back in time.
+    /// The time at which `steps[0]` began. That is the newest step, and the rest of `steps` goes
+    /// back in time.
     newest_step: Timestamp,
     steps: [Attempts; WINDOW_STEPS + 1],
     /// The czxid and the start of the hold during which a client last timed out.
@@ -85,7 +88,8 @@ impl Overload {
         });
         overload.advance(change.at);
 
-        // The newest holder of a shared lock changes with each handover, even if the oldest one stays.
+        // The newest holder of a shared lock changes with each handover, even if the oldest one
+        // stays.
         let holder = step.after.last().map(|tenure| (tenure.czxid, tenure.since));
         for event in events {
             let count = event.count().map_or(0, |(_, count)| count);
@@ -125,7 +129,8 @@ impl Overload {
         let is_frequent = minutes.all(|minute| Attempts::sum(minute).percent() >= limit);
         let has_lasted = self.since.millis_until(now) >= WINDOW_STEPS as u64 * STEP_MS as u64;
 
-        // The line must also be moving. Replicas that skip a scheduled run may wait a moment and give up too, but none of them ever acquires the lock after waiting.
+        // The line must also be moving. Replicas that skip a scheduled run may wait a moment and
+        // give up too, but none of them ever acquires the lock after waiting.
         let window = Attempts::sum(&self.steps);
         let line_moves = window.handovers >= window.holds.div_ceil(5);
         self.is_confirmed |= has_lasted && is_frequent && window.holds >= MIN_HOLDS && line_moves;
@@ -133,7 +138,8 @@ impl Overload {
         (window.percent() >= limit / 2.0).then_some(self)
     }
 
-    /// Returns the percentage of attempts that timed out in the last two minutes. The value changes only every ten seconds.
+    /// Returns the percentage of attempts that timed out in the last two minutes. The value changes
+    /// only every ten seconds.
     pub(crate) fn percent(&self) -> u32 {
         Attempts::sum(&self.steps[1..]).percent().round() as u32
     }

@@ -1,4 +1,5 @@
-//! The record of one lock: everything that is known about it, and the status that follows from that at a given time.
+//! The record of one lock: everything that is known about it, and the status that follows from that
+//! at a given time.
 
 use std::sync::Arc;
 
@@ -38,16 +39,20 @@ pub(crate) struct LockRecord {
 pub(crate) enum Presence {
     /// The tree shows that the path is a lock.
     Recognised,
-    /// The directory is empty, for example between two holders, so only the console remembers the lock.
+    /// The directory is empty, for example between two holders, so only the console remembers the
+    /// lock.
     Idle,
-    /// The path is no longer a lock. The record stays for its short terms or its vacancy, because an election may use a container.
+    /// The path is no longer a lock. The record stays for its short terms or its vacancy, because
+    /// an election may use a container.
     Gone,
 }
 
-/// The values that depend on the lessons or on the time. They are computed whenever a record is stored.
+/// The values that depend on the lessons or on the time. They are computed whenever a record is
+/// stored.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct LockStatus {
-    /// The kind of the lock according to all the evidence, including the recent holds and the counters.
+    /// The kind of the lock according to all the evidence, including the recent holds and the
+    /// counters.
     pub(crate) kind: LockKind,
     pub(crate) kind_evidence: KindEvidence,
     pub(crate) has_lease_ended: bool,
@@ -78,7 +83,8 @@ pub(crate) struct Vacancy {
     pub(crate) znode: ZnodePath,
     pub(crate) czxid: Zxid,
     pub(crate) since: Timestamp,
-    /// Whether the leader's session is known to have expired. The console learns that only later, from the servers.
+    /// Whether the leader's session is known to have expired. The console learns that only later,
+    /// from the servers.
     pub(crate) has_expired: bool,
 }
 
@@ -142,7 +148,8 @@ impl LockRecord {
         self.exists() && self.detected.counts.held_by == 0 && !self.has_waiters()
     }
 
-    /// Returns the time at which the lock next needs a new revision even if the tree stays the same. A lock that needs checks is always due, because their findings may change at any time.
+    /// Returns the time at which the lock next needs a new revision even if the tree stays the
+    /// same. A lock that needs checks is always due, because their findings may change at any time.
     pub(crate) fn next_due(&self) -> Option<Timestamp> {
         if self.status.needs_checks {
             Some(ALWAYS)
@@ -151,7 +158,9 @@ impl LockRecord {
         }
     }
 
-    /// Returns the time from which it is worth asking the servers how the present hold ends. For a leader, or a hold with waiters, that is at once. For other holds, it is when they become long.
+    /// Returns the time from which it is worth asking the servers how the present hold ends. For a
+    /// leader, or a hold with waiters, that is at once. For other holds, it is when they become
+    /// long.
     pub(crate) fn followed_from(&self) -> Option<Timestamp> {
         if !self.exists() || matches!(self.status.kind, LockKind::Group | LockKind::Barrier) {
             return None;
@@ -205,7 +214,8 @@ impl LockRecord {
         (estimate.valid_from <= scene.at).then_some(estimate.hold_ms)
     }
 
-    /// Estimates the hold from the directory's counters. There is no estimate if the console has itself seen that the holds are usually long.
+    /// Estimates the hold from the directory's counters. There is no estimate if the console has
+    /// itself seen that the holds are usually long.
     fn estimate(&self, path: &ZnodePath, lessons: &Lessons, scene: &Scene<'_>) -> Option<Estimate> {
         let was_lock = self.track.has_estimate;
         if !was_lock && !may_have_estimate(&self.detected) {
@@ -286,14 +296,16 @@ impl LockRecord {
             return by_tree;
         }
 
-        // In a recording, the holds count only from the time at which the console knew them. Often it learned them only when the lock was released and its waiters passed through quickly.
+        // In a recording, the holds count only from the time at which the console knew them. Often
+        // it learned them only when the lock was released and its waiters passed through quickly.
         let holds = lessons.holds(path);
         let known = holds.filter(|holds| !scene.is_recorded || holds.known_since <= Some(scene.at));
         if known.is_some_and(|holds| holds.shows_lock(scene.thresholds)) {
             return (LockKind::Mutex, KindEvidence::ShortHolds);
         }
 
-        // Between two attempts nobody is waiting, so there is no estimate. An earlier estimate therefore stays valid once clients have timed out.
+        // Between two attempts nobody is waiting, so there is no estimate. An earlier estimate
+        // therefore stays valid once clients have timed out.
         let attempts = self.track.attempts.as_ref();
         let had_estimate =
             self.track.has_estimate && attempts.is_some_and(|it| it.timeouts.is_some());
@@ -328,7 +340,8 @@ impl LockRecord {
         }
     }
 
-    /// For a lock whose waiters create no znodes, returns the time from which the present hold may count as too long.
+    /// For a lock whose waiters create no znodes, returns the time from which the present hold may
+    /// count as too long.
     fn unseen_waiters_matter_from(&self, path: &ZnodePath, scene: &Scene<'_>) -> Option<Timestamp> {
         let tenure = self.track.tenures.first();
         let tenure = tenure.filter(|_| self.detected.may_have_unseen_waiters())?;
@@ -339,7 +352,8 @@ impl LockRecord {
     }
 }
 
-/// A clock that remembers the earliest future time it was asked about. That is when the status computed with it will next change.
+/// A clock that remembers the earliest future time it was asked about. That is when the status
+/// computed with it will next change.
 struct StatusClock {
     now: Timestamp,
     next_change: Option<Timestamp>,
@@ -358,7 +372,8 @@ fn after(time: Timestamp, ms: u64) -> Timestamp {
     Timestamp(time.0.saturating_add_unsigned(ms))
 }
 
-/// Returns the time of the last write to a lease that names no holder, such as ShedLock's. Such a lease keeps its znode from one hold to the next, so each hold begins with a write.
+/// Returns the time of the last write to a lease that names no holder, such as ShedLock's. Such a
+/// lease keeps its znode from one hold to the next, so each hold begins with a write.
 fn anonymous_lease_written(lock: &DetectedLock, directory: &Directory<'_>) -> Option<Timestamp> {
     let mode = LockMode::Lease;
     if lock.rule != (HolderRule::Znode { mode }) {

@@ -1,6 +1,10 @@
-//! Notices when a lock that looks like a mutex has several holders at once: a contender that finishes before the one ahead of it was not waiting. Some hand-written locks let readers hold together. kazurator 0.2.0 allows several holders, but names its znodes like a Curator mutex.
+//! Notices when a lock that looks like a mutex has several holders at once: a contender that
+//! finishes before the one ahead of it was not waiting. Some hand-written locks let readers hold
+//! together. kazurator 0.2.0 allows several holders, but names its znodes like a Curator mutex.
 //!
-//! A client that gives up also leaves early, so it must be told apart. A try-lock stays only for a moment, and timeouts all last about equally long. Both also watch a contender ahead of them, if they wait at all.
+//! A client that gives up also leaves early, so it must be told apart. A try-lock stays only for a
+//! moment, and timeouts all last about equally long. Both also watch a contender ahead of them, if
+//! they wait at all.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -22,7 +26,8 @@ const STEP: u8 = 8;
 const MIN_SCORE: u8 = 3 * STEP;
 const MAX_SCORE: u8 = 5 * STEP;
 
-/// This many handovers in a row, with no contender leaving out of order, count as one turn against sharing.
+/// This many handovers in a row, with no contender leaving out of order, count as one turn against
+/// sharing.
 const MIN_ORDERLY: u8 = 16;
 
 /// A contender that leaves sooner has only tried the lock.
@@ -33,29 +38,37 @@ const MAX_WAITERS: usize = 1_000;
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Sharing {
     score: u8,
-    /// The number of orderly handovers since the score last rose, or since such handovers last lowered it.
+    /// The number of orderly handovers since the score last rose, or since such handovers last
+    /// lowered it.
     orderly: u8,
     /// How long the last contenders that left out of order had stayed.
     overtakers_ms: Vec<u64>,
     /// For each recent holder, how long its znode existed, and how long it was first in line.
     turns_ms: Vec<[u64; 2]>,
-    /// The waiters that watched a contender ahead of them in the last report, each with that contender.
+    /// The waiters that watched a contender ahead of them in the last report, each with that
+    /// contender.
     watches: Arc<BTreeMap<ZnodePath, ZnodePath>>,
     /// The time at which the servers were asked for the last report.
     reported: Timestamp,
-    /// Whether the lock's waiters are known to set watches that the servers list. The waiters of other locks poll, or watch the list of children.
+    /// Whether the lock's waiters are known to set watches that the servers list. The waiters of
+    /// other locks poll, or watch the list of children.
     has_watchers: bool,
-    /// The *silent* waiters: they watched nothing in a report, although the waiters of this lock normally set watches.
+    /// The *silent* waiters: they watched nothing in a report, although the waiters of this lock
+    /// normally set watches.
     silent: BTreeSet<ZnodePath>,
     has_had_silent: bool,
-    /// Whether a waiter has left during the present hold while it watched a contender ahead. That was a time-out.
+    /// Whether a waiter has left during the present hold while it watched a contender ahead. That
+    /// was a time-out.
     has_timeouts: bool,
-    /// Whether a report has shown a silent waiter during the present hold. If so, the watches of other waiters prove little: a watch belongs to a session, and may be left over from an earlier attempt.
+    /// Whether a report has shown a silent waiter during the present hold. If so, the watches of
+    /// other waiters prove little: a watch belongs to a session, and may be left over from an
+    /// earlier attempt.
     has_silent_passers: bool,
 }
 
 impl Sharing {
-    /// Follows the turns of one change, and stores the verdict in the lessons. Returns `None` if there is nothing to remember.
+    /// Follows the turns of one change, and stores the verdict in the lessons. Returns `None` if
+    /// there is nothing to remember.
     pub(super) fn after(
         known: Option<&Self>,
         step: &LockStep<'_>,
@@ -69,7 +82,8 @@ impl Sharing {
             return None;
         }
 
-        // Only one contender that left out of order counts in each change, because the end of a session removes the znodes of all its threads at once.
+        // Only one contender that left out of order counts in each change, because the end of a
+        // session removes the znodes of all its threads at once.
         let overtaker = events.iter().find_map(|event| match event {
             TurnEvent::Left {
                 waiter,
@@ -118,7 +132,8 @@ impl Sharing {
             !ahead.is_empty() || is_of_library(lock) && lock.rule.watches_predecessor();
 
         if sharing.has_watchers && !silent.is_empty() {
-            // The waiter of a mutex watches the contender right before it. With kazurator, the third client watches the first one instead, and skips the silent second one.
+            // The waiter of a mutex watches the contender right before it. With kazurator, the
+            // third client watches the first one instead, and skips the silent second one.
             let is_skipped = |(waiter, watched_path): (&ZnodePath, &ZnodePath)| {
                 let predecessor = watched.member(waiter).and_then(|waiter| waiter.waits_for);
                 predecessor.is_some_and(|it| it != *watched_path && silent.contains(&it))
@@ -139,12 +154,14 @@ impl Sharing {
         Some(sharing)
     }
 
-    /// Whether the turns suggest that the lock is shared. For the lock of a known library, the verdict also needs a waiter that watches nothing.
+    /// Whether the turns suggest that the lock is shared. For the lock of a known library, the
+    /// verdict also needs a waiter that watches nothing.
     pub(crate) fn is_suspected(&self) -> bool {
         self.score >= MIN_SCORE
     }
 
-    /// The waiters that watched a contender ahead of them in the last report, each with that contender. Either may have left since.
+    /// The waiters that watched a contender ahead of them in the last report, each with that
+    /// contender. Either may have left since.
     pub(crate) fn watches(&self) -> &BTreeMap<ZnodePath, ZnodePath> {
         &self.watches
     }
@@ -161,7 +178,8 @@ impl Sharing {
         })
     }
 
-    /// Updates the score for a contender that left before the one ahead of it. Evidence from the watches takes precedence over the length of its stay.
+    /// Updates the score for a contender that left before the one ahead of it. Evidence from the
+    /// watches takes precedence over the length of its stay.
     fn observe_overtaker(
         &mut self,
         waiter: &Member,
@@ -195,11 +213,13 @@ impl Sharing {
         };
         let stay_ms = ended.queued.millis_until(now);
 
-        // If all holds are equally long, simultaneous holders never overtake each other. The only sign of sharing is then a contender that finishes without ever having set a watch.
+        // If all holds are equally long, simultaneous holders never overtake each other. The only
+        // sign of sharing is then a contender that finishes without ever having set a watch.
         if self.silent.contains(&ended.holder) && self.is_ordinary_stay(stay_ms, step, lessons) {
             self.raise();
         } else if !step.after.is_empty() {
-            // Once the watches have shown that a library's lock is shared, only watches can lower the score again.
+            // Once the watches have shown that a library's lock is shared, only watches can lower
+            // the score again.
             let is_confirmed = is_of_library(lock) && self.has_had_silent && self.is_suspected();
             if !is_confirmed || self.watches.contains_key(&ended.holder) {
                 self.orderly = (self.orderly + 1) % MIN_ORDERLY;
@@ -209,7 +229,8 @@ impl Sharing {
         remember(&mut self.turns_ms, [stay_ms, ended.since.millis_until(now)]);
     }
 
-    /// Whether a stay is short enough to have been a normal turn. A client that times out or is restarted behind a hung holder has stayed longer than any recent turn.
+    /// Whether a stay is short enough to have been a normal turn. A client that times out or is
+    /// restarted behind a hung holder has stayed longer than any recent turn.
     fn is_ordinary_stay(&self, stay_ms: u64, step: &LockStep<'_>, lessons: &Lessons) -> bool {
         let longest_ms = self.turns_ms.iter().map(|[stay_ms, _]| *stay_ms).max();
         let max_ms = longest_ms
@@ -221,7 +242,8 @@ impl Sharing {
         stay_ms <= max_ms
     }
 
-    /// Whether a stay looks like a timeout, because other contenders left early after the same time. That does not count if the holders also work for exactly that long.
+    /// Whether a stay looks like a timeout, because other contenders left early after the same
+    /// time. That does not count if the holders also work for exactly that long.
     fn is_like_timeouts(&self, stay_ms: u64) -> bool {
         let is_alike = |ms: &u64| ms.abs_diff(stay_ms) <= 50 + stay_ms / 50;
         let overtakers = self.overtakers_ms.iter().filter(|ms| is_alike(ms)).count();
@@ -262,7 +284,8 @@ impl Sharing {
     }
 }
 
-/// Whether the lock is assumed to have a single holder only because of its layout. If a declaration or a known application says so, the turns cannot overrule it.
+/// Whether the lock is assumed to have a single holder only because of its layout. If a declaration
+/// or a known application says so, the turns cannot overrule it.
 pub(crate) fn has_one_holder(lock: &DetectedLock) -> bool {
     matches!(
         lock.rule,
@@ -273,7 +296,8 @@ pub(crate) fn has_one_holder(lock: &DetectedLock) -> bool {
         && lock.recipe.application.is_none()
 }
 
-/// Changes the outcome of each contender that seemed to give up to `Unknown`. At a shared lock, such a contender may have had its turn.
+/// Changes the outcome of each contender that seemed to give up to `Unknown`. At a shared lock,
+/// such a contender may have had its turn.
 pub(super) fn doubt_give_ups(events: &mut [TurnEvent]) {
     for event in events {
         if let TurnEvent::Left { outcome, .. } | TurnEvent::Missed { outcome, .. } = event

@@ -1,4 +1,5 @@
-//! The records of all locks, with the indexes and totals that keep pages and checks from visiting each of them.
+//! The records of all locks, with the indexes and totals that keep pages and checks from visiting
+//! each of them.
 //!
 //! Invariant: the indexes depend only on the records, and only [`LockTable::set`] changes either.
 
@@ -16,16 +17,19 @@ use crate::recognize::recipes::within;
 use crate::set_entry;
 use crate::small_map::{SmallMap, SmallSet};
 
-/// The size from which lists fold a family into one row. Smaller families, such as a few shards, keep a row for each lock.
+/// The size from which lists fold a family into one row. Smaller families, such as a few shards,
+/// keep a row for each lock.
 pub(crate) const MIN_FOLDED: usize = 10;
 /// The start of the hold by which a free lock is sorted, so that lists show free locks last.
 pub(crate) const NOT_HELD: Timestamp = Timestamp(i64::MAX);
 
-/// The records of all locks, and their indexes. A clone costs a few pointers, and a change takes logarithmic time.
+/// The records of all locks, and their indexes. A clone costs a few pointers, and a change takes
+/// logarithmic time.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct LockTable {
     records: OrdMap<ZnodePath, Arc<LockRecord>>,
-    /// The locks sorted by [`LockRecord::next_due`]. The locks that need checks therefore come first, sorted by path.
+    /// The locks sorted by [`LockRecord::next_due`]. The locks that need checks therefore come
+    /// first, sorted by path.
     due: SmallSet<(Timestamp, ZnodePath)>,
     status_changes: SmallSet<(Timestamp, ZnodePath)>,
     unused: OrdMap<ZnodePath, ()>,
@@ -119,7 +123,8 @@ impl LockTable {
         records.map(|(path, record)| (path, record.as_ref()))
     }
 
-    /// Returns the records that need checks, sorted by path. They may include elections that are gone.
+    /// Returns the records that need checks, sorted by path. They may include elections that are
+    /// gone.
     pub(crate) fn checked(&self) -> impl Iterator<Item = (&ZnodePath, &LockRecord)> {
         let due = self.due.iter().take_while(|(due, _)| *due == ALWAYS);
         due.filter_map(|(_, path)| Some((path, self.records.get(path)?.as_ref())))
@@ -158,7 +163,8 @@ impl LockTable {
             .filter(|(_, record)| record.presence == Presence::Idle)
     }
 
-    /// Returns the locks that share the lessons of a pattern. Unlike the pattern's [family](Self::family), these include elections.
+    /// Returns the locks that share the lessons of a pattern. Unlike the pattern's
+    /// [family](Self::family), these include elections.
     pub(crate) fn sharing_lessons<'a>(
         &'a self,
         pattern: &'a ZnodePath,
@@ -177,7 +183,8 @@ impl LockTable {
             .filter(move |path| family_pattern(path) == *pattern)
     }
 
-    /// Returns each session that is the first holder of a lock whose [`LockRecord::followed_from`] has been reached. Takes time linear in the number of sessions that hold locks.
+    /// Returns each session that is the first holder of a lock whose [`LockRecord::followed_from`]
+    /// has been reached. Takes time linear in the number of sessions that hold locks.
     pub(crate) fn followed_sessions(&self, now: Timestamp) -> impl Iterator<Item = SessionId> {
         let first_of_each = successors(self.holders.first(), |(session, ..)| {
             let next = SessionId(session.0.checked_add(1)?);
@@ -201,12 +208,14 @@ impl LockTable {
         self.below.count(&(top.clone(), class)) + u32::from(own == Some(class))
     }
 
-    /// Returns each application that is known only from the `used_by` of a recipe, once for each directory in which it has locks.
+    /// Returns each application that is known only from the `used_by` of a recipe, once for each
+    /// directory in which it has locks.
     pub(crate) fn libraries(&self) -> impl Iterator<Item = (&'static str, &ZnodePath)> {
         self.libraries.iter().map(|((name, path), _)| (*name, path))
     }
 
-    /// Whether there is room to record short terms or a vacancy for one more election. There is a limit because an application may hold an election for each piece of work.
+    /// Whether there is room to record short terms or a vacancy for one more election. There is a
+    /// limit because an application may hold an election for each piece of work.
     pub(crate) fn has_room_for_unstable_election(&self) -> bool {
         const MAX_UNSTABLE_ELECTIONS: usize = 10_000;
         self.unstable_elections < MAX_UNSTABLE_ELECTIONS
@@ -266,7 +275,8 @@ impl LockTable {
             let lock = &record?.detected;
             let name = lock.recipe.used_by?;
 
-            // A group is a directory itself. All other locks of these applications are single znodes, so their parent is counted.
+            // A group is a directory itself. All other locks of these applications are single
+            // znodes, so their parent is counted.
             match lock.kind {
                 LockKind::Group => Some((name, path.clone())),
                 _ => Some((name, path.parent()?)),
@@ -285,7 +295,8 @@ impl LockTable {
         }
     }
 
-    /// Updates a lock in the index of its family. When a family reaches [`MIN_FOLDED`] members, they are all removed from `ungrouped`. They are added again when it shrinks below that.
+    /// Updates a lock in the index of its family. When a family reaches [`MIN_FOLDED`] members,
+    /// they are all removed from `ungrouped`. They are added again when it shrinks below that.
     fn update_family(
         &mut self,
         path: &ZnodePath,
@@ -374,7 +385,8 @@ impl LockIndex {
             .next()
             .filter(|path| *path == top);
 
-        // No valid name sorts before a space, so the range of descendants starts at the child with that name.
+        // No valid name sorts before a space, so the range of descendants starts at the child with
+        // that name.
         let first = top.child(" ").into_iter();
         let later = first.flat_map(move |first| self.by_path(class, first));
         let top = top.clone();
@@ -382,7 +394,8 @@ impl LockIndex {
             .chain(later.take_while(move |path| path.is_within(&top)))
     }
 
-    /// The locks of a class by the start of their hold and then by path, from `start` on. Free locks have [`NOT_HELD`].
+    /// The locks of a class by the start of their hold and then by path, from `start` on. Free
+    /// locks have [`NOT_HELD`].
     pub(crate) fn by_hold(
         &self,
         class: LockClass,

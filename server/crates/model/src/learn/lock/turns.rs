@@ -1,6 +1,9 @@
-//! Decides how each turn at a lock ends: the contender acquires the lock or gives up, or the outcome is unknown. Rates, warnings, timelines and the sums of contention all take their counts from here.
+//! Decides how each turn at a lock ends: the contender acquires the lock or gives up, or the
+//! outcome is unknown. Rates, warnings, timelines and the sums of contention all take their counts
+//! from here.
 //!
-//! Many contenders exist too briefly to appear in any revision. They are still counted, because the stat of a directory tells how many children were deleted.
+//! Many contenders exist too briefly to appear in any revision. They are still counted, because the
+//! stat of a directory tells how many children were deleted.
 
 use std::sync::Arc;
 
@@ -27,11 +30,13 @@ const MAX_READ_DELAY_MS: u64 = 500;
 pub enum TurnOutcome {
     Acquired,
     GaveUp,
-    /// The outcome cannot be told, because the lock was taken for only part of the time in which the contender may have existed.
+    /// The outcome cannot be told, because the lock was taken for only part of the time in which
+    /// the contender may have existed.
     Unknown,
 }
 
-/// A turn that the recorder must store as a count, because the recorded znodes do not show its outcome.
+/// A turn that the recorder must store as a count, because the recorded znodes do not show its
+/// outcome.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum CountedTurn {
     /// The contender came and went without appearing in any revision.
@@ -40,11 +45,13 @@ pub enum CountedTurn {
     SeenGiveUp,
 }
 
-/// What one change has done to a turn. Waits are in milliseconds, and are `None` if they cannot be seen.
+/// What one change has done to a turn. Waits are in milliseconds, and are `None` if they cannot be
+/// seen.
 #[derive(Debug, Clone)]
 pub(crate) enum TurnEvent {
     WaitBegan(Box<Member>),
-    /// The wait has turned into a hold, or into the lease of a semaphore. This event counts no turn, because a later event does.
+    /// The wait has turned into a hold, or into the lease of a semaphore. This event counts no
+    /// turn, because a later event does.
     WaitContinues(ZnodePath),
     /// A waiter has left before any revision showed it as a holder.
     Left {
@@ -66,13 +73,15 @@ pub(crate) enum TurnEvent {
         outcome: TurnOutcome,
         count: u32,
     },
-    /// The kind of the lock or its contenders have changed in a way that the other events do not describe.
+    /// The kind of the lock or its contenders have changed in a way that the other events do not
+    /// describe.
     Reinterpreted,
 }
 
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Acquisitions {
-    /// The rate of acquisitions across all locks. It is `None` until the mirror is live, and if the policy may hide locks from the caller.
+    /// The rate of acquisitions across all locks. It is `None` until the mirror is live, and if the
+    /// policy may hide locks from the caller.
     pub(crate) total: Option<RateMeter>,
     /// The time since which the mirror has been live, or `None` while it is not.
     pub(crate) live_since: Option<Timestamp>,
@@ -85,9 +94,11 @@ pub(crate) struct Acquisitions {
 pub(crate) struct TurnCounter {
     pub(crate) acquisitions: RateMeter,
     deletions: Deletions,
-    /// The console's clock minus ZooKeeper's clock, estimated from the times at which waiters appear.
+    /// The console's clock minus ZooKeeper's clock, estimated from the times at which waiters
+    /// appear.
     clock_offset_ms: i32,
-    /// The state of a semaphore whose waiters queue in an inner lock. It is `None` for all other locks.
+    /// The state of a semaphore whose waiters queue in an inner lock. It is `None` for all other
+    /// locks.
     leases: Option<Box<Leases>>,
 }
 
@@ -100,7 +111,8 @@ struct Turns<'a> {
     events: Vec<TurnEvent>,
 }
 
-/// The children that one change has deleted from a directory and created in it, each list in the order of creation.
+/// The children that one change has deleted from a directory and created in it, each list in the
+/// order of creation.
 #[derive(Default)]
 struct Children {
     deleted: Vec<ZnodePath>,
@@ -161,7 +173,8 @@ impl Acquisitions {
 }
 
 impl Observations {
-    /// Guesses that a used but empty directory is a free lock, if many of its siblings are locks. Its holder must have come and gone before the mirror could see it.
+    /// Guesses that a used but empty directory is a free lock, if many of its siblings are locks.
+    /// Its holder must have come and gone before the mirror could see it.
     pub(crate) fn unseen_member(
         &self,
         path: &ZnodePath,
@@ -178,9 +191,11 @@ impl Observations {
         (is_plain && lock.recipe.declared.is_none()).then(|| Arc::clone(lock))
     }
 
-    /// Returns the lock's counter, and the turn events of this change. There is a counter only if the recipe lets the console count all acquisitions.
+    /// Returns the lock's counter, and the turn events of this change. There is a counter only if
+    /// the recipe lets the console count all acquisitions.
     ///
-    /// `lock` may be idle or gone. After a gap in the mirror, the events only sum up what the directory's counters show about that gap.
+    /// `lock` may be idle or gone. After a gap in the mirror, the events only sum up what the
+    /// directory's counters show about that gap.
     pub(super) fn count_turns(
         &mut self,
         lock: &DetectedLock,
@@ -189,7 +204,8 @@ impl Observations {
         let LockStep { path, change, .. } = *step;
         let known = self.locks.get(path);
 
-        // A path that looks like an election in the tree also counts if its recent holds have shown that it is a lock.
+        // A path that looks like an election in the tree also counts if its recent holds have shown
+        // that it is a lock.
         let is_counted = has_turns(lock.kind)
             || known.is_some_and(|it| it.detected.kind == lock.kind && has_turns(it.status.kind));
         if !is_counted || lock.rule == HolderRule::Listed {
@@ -237,7 +253,9 @@ impl Observations {
         (counter, turns.events)
     }
 
-    /// Whether a newly recognised lock also counts the contenders that were missed since its directory was created. Members of large families do not, because the console may already have counted and forgotten them.
+    /// Whether a newly recognised lock also counts the contenders that were missed since its
+    /// directory was created. Members of large families do not, because the console may already
+    /// have counted and forgotten them.
     fn counts_from_creation(&self, step: &LockStep<'_>) -> bool {
         const MAX_AGE_MS: u64 = 60_000;
 
@@ -313,7 +331,8 @@ impl Turns<'_> {
         counter.clock_offset_ms = self.clock_offset_ms;
     }
 
-    /// Creates the events for the contenders that have left, moved up or arrived. Departures come first, because a successor may have the same name.
+    /// Creates the events for the contenders that have left, moved up or arrived. Departures come
+    /// first, because a successor may have the same name.
     fn follow_contenders(&mut self, children: &Children) {
         let step = self.step;
 
@@ -354,7 +373,8 @@ impl Turns<'_> {
     }
 
     fn begin_wait(&mut self, waiter: Member) {
-        // The mirror reads each znode after a varying delay, so the lowest difference is the best estimate of the offset. The estimate may also rise slowly, in case a clock was adjusted.
+        // The mirror reads each znode after a varying delay, so the lowest difference is the best
+        // estimate of the offset. The estimate may also rise slowly, in case a clock was adjusted.
         let difference = self.step.change.at.0.saturating_sub(waiter.created.0);
         let offset = i64::from(self.clock_offset_ms);
         let offset = match self.step.had_waiters() && offset < difference {
@@ -397,7 +417,8 @@ impl Turns<'_> {
 }
 
 impl TurnCounter {
-    /// The number of holders that fill the lock. Curator's semaphore shows it only while a client waits.
+    /// The number of holders that fill the lock. Curator's semaphore shows it only while a client
+    /// waits.
     pub(crate) fn capacity(&self, lock: &DetectedLock) -> Option<u32> {
         match lock.rule {
             HolderRule::CuratorSemaphore => self.leases.as_ref()?.capacity,
@@ -427,7 +448,8 @@ impl LockStep<'_> {
         self.after.iter().filter(is_new)
     }
 
-    /// Returns the first holders and the first waiter. Every other waiter is blocked by one of these.
+    /// Returns the first holders and the first waiter. Every other waiter is blocked by one of
+    /// these.
     fn front(&self) -> Vec<Member> {
         let Some((lock, directory)) = self.lock.zip(self.directory) else {
             return Vec::new();
@@ -438,7 +460,8 @@ impl LockStep<'_> {
         front
     }
 
-    /// Returns the znodes that may have changed from waiters to holders. The new tenures are not always enough, because only the first holders have one.
+    /// Returns the znodes that may have changed from waiters to holders. The new tenures are not
+    /// always enough, because only the first holders have one.
     fn possible_new_holders(&self) -> Vec<ZnodePath> {
         let Some(lock) = self.lock.filter(|_| self.had_waiters()) else {
             return Vec::new();
@@ -460,7 +483,8 @@ impl LockStep<'_> {
         old_lock.rule.served_waiters(&old_directory, still_waits)
     }
 
-    /// Whether every new contender is turned away at once. This happens with Hive, which has no waiters: a client that finds an exclusive holder deletes its own znode again.
+    /// Whether every new contender is turned away at once. This happens with Hive, which has no
+    /// waiters: a client that finds an exclusive holder deletes its own znode again.
     fn turns_all_away(&self) -> bool {
         let has_no_line = self
             .lock
@@ -486,7 +510,8 @@ impl LockStep<'_> {
     }
 }
 
-/// A waiter has given up if a contender that blocked it is still there. Otherwise it has had its turn, too briefly to be seen.
+/// A waiter has given up if a contender that blocked it is still there. Otherwise it has had its
+/// turn, too briefly to be seen.
 fn outcome_of_waiter(waiter: &Member, front: &[Member], step: &LockStep<'_>) -> TurnOutcome {
     let is_ahead = |other: &&Member| other.order(waiter).is_lt();
     let is_blocked = match step.lock.map(|lock| lock.rule) {
@@ -539,7 +564,8 @@ fn counted_directory(path: &ZnodePath, rule: HolderRule) -> Option<ZnodePath> {
 }
 
 impl Children {
-    /// Compares the children of a directory in both trees, in time linear in the difference. The result is empty after a gap in the mirror, because the single changes were not seen.
+    /// Compares the children of a directory in both trees, in time linear in the difference. The
+    /// result is empty after a gap in the mirror, because the single changes were not seen.
     fn of(directory: &ZnodePath, change: &Change<'_>) -> Self {
         if !change.is_complete {
             return Self::default();

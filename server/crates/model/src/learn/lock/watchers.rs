@@ -1,5 +1,5 @@
-//! Keeps in the record of a lock what the servers' watches have shown about its waiters. A report covers only the locks that were
-//! asked for, so the next report may lack this one.
+//! Keeps in the record of a lock what the servers' watches have shown about its waiters. A report
+//! covers only the locks that were asked for, so the next report may lack this one.
 
 use std::sync::Arc;
 
@@ -12,7 +12,8 @@ use crate::learn::{Observations, Scene};
 use crate::recognize::family_patterns::family_pattern;
 use crate::tree::session_report::SessionReport;
 
-/// The sessions that watch a lock of one znode, and have held it before. Other watchers may only be observers.
+/// The sessions that watch a lock of one znode, and have held it before. Other watchers may only be
+/// observers.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Watchers {
     /// The time at which the servers were asked for their watches.
@@ -23,9 +24,11 @@ pub(crate) struct Watchers {
 impl Watchers {
     /// The sessions that wait for this holder. Empty if the report is too old to tell.
     pub(crate) fn behind(&self, holder: &Tenure, now: Timestamp) -> Vec<SessionId> {
-        /// The maximum age of a report from the present hold. The servers are asked each minute while a lock has an incident.
+        /// The maximum age of a report from the present hold. The servers are asked each minute
+        /// while a lock has an incident.
         const MAX_AGE_MS: u64 = 180_000;
-        /// The maximum age of a report from before the present hold. A busy lock changes hands between two reports, but most of its waiters stay the same.
+        /// The maximum age of a report from before the present hold. A busy lock changes hands
+        /// between two reports, but most of its waiters stay the same.
         const MAX_EARLIER_AGE_MS: u64 = 8_000;
 
         let max_age_ms = match self.at >= holder.since {
@@ -67,7 +70,8 @@ impl Observations {
         let sessions = watched.watches.by_path.get(path);
         let sessions = sessions.filter(|_| watched.lock.may_have_unseen_waiters())?;
 
-        // `handovers` is asked too, because it saw the first turns, which were taken before the znode was known to be a lock.
+        // `handovers` is asked too, because it saw the first turns, which were taken before the
+        // znode was known to be a lock.
         let family = family_pattern(path);
         let past_holders = sessions.iter().copied().filter(|session| {
             self.clients.last_hold(path, *session).is_some()

@@ -1,4 +1,5 @@
-//! Whether the backlog of a queue rises or falls, from the samples of the last minute. The backlog is the items that are due and not taken.
+//! Whether the backlog of a queue rises or falls, from the samples of the last minute. The backlog
+//! is the items that are due and not taken.
 
 use zooscope_protocol::{QueueKind, Timestamp};
 
@@ -23,7 +24,8 @@ pub(crate) enum BacklogTrend {
 }
 
 pub(super) fn backlog(queue: &DetectedQueue, items: &QueueItems<'_>, at: Timestamp) -> u32 {
-    /// The number of items of a delay queue that are examined. If all of these are due, the whole queue counts as due.
+    /// The number of items of a delay queue that are examined. If all of these are due, the whole
+    /// queue counts as due.
     const MAX_SCANNED: usize = 100;
 
     let first_scheduled = |limit: usize| {
@@ -43,7 +45,8 @@ pub(super) fn backlog(queue: &DetectedQueue, items: &QueueItems<'_>, at: Timesta
 }
 
 impl QueueFlow {
-    /// Whether the backlog is larger than when the oldest claim began. If other consumers are still taking items, the backlog must have stayed larger for a while.
+    /// Whether the backlog is larger than when the oldest claim began. If other consumers are still
+    /// taking items, the backlog must have stayed larger for a while.
     pub(crate) fn has_grown_since_claim(&self, thresholds: &Thresholds) -> bool {
         let lasting_ms = thresholds
             .min_overdue_ms()
@@ -52,7 +55,8 @@ impl QueueFlow {
             .is_some_and(|(_, backlog)| low(&self.last_samples(lasting_ms)) > backlog)
     }
 
-    /// Whether the backlog is falling steadily, and is already smaller than in the `earlier` sample.
+    /// Whether the backlog is falling steadily, and is already smaller than in the `earlier`
+    /// sample.
     pub(crate) fn is_working_off(&self, earlier: Sample, thresholds: &Thresholds) -> bool {
         let trend = self.recent_trend(thresholds);
         matches!(
@@ -63,7 +67,8 @@ impl QueueFlow {
         ) && self.is_below(earlier)
     }
 
-    /// Whether the lowest backlog has risen over several periods. This detects slow growth, and growth from one batch to the next.
+    /// Whether the lowest backlog has risen over several periods. This detects slow growth, and
+    /// growth from one batch to the next.
     pub(crate) fn has_rising_lows(&self, thresholds: &Thresholds) -> bool {
         self.growth.rising().is_some_and(|(first, highest)| {
             let is_falling = matches!(self.recent_trend(thresholds), BacklogTrend::Falling { .. });
@@ -95,7 +100,8 @@ impl QueueFlow {
         };
         let [first, second, third] = parts.map(low);
 
-        // A rise counts only if items have left in each third, because the backlog also rises between two batches.
+        // A rise counts only if items have left in each third, because the backlog also rises
+        // between two batches.
         let is_consumed = parts
             .iter()
             .all(|part| ends(part).is_some_and(|(start, end)| start.deleted != end.deleted));
@@ -139,7 +145,8 @@ fn fall(samples: &[Sample]) -> Option<&[Sample]> {
     (fallen >= min_fallen && regained <= fallen / 4).then_some(since_peak)
 }
 
-/// Estimates the time until the backlog is empty. Returns `None` unless it has fallen at a similar rate in each third of the samples.
+/// Estimates the time until the backlog is empty. Returns `None` unless it has fallen at a similar
+/// rate in each third of the samples.
 fn forecast_ms(fall: &[Sample]) -> Option<u64> {
     const MAX_DEVIATION: f64 = 0.25;
 
@@ -157,7 +164,8 @@ fn forecast_ms(fall: &[Sample]) -> Option<u64> {
     is_steady.then_some((f64::from(fall.last()?.backlog) / mean) as u64)
 }
 
-/// Splits the samples into three parts. Each part begins with the last sample of the part before it.
+/// Splits the samples into three parts. Each part begins with the last sample of the part before
+/// it.
 fn thirds(samples: &[Sample]) -> Option<[&[Sample]; 3]> {
     let steps = samples.len().checked_sub(1).filter(|steps| *steps >= 3)?;
     let part = |index: usize| samples.get(steps * index / 3..=steps * (index + 1) / 3);

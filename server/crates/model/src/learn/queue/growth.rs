@@ -1,11 +1,13 @@
 //! Steady growth of a queue, from the counters of its directory.
 //!
-//! The depth alone misleads: it also rises between two batches and during a burst. So this follows the *low* of each period, the least
-//! depth that consumers have reached in it. A queue grows steadily if its lows keep rising.
+//! The depth alone misleads: it also rises between two batches and during a burst. So this follows
+//! the *low* of each period, the least depth that consumers have reached in it. A queue grows
+//! steadily if its lows keep rising.
 
 use super::Sample;
 
-/// The time after which growth is a problem is divided into this many periods. The low must rise this many times.
+/// The time after which growth is a problem is divided into this many periods. The low must rise
+/// this many times.
 const PERIODS: u32 = 5;
 pub(super) const MIN_GROWTH: u32 = 20;
 
@@ -15,7 +17,8 @@ pub(crate) struct QueueGrowth {
     rise: Option<Rise>,
 }
 
-/// One period with its lowest depth. A period starts when an item leaves, so for a batch consumer each period begins with a batch.
+/// One period with its lowest depth. A period starts when an item leaves, so for a batch consumer
+/// each period begins with a batch.
 #[derive(Debug, Clone, Copy, PartialEq)]
 struct Period {
     start: Sample,
@@ -29,7 +32,8 @@ struct Rise {
     highest: Sample,
     /// How many lows were higher than all before them.
     steps: u32,
-    /// Whether the last low failed to exceed the highest one. One such period is noise, but two in a row end the rise.
+    /// Whether the last low failed to exceed the highest one. One such period is noise, but two in
+    /// a row end the rise.
     has_paused: bool,
 }
 
@@ -57,7 +61,8 @@ impl QueueGrowth {
         }
     }
 
-    /// The first and the highest low, once the lows have risen twice. A single burst raises them once.
+    /// The first and the highest low, once the lows have risen twice. A single burst raises them
+    /// once.
     pub(super) fn rising(&self) -> Option<(Sample, Sample)> {
         let rise = self.rise?;
         (rise.steps >= 2 && !rise.has_paused).then_some((rise.first, rise.highest))

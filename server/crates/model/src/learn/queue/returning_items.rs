@@ -1,7 +1,8 @@
 //! Detects returning (poison) items: a consumer takes one, fails, and puts it back.
 //!
-//! If a consumer returns an item by deleting its claim, the item's znode stays. Other consumers delete the item and create a new one, which
-//! is recognised by its data, unless two items had the same data at the same time.
+//! If a consumer returns an item by deleting its claim, the item's znode stays. Other consumers
+//! delete the item and create a new one, which is recognised by its data, unless two items had the
+//! same data at the same time.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
@@ -16,11 +17,13 @@ use crate::recognize::recipes::DetectedQueue;
 use crate::tree::thresholds::RETURN_WINDOW_MS;
 use crate::tree::{Name, Tree, Znode};
 
-/// The items of one queue that came back, and the data of those that left recently. A clone costs a few pointers.
+/// The items of one queue that came back, and the data of those that left recently. A clone costs a
+/// few pointers.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct ReturningItems {
     returned: OrdMap<ItemKey, Arc<ReturningItem>>,
-    /// The data that recently left the queue, keyed by its hash. Each entry has the time of the deletion and the [number](ZnodeId::number) of the deleted znode.
+    /// The data that recently left the queue, keyed by its hash. Each entry has the time of the
+    /// deletion and the [number](ZnodeId::number) of the deleted znode.
     departures: OrdMap<u64, (Timestamp, u64)>,
     /// The entries of `departures`, the oldest first.
     departure_order: imbl::Vector<(Timestamp, u64)>,
@@ -48,11 +51,13 @@ pub(crate) struct ReturningItem {
     pub(crate) away_since: Option<Timestamp>,
     /// The item's data, if the item is recognised by its data.
     pub(crate) data: Option<Arc<[u8]>>,
-    /// Whether the item's claims were in the same directory as the item. The queue shows this only while a claim exists.
+    /// Whether the item's claims were in the same directory as the item. The queue shows this only
+    /// while a claim exists.
     pub(crate) has_claims_beside: bool,
     /// The most recent znodes that the item has had.
     znodes: VecDeque<ZnodeId>,
-    /// The [number](ZnodeId::number) of the item's first znode, if the item is recognised by its data.
+    /// The [number](ZnodeId::number) of the item's first znode, if the item is recognised by its
+    /// data.
     pub(crate) chain: Option<u64>,
     pub(crate) times: u32,
     /// How often the item came back within [`QUICK_RETURN_MS`].
@@ -62,7 +67,8 @@ pub(crate) struct ReturningItem {
     last: Timestamp,
 }
 
-/// An item that comes back within this time was probably requeued. After a longer time, a producer may be repeating the same data.
+/// An item that comes back within this time was probably requeued. After a longer time, a producer
+/// may be repeating the same data.
 const QUICK_RETURN_MS: u64 = 250;
 /// The minimum length of data that can identify an item.
 const MIN_DATA_BYTES: usize = 3;
@@ -212,7 +218,8 @@ impl ReturningItems {
             .find(|item| item.znode == *znode || item.znodes.contains(znode))
     }
 
-    /// Returns the items that came back as new znodes, if they usually did so at once or have done so at least `times` times.
+    /// Returns the items that came back as new znodes, if they usually did so at once or have done
+    /// so at least `times` times.
     pub(crate) fn chains(&self, times: u32) -> impl Iterator<Item = &ReturningItem> {
         let items = self.returned.values().map(Arc::as_ref);
         items.filter(move |item| item.chain.is_some() && (item.is_quick() || item.times >= times))
@@ -318,7 +325,8 @@ impl ZnodeId {
 }
 
 impl ReturningItem {
-    /// Whether the item usually came back right after it had left. If not, a producer may be repeating the same data.
+    /// Whether the item usually came back right after it had left. If not, a producer may be
+    /// repeating the same data.
     pub(crate) fn is_quick(&self) -> bool {
         self.quick_returns * 2 > self.times
     }
@@ -328,7 +336,8 @@ impl ReturningItem {
         self.data.is_none() && self.last.millis_until(now) <= self.max_absence_ms()
     }
 
-    /// Returns the longest time for which the item is expected back. An item that stays away much longer than usual was processed or moved.
+    /// Returns the longest time for which the item is expected back. An item that stays away much
+    /// longer than usual was processed or moved.
     fn max_absence_ms(&self) -> u64 {
         let period = self.since.millis_until(self.last);
         (period / u64::from(self.times.max(1)) * 3 + 5_000).min(RETURN_WINDOW_MS)

@@ -1,4 +1,5 @@
-//! Learns how long the claims and the pauses of each queue usually last, and whether it drains in batches.
+//! Learns how long the claims and the pauses of each queue usually last, and whether it drains in
+//! batches.
 
 use zooscope_protocol::{Timestamp, ZnodePath, Zxid};
 
@@ -48,7 +49,8 @@ pub(crate) struct QueueRhythm {
     next_lesson: Timestamp,
     run: Option<Run>,
     crawl: Option<Crawl>,
-    /// The total number of claims ever created, as of the last tick. It is `None` if a claim existed at that tick.
+    /// The total number of claims ever created, as of the last tick. It is `None` if a claim
+    /// existed at that tick.
     past_claims: Option<u32>,
 }
 
@@ -56,19 +58,22 @@ pub(crate) struct QueueRhythm {
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(crate) struct Pause {
     pub(crate) since: Timestamp,
-    /// The length of the pause without the long gaps in the mirror, during which consumers may have had no server either.
+    /// The length of the pause without the long gaps in the mirror, during which consumers may have
+    /// had no server either.
     watched_ms: u64,
     due_since: Timestamp,
     head: Zxid,
     start: Sample,
-    /// Whether a consumer held a claim for long during this pause. If so, the baseline of claims decides whether that was ordinary.
+    /// Whether a consumer held a claim for long during this pause. If so, the baseline of claims
+    /// decides whether that was ordinary.
     had_long_claim: bool,
 }
 
 /// A series of long pauses during which the consumers never catch up with the backlog.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(crate) struct Crawl {
-    /// The sample at the start of the first pause. `last` is the sample at the end of the last pause.
+    /// The sample at the start of the first pause. `last` is the sample at the end of the last
+    /// pause.
     pub(crate) first: Sample,
     pub(crate) last: Sample,
     /// The lengths of the last pause and of the one before it, which is 0 if there was none.
@@ -80,7 +85,8 @@ pub(crate) struct Crawl {
 struct Run {
     since: Timestamp,
     departures: u32,
-    /// The time between the start of the previous run and the start of this one, if the previous run was a batch.
+    /// The time between the start of the previous run and the start of this one, if the previous
+    /// run was a batch.
     interval_ms: Option<u64>,
 }
 
@@ -97,7 +103,8 @@ impl QueueRhythm {
             .filter(|interval_ms| run.since.millis_until(now) / 2 < *interval_ms)
     }
 
-    /// Returns the crawl if its last two pauses have reached a limit, and the queue has grown meanwhile.
+    /// Returns the crawl if its last two pauses have reached a limit, and the queue has grown
+    /// meanwhile.
     pub(crate) fn crawl(&self, limit_ms: u64) -> Option<Crawl> {
         self.crawl.filter(|crawl| {
             let growth = crawl.last.backlog.saturating_sub(crawl.first.backlog);
@@ -117,7 +124,8 @@ impl QueueRhythm {
         endings: &mut Endings,
         lessons: &mut Lessons,
     ) {
-        // A short gap in the mirror does not interrupt a pause, because the counters show afterwards whether an item left during the gap.
+        // A short gap in the mirror does not interrupt a pause, because the counters show
+        // afterwards whether an item left during the gap.
         let is_short = |at: &Timestamp| at.millis_until(tick.at) <= MAX_LAPSE_MS;
         let last_tick = self
             .last_tick
@@ -168,7 +176,8 @@ impl QueueRhythm {
             lessons.update_baseline(&key, tick.at, |baseline| baseline.note_backlog(backlog));
         }
 
-        // A pause is learned only if the console watched it from one departure to the next. Otherwise it may have been an outage.
+        // A pause is learned only if the console watched it from one departure to the next.
+        // Otherwise it may have been an outage.
         let Some(previous) = self.last_tick.and(self.last_departure) else {
             let due_since = self.pause.map(|pause| pause.due_since).or(tick.due_since);
             let waited_ms = due_since.map_or(0, |since| since.millis_until(tick.at));
@@ -191,7 +200,8 @@ impl QueueRhythm {
         endings.learn(&key, ended, uses, tick.thresholds, lessons);
     }
 
-    /// Decides whether the pause that ends now should count towards the usual length of pauses. Also sets the time from which the next short pause may count.
+    /// Decides whether the pause that ends now should count towards the usual length of pauses.
+    /// Also sets the time from which the next short pause may count.
     fn shows_rhythm(&mut self, previous_departure: Timestamp, tick: &QueueTick<'_>) -> bool {
         let QueueTick { thresholds, at, .. } = *tick;
         let pause_ms = self.pause_ms();
@@ -199,19 +209,22 @@ impl QueueRhythm {
         if pause_ms >= thresholds.min_overdue_ms() {
             self.skip_possible_batch(pause_ms, tick);
         } else if pause_ms < thresholds.long_pause_ms() {
-            // An idle consumer takes a new item at once. Without claims, that says nothing about how long a second item would have to wait.
+            // An idle consumer takes a new item at once. Without claims, that says nothing about
+            // how long a second item would have to wait.
             let was_idle = previous_departure.millis_until(at) >= thresholds.min_overdue_ms();
             if at < self.next_lesson || (was_idle && tick.queue.claims.is_none()) {
                 return false;
             }
 
-            // Short pauses are sampled at intervals, so that a few busy seconds cannot set the usual time.
+            // Short pauses are sampled at intervals, so that a few busy seconds cannot set the
+            // usual time.
             self.next_lesson = Timestamp(at.0.saturating_add_unsigned(thresholds.long_pause_ms()));
         }
         true
     }
 
-    /// A crawl ends when the consumers have caught up, or have kept a quicker pace for as long as its last pause took.
+    /// A crawl ends when the consumers have caught up, or have kept a quicker pace for as long as
+    /// its last pause took.
     fn follow_crawl(&mut self, tick: &QueueTick<'_>) {
         let min_ms = tick.thresholds.min_overdue_ms();
 
@@ -231,7 +244,8 @@ impl QueueRhythm {
         });
     }
 
-    /// Ignores the short pauses for a while. The items that have piled up may now leave in a batch, whose pace says nothing about the next pause.
+    /// Ignores the short pauses for a while. The items that have piled up may now leave in a batch,
+    /// whose pace says nothing about the next pause.
     fn skip_possible_batch(&mut self, waited_ms: u64, tick: &QueueTick<'_>) {
         let max_ms = tick.thresholds.queue.saturating_mul(1_000);
         let batch_ms = waited_ms.saturating_mul(MAX_BATCH_FACTOR).min(max_ms);
@@ -262,7 +276,8 @@ impl QueueRhythm {
         endings: &mut Endings,
         lessons: &mut Lessons,
     ) {
-        /// For this long after a claim was learned, a change in the counters may still be due to that same claim.
+        /// For this long after a claim was learned, a change in the counters may still be due to
+        /// that same claim.
         const MIN_INTERVAL_MS: u64 = 5_000;
 
         let directory = tick
@@ -287,7 +302,8 @@ impl QueueRhythm {
 }
 
 impl Observations {
-    /// Learns the duration of the claim of each item that has left the queue. Items that were put back are ignored, because they do not show how long the work takes.
+    /// Learns the duration of the claim of each item that has left the queue. Items that were put
+    /// back are ignored, because they do not show how long the work takes.
     pub(super) fn learn_claims(
         &mut self,
         path: &ZnodePath,

@@ -1,4 +1,5 @@
-//! The directories of claims that were declared or learned. Such a directory can be anywhere, so its queues cannot be found from its name.
+//! The directories of claims that were declared or learned. Such a directory can be anywhere, so
+//! its queues cannot be found from its name.
 
 use std::collections::BTreeSet;
 
@@ -31,7 +32,8 @@ impl ClaimPlaces {
         self.by_directory.contains_key(directory)
     }
 
-    /// Sets the directory of claims of a queue, and adds both the old and the new directory to `changed`.
+    /// Sets the directory of claims of a queue, and adds both the old and the new directory to
+    /// `changed`.
     pub(super) fn set(
         &mut self,
         queue: &ZnodePath,

@@ -1,4 +1,5 @@
-//! Facts about directories that do not depend on a recipe: their findings, their sizes, and how many left-over directories they contain.
+//! Facts about directories that do not depend on a recipe: their findings, their sizes, and how
+//! many left-over directories they contain.
 
 use std::sync::Arc;
 
@@ -83,7 +84,8 @@ pub(crate) fn count_left_over(
     counts.recount(old, new);
 }
 
-/// Whether a znode has lost all its children. Some libraries never delete the directory of an unused lock.
+/// Whether a znode has lost all its children. Some libraries never delete the directory of an
+/// unused lock.
 pub(crate) fn is_left_over(znode: &Znode) -> bool {
     let stat = znode.stat();
     stat.owner().is_none()

@@ -1,4 +1,5 @@
-//! An index of the znodes with much data or many children, sorted by size. The index does not depend on the configured limit, so only the findings need the configuration.
+//! An index of the znodes with much data or many children, sorted by size. The index does not
+//! depend on the configured limit, so only the findings need the configuration.
 
 use imbl::OrdSet;
 use zooscope_protocol::ZnodePath;
@@ -7,7 +8,8 @@ use crate::recognize::members::sequence;
 use crate::tree::Znode;
 use crate::tree::thresholds::Thresholds;
 
-/// The smallest size that is indexed. Anything smaller is far from any limit that can be configured.
+/// The smallest size that is indexed. Anything smaller is far from any limit that can be
+/// configured.
 const MIN_BYTES: usize = Thresholds::MIN_JUTE_MAXBUFFER as usize / 2;
 
 /// The large znodes of a tree. A clone costs a few pointers.
@@ -63,8 +65,9 @@ fn data_bytes(znode: &Znode) -> usize {
     usize::try_from(znode.stat().data_length).unwrap_or(0)
 }
 
-/// Whether a znode is one piece of a larger value, and so is full on purpose. Zuul splits values into chunks of 1,000,000 bytes whose
-/// names are bare numbers, and may keep the first chunk in their parent (`zuul/zk/sharding.py`).
+/// Whether a znode is one piece of a larger value, and so is full on purpose. Zuul splits values
+/// into chunks of 1,000,000 bytes whose names are bare numbers, and may keep the first chunk in
+/// their parent (`zuul/zk/sharding.py`).
 fn is_chunk(path: &ZnodePath, znode: &Znode) -> bool {
     const CHUNK_BYTES: usize = 1_000_000;
 
@@ -74,8 +77,8 @@ fn is_chunk(path: &ZnodePath, znode: &Znode) -> bool {
         && (is_numbered || znode.child("0000000001").is_some())
 }
 
-/// The approximate size of the reply to `getChildren2`. It is estimated from the first and last names, because members of one kind have
-/// names of the same length.
+/// The approximate size of the reply to `getChildren2`. It is estimated from the first and last
+/// names, because members of one kind have names of the same length.
 pub(crate) fn list_bytes(znode: &Znode) -> usize {
     const SAMPLE_SIZE: usize = 16;
     /// The size of the reply's header, the length of the list and the stat.

@@ -22,7 +22,8 @@ pub(super) fn foreign_child(directory: &Directory<'_>, rule: &HolderRule) -> Opt
         None => (name, effect_of_later_child(*kinds.first()?)),
     };
 
-    // A critical finding advises deleting the child. A numbered child gets only a warning, because it may be the contender of an unknown application.
+    // A critical finding advises deleting the child. A numbered child gets only a warning, because
+    // it may be the contender of an unknown application.
     let is_numbered = name.and_then(sequence::split).is_some();
     let (severity, effect) = if severity == Severity::Critical && is_numbered {
         (Severity::Warn, ForeignChildEffect::MayBeContender)
@@ -44,11 +45,13 @@ pub(super) fn foreign_child(directory: &Directory<'_>, rule: &HolderRule) -> Opt
 
 /// A child that keeps the next contender from getting the lock.
 pub(crate) struct BlockingChild<'a> {
-    /// The child's name, or `None` if the counts show such a child but the sample did not contain it.
+    /// The child's name, or `None` if the counts show such a child but the sample did not contain
+    /// it.
     pub(crate) name: Option<&'a str>,
 }
 
-/// A foreign child that would block the next contender after a release, or a contender of another library that sorts before the holder.
+/// A foreign child that would block the next contender after a release, or a contender of another
+/// library that sorts before the holder.
 pub(crate) fn blocking_child<'a>(
     directory: &Directory<'a>,
     rule: &HolderRule,
@@ -72,7 +75,8 @@ pub(crate) fn blocking_child<'a>(
     }
 }
 
-/// A foreign child that the lock's library sorts before the first contender, and the name of that library.
+/// A foreign child that the lock's library sorts before the first contender, and the name of that
+/// library.
 fn false_holder<'a>(
     directory: &Directory<'a>,
     kinds: &[MemberKind],
@@ -106,7 +110,8 @@ fn false_holder<'a>(
     })
 }
 
-/// Returns how the library that creates these contenders reacts to a foreign child which does not sort first.
+/// Returns how the library that creates these contenders reacts to a foreign child which does not
+/// sort first.
 fn effect_of_later_child(contenders: MemberKind) -> (Severity, ForeignChildEffect) {
     match contenders {
         MemberKind::CuratorLock
@@ -133,7 +138,8 @@ fn first_contender<'a>(directory: &Directory<'a>, kinds: &[MemberKind]) -> Optio
         .min()
 }
 
-/// The text after the last occurrence of the first separator that a name contains, or else the whole name.
+/// The text after the last occurrence of the first separator that a name contains, or else the
+/// whole name.
 fn sort_key<'a>(name: &'a str, separators: &[&str]) -> &'a str {
     separators
         .iter()

@@ -29,13 +29,15 @@ pub(crate) fn of_lock(directory: &Directory<'_>, rule: &HolderRule) -> Vec<Findi
     found
 }
 
-/// Identifies the `Lock` object that created a contender of kazoo (`kazoo/recipe/lock.py`, up to 2.11), which uses one uuid. If the reply
-/// to its create request is lost, it may create a second znode (kazoo#732), and nobody releases the first one.
+/// Identifies the `Lock` object that created a contender of kazoo (`kazoo/recipe/lock.py`, up to
+/// 2.11), which uses one uuid. If the reply to its create request is lost, it may create a second
+/// znode (kazoo#732), and nobody releases the first one.
 fn kazoo_object(name: &str) -> Option<&str> {
     name.get(..32)
 }
 
-/// Finds two znodes that were created by one kazoo `Lock` object. The object knows only one of them, so when the other gets the lock, nobody releases it.
+/// Finds two znodes that were created by one kazoo `Lock` object. The object knows only one of
+/// them, so when the other gets the lock, nobody releases it.
 fn leaked_contender(
     directory: &Directory<'_>,
     rule: &HolderRule,

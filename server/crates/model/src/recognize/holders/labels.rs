@@ -1,4 +1,5 @@
-//! Several locks in one directory. Each contender has the name of its resource before its number, and ignores the other resources.
+//! Several locks in one directory. Each contender has the name of its resource before its number,
+//! and ignores the other resources.
 
 use std::collections::BTreeMap;
 
@@ -8,12 +9,15 @@ use super::{Contenders, LockCounts};
 use crate::recognize::members::{MemberDirectory, Position, sequence};
 use crate::saturating_u32;
 
-/// The number of contenders that are examined, which limits the work for each change. Later contenders are shown as waiters.
+/// The number of contenders that are examined, which limits the work for each change. Later
+/// contenders are shown as waiters.
 const MAX_SCANNED: usize = 1_000;
 
-/// Returns the *label* of a contender: its name without the number, such as `cart_lock_`. The label is empty if the name contains a unique id or a mode, because those name no resource.
+/// Returns the *label* of a contender: its name without the number, such as `cart_lock_`. The label
+/// is empty if the name contains a unique id or a mode, because those name no resource.
 pub(crate) fn label_of(name: &str) -> &str {
-    /// The minimum length of a unique id. The last part of a UUID has this many digits, and the id of a session has more.
+    /// The minimum length of a unique id. The last part of a UUID has this many digits, and the id
+    /// of a session has more.
     const MIN_ID_LENGTH: usize = 12;
 
     let label = sequence::split(name).map_or("", |(label, _)| label);

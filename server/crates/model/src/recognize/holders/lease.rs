@@ -15,8 +15,9 @@ const END_FIELDS: [&str; 8] = [
     "deadline",
 ];
 
-/// When a lease ends, by the clock of its client. The JSON names a holder, and has the end in RFC 3339 or as seconds or milliseconds
-/// since 1970. A time without a zone is in UTC, like the `end` of kazoo's `NonBlockingLease` (2.11, `kazoo/recipe/lease.py`).
+/// When a lease ends, by the clock of its client. The JSON names a holder, and has the end in RFC
+/// 3339 or as seconds or milliseconds since 1970. A time without a zone is in UTC, like the `end`
+/// of kazoo's `NonBlockingLease` (2.11, `kazoo/recipe/lease.py`).
 pub(crate) fn lease_end(data: &[u8]) -> Option<Timestamp> {
     // ShedLock 4.42 writes only the time.
     if data.first().is_some_and(u8::is_ascii_digit) && data.ends_with(b"Z") {
@@ -38,7 +39,8 @@ pub(crate) fn lease_end(data: &[u8]) -> Option<Timestamp> {
     }
 }
 
-/// Reads a number as a Unix time if it falls in the years 2001 to 2096. Other numbers may be durations.
+/// Reads a number as a Unix time if it falls in the years 2001 to 2096. Other numbers may be
+/// durations.
 fn unix_time(number: f64) -> Option<Timestamp> {
     let millis = [number, number * 1_000.0]
         .into_iter()

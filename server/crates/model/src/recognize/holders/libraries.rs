@@ -1,7 +1,8 @@
 //! One lock directory with the contenders of several libraries.
 //!
-//! Each library applies its own rule to its own contenders. Whether it also waits for the others depends on the library and on its
-//! settings: kazoo ignores them unless it has `extra_lock_patterns`. So a contender waits for another library only if that is known.
+//! Each library applies its own rule to its own contenders. Whether it also waits for the others
+//! depends on the library and on its settings: kazoo ignores them unless it has
+//! `extra_lock_patterns`. So a contender waits for another library only if that is known.
 
 use zooscope_protocol::{LockMode, Member, MemberState, ZnodePath};
 
@@ -10,7 +11,8 @@ use crate::recognize::members::{Directory, MemberKind, Members, Position, sequen
 use crate::saturating_u32;
 use crate::tree::Name;
 
-/// Returns the kinds of contenders in a directory, if there are several and at least one of them identifies its library. Otherwise the list is empty.
+/// Returns the kinds of contenders in a directory, if there are several and at least one of them
+/// identifies its library. Otherwise the list is empty.
 pub(crate) fn library_kinds(directory: &Directory<'_>) -> Vec<MemberKind> {
     let index = directory.member_index;
     let Some(index) = index.filter(|index| index.members.len() > 1) else {
@@ -30,7 +32,8 @@ pub(crate) fn library_kinds(directory: &Directory<'_>) -> Vec<MemberKind> {
     if is_shared { kinds } else { Vec::new() }
 }
 
-/// Returns the rule that a library applies among its own contenders, or `None` if members of this kind do not queue for a lock.
+/// Returns the rule that a library applies among its own contenders, or `None` if members of this
+/// kind do not queue for a lock.
 fn own_rule(members: MemberKind) -> Option<HolderRule> {
     let first = |mode| HolderRule::First { members, mode };
     let read_write = |readers| HolderRule::ReadWrite { members, readers };
@@ -60,8 +63,9 @@ fn own_rule(members: MemberKind) -> Option<HolderRule> {
     })
 }
 
-/// Whether a library is known to wait for a foreign contender with this name. Curator sorts all children by the text after `lock-`
-/// (`StandardLockInternalsDriver.standardFixForSorting`), go-zookeeper by the number there.
+/// Whether a library is known to wait for a foreign contender with this name. Curator sorts all
+/// children by the text after `lock-` (`StandardLockInternalsDriver.standardFixForSorting`),
+/// go-zookeeper by the number there.
 fn always_waits_for(kind: MemberKind, name: &str) -> bool {
     matches!(kind, MemberKind::CuratorLock | MemberKind::GoLock)
         && sequence::split(name).is_some_and(|(label, _)| label.ends_with("lock-"))
@@ -100,7 +104,8 @@ impl<'a> SeveralLibraries<'a> {
         libraries.find_map(|(kind, library)| library.member(path).map(|_| *kind))
     }
 
-    /// Makes a member wait for the nearest earlier contender of another library, if it is known to do that.
+    /// Makes a member wait for the nearest earlier contender of another library, if it is known to
+    /// do that.
     fn resolve(&self, kind: MemberKind, member: Member) -> Member {
         let index = self.directory.member_index;
         let was_seen_waiting = index.is_some_and(|index| {
@@ -136,7 +141,8 @@ impl<'a> SeveralLibraries<'a> {
         }
     }
 
-    /// Returns the first `limit` members that have this state. From each library it considers all holders by that library's own rule, and the first `own_waiters` waiters.
+    /// Returns the first `limit` members that have this state. From each library it considers all
+    /// holders by that library's own rule, and the first `own_waiters` waiters.
     fn first_in(&self, state: MemberState, own_waiters: usize, limit: usize) -> Vec<Member> {
         let members = self.libraries.iter().flat_map(|(kind, library)| {
             let own = library.holders(usize::MAX).into_iter();

@@ -1,4 +1,5 @@
-//! A semaphore whose holders are a JSON list in the data of one znode. Source: Zuul 14.3, `zuul/zk/semaphore.py`.
+//! A semaphore whose holders are a JSON list in the data of one znode. Source: Zuul 14.3,
+//! `zuul/zk/semaphore.py`.
 
 use serde::Deserialize;
 use zooscope_protocol::{LockMode, Member, ZnodePath};
@@ -19,7 +20,8 @@ pub(super) struct HolderList {
     entries: Vec<Entry>,
 }
 
-/// Whether a znode is a Zuul semaphore with at least one holder. The test relies on Zuul sorting the keys of its JSON.
+/// Whether a znode is a Zuul semaphore with at least one holder. The test relies on Zuul sorting
+/// the keys of its JSON.
 pub(crate) fn is_holder_list(znode: &Znode) -> bool {
     znode.data().starts_with(br#"[{"buildset_path":"#)
 }
@@ -27,7 +29,8 @@ pub(crate) fn is_holder_list(znode: &Znode) -> bool {
 impl HolderList {
     pub(super) fn of(directory: &Directory<'_>) -> Self {
         let znode = Member {
-            // Zuul does not store when an entry was added. The znode's last change is an upper bound for that time.
+            // Zuul does not store when an entry was added. The znode's last change is an upper
+            // bound for that time.
             created: directory.znode.stat().mtime,
             ..single_holder(directory.path.clone(), directory.znode, LockMode::Lease)
         };
@@ -37,7 +40,8 @@ impl HolderList {
     }
 }
 
-/// Parses the entries that are complete. The last one may be cut off, because the mirror truncates a long list.
+/// Parses the entries that are complete. The last one may be cut off, because the mirror truncates
+/// a long list.
 fn parse_entries(data: &[u8]) -> Option<Vec<Entry>> {
     let end = data.windows(2).rposition(|pair| pair == b"\"}")? + 2;
     serde_json::from_slice(&[&data[..end], b"]"].concat()).ok()

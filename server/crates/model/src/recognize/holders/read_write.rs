@@ -1,4 +1,5 @@
-//! Finds the holders of read/write locks: the readers before the first writer, or else that writer alone. Some contenders also hold out of turn.
+//! Finds the holders of read/write locks: the readers before the first writer, or else that writer
+//! alone. Some contenders also hold out of turn.
 
 use std::collections::BTreeSet;
 
@@ -28,7 +29,10 @@ impl<'a> ReadWrite<'a> {
             .filter(|writer| members.first() == Some(writer))
     }
 
-    /// Returns the readers that hold together with a writer of the same session (a downgrade), which only Curator allows. From 5.5 on, such a reader repeats the writer's number. In earlier versions it gets a new number, so it looks just like a waiting reader of another thread.
+    /// Returns the readers that hold together with a writer of the same session (a downgrade),
+    /// which only Curator allows. From 5.5 on, such a reader repeats the writer's number. In
+    /// earlier versions it gets a new number, so it looks just like a waiting reader of another
+    /// thread.
     fn downgraded(&self) -> Vec<&'a Position> {
         if self.readers != ReaderRule::Curator {
             return Vec::new();
@@ -86,14 +90,16 @@ impl<'a> ReadWrite<'a> {
         }
     }
 
-    /// Returns the contenders that hold although an earlier contender should block them, in their order.
+    /// Returns the contenders that hold although an earlier contender should block them, in their
+    /// order.
     fn out_of_turn(&self) -> BTreeSet<Position> {
         let downgraded = self.downgraded().into_iter().cloned();
         let all = downgraded.chain(self.directory.holders_out_of_turn());
         all.filter(|position| !self.has_turn(position)).collect()
     }
 
-    /// Whether a contender holds the lock. This must take only logarithmic time, because a timeline asks it for each of thousands of contenders.
+    /// Whether a contender holds the lock. This must take only logarithmic time, because a timeline
+    /// asks it for each of thousands of contenders.
     fn holds(&self, position: &Position) -> bool {
         self.has_turn(position)
             || self.directory.holds_out_of_turn(position)

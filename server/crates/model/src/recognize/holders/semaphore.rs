@@ -59,9 +59,11 @@ impl<'a> Semaphore<'a> {
             .map(Znode::stat)
     }
 
-    /// Returns the first waiter's lease while it is not yet granted. That is the newest lease of the waiter's session, if it was created after the waiter queued.
+    /// Returns the first waiter's lease while it is not yet granted. That is the newest lease of
+    /// the waiter's session, if it was created after the waiter queued.
     ///
-    /// Curator creates a lease as soon as it is first in the queue. kazoo does so only when one is free, so all its leases are held.
+    /// Curator creates a lease as soon as it is first in the queue. kazoo does so only when one is
+    /// free, so all its leases are held.
     fn pending(&self) -> Option<&Position> {
         let leases = self.leases.as_ref().filter(|_| self.has_pending_leases)?;
         let first = self.first_queued()?;
@@ -132,7 +134,8 @@ impl Contenders for Semaphore<'_> {
 
     fn waiters(&self, limit: usize) -> Vec<Member> {
         let pending = self.pending();
-        // The pending lease and the first znode in the queue belong to the same waiter, which must be listed only once.
+        // The pending lease and the first znode in the queue belong to the same waiter, which must
+        // be listed only once.
         let rest = self
             .queue
             .iter()

@@ -1,4 +1,5 @@
-//! Finds the pattern in which the members of a directory watch each other, and follows it from report to report.
+//! Finds the pattern in which the members of a directory watch each other, and follows it from
+//! report to report.
 
 use std::collections::BTreeSet;
 
@@ -40,7 +41,10 @@ pub(super) fn is_decisive(catalog: &Catalog, directory: &Directory<'_>) -> bool 
         && (contenders(directory).is_some() || may_be_barrier())
 }
 
-/// Updates the pattern of a directory from a report. Two successive reports must agree before `Queue` is accepted, or a known pattern is replaced. One report can mislead: in a failover, members may briefly watch each other like waiters, and a waiter renews its watch at each handover.
+/// Updates the pattern of a directory from a report. Two successive reports must agree before
+/// `Queue` is accepted, or a known pattern is replaced. One report can mislead: in a failover,
+/// members may briefly watch each other like waiters, and a waiter renews its watch at each
+/// handover.
 pub(super) fn follow(
     evidence: &mut WatchEvidence,
     catalog: &Catalog,
@@ -109,14 +113,16 @@ fn owned_members(directory: &Directory<'_>, members: &Members) -> Option<Vec<Own
     first.map(|position| owned(&position.name)).collect()
 }
 
-/// Whether a report covers the sessions of all these members, and is newer than the last change of their directory.
+/// Whether a report covers the sessions of all these members, and is newer than the last change of
+/// their directory.
 fn is_complete(directory: &Directory<'_>, members: &[OwnedMember], watches: &LockWatches) -> bool {
     let changed = directory.znode.stat().pzxid;
     let mut members = members.iter();
     members.all(|member| watches.covers(member.session, changed.max(member.czxid)))
 }
 
-/// Decides whether the members wait at a double barrier. Returns `None` if the report is inconclusive.
+/// Decides whether the members wait at a double barrier. Returns `None` if the report is
+/// inconclusive.
 fn barrier_pattern(
     directory: &Directory<'_>,
     kind: MemberKind,
@@ -135,7 +141,8 @@ fn barrier_pattern(
     is_complete(directory, &members, watches).then_some(WatchPattern::Other)
 }
 
-/// Decides whether the members watch each other like the waiters of a lock. Returns `None` if the report is inconclusive.
+/// Decides whether the members watch each other like the waiters of a lock. Returns `None` if the
+/// report is inconclusive.
 fn queue_pattern(directory: &Directory<'_>, watches: &LockWatches) -> Option<WatchPattern> {
     let members = owned_members(directory, contenders(directory)?)?;
     if is_mutual(&members, watches) {
@@ -145,7 +152,8 @@ fn queue_pattern(directory: &Directory<'_>, watches: &LockWatches) -> Option<Wat
         return Some(WatchPattern::Queue);
     }
 
-    // Only the front of the line can disprove a lock, because a later waiter may simply have lost its watch.
+    // Only the front of the line can disprove a lock, because a later waiter may simply have lost
+    // its watch.
     let other_session = members
         .iter()
         .position(|member| Some(member.session) != members.first().map(|first| first.session))?;
@@ -169,7 +177,9 @@ fn is_queue(members: &[OwnedMember], watches: &LockWatches) -> bool {
     })
 }
 
-/// Whether the members watch each other in one of three shapes: a chain in which each watches its successor, a star around the first member, or a ring. With more than two members, a single contender that caches the lock's directory produces none of these shapes.
+/// Whether the members watch each other in one of three shapes: a chain in which each watches its
+/// successor, a star around the first member, or a ring. With more than two members, a single
+/// contender that caches the lock's directory produces none of these shapes.
 fn is_mutual(members: &[OwnedMember], watches: &LockWatches) -> bool {
     let Some((first, later)) = members.split_first() else {
         return false;

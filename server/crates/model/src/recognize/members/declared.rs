@@ -1,4 +1,5 @@
-//! Declarations: the settings that operators attach to paths, and the layouts of locks and queues that these describe.
+//! Declarations: the settings that operators attach to paths, and the layouts of locks and queues
+//! that these describe.
 //!
 //! Declarations match only on paths and names, so a change of one znode never affects others.
 
@@ -25,14 +26,16 @@ pub use annotation::PathRules;
 pub struct DeclaredRecipe {
     declaration: Declaration,
     path: PathPattern,
-    /// The pattern for the names of members, or `None` if the console recognises the members by itself.
+    /// The pattern for the names of members, or `None` if the console recognises the members by
+    /// itself.
     members: Option<Regex>,
     readers: Option<Regex>,
     /// Whether the names of members contain their number.
     pub(crate) is_numbered: bool,
 }
 
-/// The declarations in order of precedence. For a given path, each field comes from the first declaration that matches the path and sets that field.
+/// The declarations in order of precedence. For a given path, each field comes from the first
+/// declaration that matches the path and sets that field.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Declarations(Vec<Arc<DeclaredRecipe>>);
 
@@ -176,7 +179,8 @@ impl DeclaredRecipe {
         &self.path
     }
 
-    /// Whether the declaration decides which children are members. For a queue, declaring the kind is enough, because its items may have any names.
+    /// Whether the declaration decides which children are members. For a queue, declaring the kind
+    /// is enough, because its items may have any names.
     pub(crate) fn is_layout(&self) -> bool {
         self.has_names() || self.declaration.kind == Some(DeclaredKind::Queue)
     }
@@ -190,7 +194,8 @@ impl DeclaredRecipe {
         self.declaration.kind.unwrap_or(DeclaredKind::Mutex)
     }
 
-    /// Whether the declaration describes a znode that is itself a lock, and not a directory of contenders.
+    /// Whether the declaration describes a znode that is itself a lock, and not a directory of
+    /// contenders.
     pub(crate) fn is_single_znode(&self) -> bool {
         self.kind() == DeclaredKind::SingleZnode
     }
@@ -257,7 +262,9 @@ impl DeclaredRecipe {
         })
     }
 
-    /// Classifies a child of a queue that was declared without names. Every child is then an item, unless its name belongs to a known library. `by_name` is the kind that its name alone would give it.
+    /// Classifies a child of a queue that was declared without names. Every child is then an item,
+    /// unless its name belongs to a known library. `by_name` is the kind that its name alone would
+    /// give it.
     pub(crate) fn classify_any_item(
         &self,
         name: &Name,
@@ -269,7 +276,8 @@ impl DeclaredRecipe {
         });
         let is_claim = znode.is_ephemeral() && claimed_item(name).is_some();
 
-        // An item may have children. But if the declared path ends with `**`, a child with children is a queue of its own.
+        // An item may have children. But if the declared path ends with `**`, a child with children
+        // is a queue of its own.
         let is_directory = znode.stat().children_created() > 0
             && self.declaration.path.ends_with("**")
             || matches!(&**name, "entries" | "taken" | "lock" | "locks");
@@ -329,7 +337,8 @@ impl DeclaredRecipe {
         }
     }
 
-    /// Returns the prefix with which to create a new item like the one with this name. Returns `None` unless the name ends with a number that ZooKeeper can append.
+    /// Returns the prefix with which to create a new item like the one with this name. Returns
+    /// `None` unless the name ends with a number that ZooKeeper can append.
     pub(crate) fn prefix<'a>(&self, name: &'a str) -> Option<&'a str> {
         let Some(members) = &self.members else {
             return sequence::split(name).map(|(prefix, _)| prefix);
@@ -374,7 +383,8 @@ impl Declarations {
         self
     }
 
-    /// Returns the declarations that apply to a cluster, in order of precedence. Those from the configuration come first, and within each group the most specific path comes first.
+    /// Returns the declarations that apply to a cluster, in order of precedence. Those from the
+    /// configuration come first, and within each group the most specific path comes first.
     pub fn ranked(&self, cluster: &str, is_configured: impl Fn(&Declaration) -> bool) -> Self {
         let mut ranked = self.0.clone();
         ranked.retain(|declared| declared.declaration.applies_to(cluster));
@@ -413,7 +423,8 @@ impl Declarations {
         self.0.iter().filter(|declared| declared.is_layout())
     }
 
-    /// Whether any declaration sets a kind, in which case even a znode without children may be a lock or a queue.
+    /// Whether any declaration sets a kind, in which case even a znode without children may be a
+    /// lock or a queue.
     pub(crate) fn has_kinds(&self) -> bool {
         self.iter().any(|declaration| declaration.kind.is_some())
     }
@@ -430,15 +441,17 @@ impl Declarations {
         })
     }
 
-    /// The declared layout of a directory. The members of a declared directory are never declared themselves, even if a pattern with `**`
-    /// matches them: otherwise each item of a queue would be an empty queue.
+    /// The declared layout of a directory. The members of a declared directory are never declared
+    /// themselves, even if a pattern with `**` matches them: otherwise each item of a queue would
+    /// be an empty queue.
     pub(crate) fn of(&self, path: &ZnodePath) -> Option<&Arc<DeclaredRecipe>> {
         let mut matching = self.with_kind_at(path).peekable();
         let first = *matching
             .peek()
             .filter(|first| first.kind() != DeclaredKind::Plain)?;
 
-        // The names of the members may come from a less specific declaration than the one that sets the kind.
+        // The names of the members may come from a less specific declaration than the one that sets
+        // the kind.
         let has_fitting_names = |other: &&Arc<DeclaredRecipe>| {
             other.has_names()
                 && match first.kind() {
@@ -463,7 +476,8 @@ impl Declarations {
         (!is_member).then_some(found)
     }
 
-    /// The directories of a tree whose kind or claims are declared. Subtrees that no pattern can match are skipped.
+    /// The directories of a tree whose kind or claims are declared. Subtrees that no pattern can
+    /// match are skipped.
     pub(crate) fn directories(&self, tree: &Tree) -> BTreeSet<ZnodePath> {
         let patterns = || {
             self.0
@@ -507,7 +521,8 @@ impl Declarations {
     }
 }
 
-/// Returns the number at the end of a name if it is likely a sequence number. A time or an id may also end in ten digits, but a sequence number begins with a zero for the first billion items.
+/// Returns the number at the end of a name if it is likely a sequence number. A time or an id may
+/// also end in ten digits, but a sequence number begins with a zero for the first billion items.
 fn likely_number(name: &str) -> Option<i32> {
     let (_, number) = sequence::split(name)?;
     (0..1_000_000_000).contains(&number).then_some(number)
@@ -517,7 +532,8 @@ fn is_name_char(c: char) -> bool {
     c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.')
 }
 
-/// Makes up a name for a declaration from its path. The name ends with a hash, because many locks have the same last segment.
+/// Makes up a name for a declaration from its path. The name ends with a hash, because many locks
+/// have the same last segment.
 fn default_name(Declaration { cluster, path, .. }: &Declaration) -> String {
     let bytes = cluster.iter().chain([path]).flat_map(|text| text.bytes());
     let hash = bytes.fold(0_u32, |hash, byte| {
@@ -560,7 +576,8 @@ fn regex(key: &'static str, role: &str, text: &str) -> Result<Regex, Declaration
         })
 }
 
-/// Describes an invalid regular expression. Only the last line of the error is kept, because the other lines draw the pattern and an arrow.
+/// Describes an invalid regular expression. Only the last line of the error is kept, because the
+/// other lines draw the pattern and an arrow.
 pub(crate) fn invalid_regex(error: &regex::Error) -> String {
     let text = error.to_string();
     let reason = text

@@ -15,7 +15,9 @@ const MAX_CHARS: usize = 200;
 
 /// The JSON fields that identify a client. The first field that exists is used.
 ///
-/// kazoo 2.11 writes `holder` in a `NonBlockingLease`. Mesos writes `pid` in its `MasterInfo` (`master@10.0.0.1:5050`). Pulsar writes `brokerId`, `serviceUrl` and `httpUrl`, Vitess writes `HostName`, and Helix writes `id`. The other fields are common in service registries.
+/// kazoo 2.11 writes `holder` in a `NonBlockingLease`. Mesos writes `pid` in its `MasterInfo`
+/// (`master@10.0.0.1:5050`). Pulsar writes `brokerId`, `serviceUrl` and `httpUrl`, Vitess writes
+/// `HostName`, and Helix writes `id`. The other fields are common in service registries.
 const JSON_FIELDS: [&str; 12] = [
     "holder",
     "holderIdentity",
@@ -81,7 +83,8 @@ pub(crate) fn decode_identity(kind: MemberKind, name: &str, data: &[u8]) -> Opti
         _ => {}
     }
 
-    // The lengths and tags of a short protocol buffer are control characters, which are valid UTF-8.
+    // The lengths and tags of a short protocol buffer are control characters, which are valid
+    // UTF-8.
     let may_be_protobuf = matches!(data.first(), Some(b'\n' | 8 | 0x10 | 0x12));
     let is_text =
         |text: &&str| !may_be_protobuf || protobuf::decode_texts(text.as_bytes()).is_none();
@@ -118,7 +121,8 @@ pub(crate) fn address_in(bytes: &[u8]) -> Option<&str> {
     str::from_utf8(address.as_bytes()).ok()
 }
 
-/// Whether a text is a payload that does not identify its writer: a state, a version, a time, a list or an empty structure.
+/// Whether a text is a payload that does not identify its writer: a state, a version, a time, a
+/// list or an empty structure.
 pub(crate) fn is_payload(text: &str) -> bool {
     const STATES: [&str; 36] = [
         "active",
@@ -198,7 +202,8 @@ pub(crate) fn id_in_data(data: &[u8]) -> Option<String> {
     displayable(&json_endpoint(&json).or_else(id)?)
 }
 
-/// The part of a member's name that its application chose: without the sequence number, and without a library's guid.
+/// The part of a member's name that its application chose: without the sequence number, and without
+/// a library's guid.
 pub(crate) fn id_in_name(name: &str, directory: &Znode) -> Option<String> {
     let label = match sequence::split(name) {
         Some((label, number)) if sequence::fits_counter(number, directory) => label,
@@ -254,7 +259,8 @@ fn process_in_name(name: &str) -> Option<String> {
     (has_port || name.contains("@-@")).then(|| name.to_owned())
 }
 
-/// The application and the address in an encoded URL, as in Dubbo 3.3.6. A consumer has no port, but a process id.
+/// The application and the address in an encoded URL, as in Dubbo 3.3.6. A consumer has no port,
+/// but a process id.
 fn process_in_url(name: &str) -> Option<String> {
     let url = percent_decode_str(name).decode_utf8().ok()?;
     let (_, rest) = url.split_once("://")?;
@@ -275,7 +281,8 @@ fn process_in_url(name: &str) -> Option<String> {
     })
 }
 
-/// Whether a text is a JSON object. The beginning of an object counts too, because long data is truncated.
+/// Whether a text is a JSON object. The beginning of an object counts too, because long data is
+/// truncated.
 fn is_json_object(text: &str) -> bool {
     let content = text.trim_start().strip_prefix('{');
     content.is_some_and(|content| content.trim_start().starts_with(['"', '}']))
@@ -290,7 +297,8 @@ fn json_scalar(json: &Value, key: &str) -> Option<String> {
     }
 }
 
-/// The host and the port in an object, or in one directly below it, such as `serviceEndpoint` of a ServerSet.
+/// The host and the port in an object, or in one directly below it, such as `serviceEndpoint` of a
+/// ServerSet.
 fn json_endpoint(json: &Value) -> Option<String> {
     const HOST_FIELDS: [&str; 5] = ["host", "hostname", "hostName", "ip", "address"];
 
@@ -337,7 +345,8 @@ fn json_client(name: &str, text: &str) -> Option<String> {
     if json.get("conn_url").is_some() {
         return Some(name.to_owned());
     }
-    // The znode of a Kafka broker is named after the id of the broker. Without a plain listener, its data has only `endpoints`.
+    // The znode of a Kafka broker is named after the id of the broker. Without a plain listener,
+    // its data has only `endpoints`.
     let port = json.get("port").and_then(Value::as_u64);
     let host_and_port = |key| Some(format!("{}:{}", field(&json, key)?, port?));
     let endpoint = || {
@@ -354,7 +363,8 @@ fn json_client(name: &str, text: &str) -> Option<String> {
         let role = if is_broker { "broker " } else { "" };
         return Some(format!("{role}{name} ({address})"));
     }
-    // Curator's `ServiceDiscovery` is identified by its address, because its `name` is that of the whole group.
+    // Curator's `ServiceDiscovery` is identified by its address, because its `name` is that of the
+    // whole group.
     if let Some(address) = host_and_port("address") {
         return Some(address);
     }
@@ -379,8 +389,9 @@ fn json_client(name: &str, text: &str) -> Option<String> {
     ))
 }
 
-/// Extracts client and statement from a Hive 2 lock: `queryId:time in ms:mode:statement:client's address`. The statement may contain
-/// colons. Source: Hive 2.3.7, `HiveLockObjectData.toString`.
+/// Extracts client and statement from a Hive 2 lock:
+/// `queryId:time in ms:mode:statement:client's address`. The statement may contain colons. Source:
+/// Hive 2.3.7, `HiveLockObjectData.toString`.
 fn hive_client(text: &str) -> Option<String> {
     let mut parts = text.splitn(4, ':');
     let query = parts.next()?;
@@ -439,8 +450,8 @@ fn python_bytes(text: &str) -> Option<String> {
     String::from_utf8(bytes).ok()
 }
 
-/// The node in the name of a candidate of Solr: `<session>-<node>-n_<seq>`. The node contains dashes and the session may begin with
-/// one. Source: Solr 9, `LeaderElector.getNodeName`.
+/// The node in the name of a candidate of Solr: `<session>-<node>-n_<seq>`. The node contains
+/// dashes and the session may begin with one. Source: Solr 9, `LeaderElector.getNodeName`.
 fn solr_node(name: &str) -> Option<&str> {
     let (node, _) = name.rsplit_once("-n_")?;
     let (session, node) = node.strip_prefix('-').unwrap_or(node).split_once('-')?;
@@ -450,8 +461,8 @@ fn solr_node(name: &str) -> Option<&str> {
         .then_some(node)
 }
 
-/// Whether data is the random token by which Symfony's Lock knows its own znode: 32 bytes in base64. Source: Symfony 6,
-/// `Lock\Key` and `ZookeeperStore.getUniqueToken`.
+/// Whether data is the random token by which Symfony's Lock knows its own znode: 32 bytes in
+/// base64. Source: Symfony 6, `Lock\Key` and `ZookeeperStore.getUniqueToken`.
 pub(crate) fn is_symfony_token(data: &[u8]) -> bool {
     data.len() == 44
         && data.ends_with(b"=")
@@ -471,7 +482,8 @@ pub(super) fn as_text(data: &[u8]) -> Option<&str> {
     }
 }
 
-/// A text that is safe to show: trimmed, control characters escaped, truncated. `None` if nothing is left.
+/// A text that is safe to show: trimmed, control characters escaped, truncated. `None` if nothing
+/// is left.
 pub(crate) fn displayable(text: &str) -> Option<String> {
     let mut shown = String::new();
     let mut length = 0;
@@ -615,7 +627,8 @@ mod tests {
             "nn1 (host-1:8020)"
         );
 
-        // HBase's master: a magic byte, the length and text of its id, `PBUF`, Master { server name, version }.
+        // HBase's master: a magic byte, the length and text of its id, `PBUF`, Master { server
+        // name, version }.
         let hbase = b"\xff\0\0\0\x02idPBUF\n\x0e\n\x06host-1\x10\x80\xfd\x03\x18\x07";
         assert_eq!(
             decode_identity(MemberKind::Ephemeral, "master", hbase).unwrap(),

@@ -4,7 +4,8 @@ use zooscope_protocol::{LockMode, SessionId};
 
 use crate::tree::{Name, Znode};
 
-/// The naming scheme of the members of a recipe. Members are ephemeral unless the variant says otherwise.
+/// The naming scheme of the members of a recipe. Members are ephemeral unless the variant says
+/// otherwise.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) enum MemberKind {
     /// `<32 hex>__lock__<seq>` and `<32 hex>__rlock__<seq>`, used by kazoo.
@@ -23,10 +24,11 @@ pub(crate) enum MemberKind {
     CuratorLatch,
     /// `_c_<uuid>-lease-<seq>`, used by Curator.
     CuratorLease,
-    /// `queue-<seq>` with or without an id, a time or a priority, persistent and framed, used by Curator.
+    /// `queue-<seq>` with or without an id, a time or a priority, persistent and framed, used by
+    /// Curator.
     CuratorItem,
-    /// `queue-<seq><seq>` and longer, persistent and framed: a Curator consumer returned an item, and its old name became the prefix of the
-    /// new one.
+    /// `queue-<seq><seq>` and longer, persistent and framed: a Curator consumer returned an item,
+    /// and its old name became the prefix of the new one.
     CuratorGrown,
     /// A claim in the lock path of a Curator queue. It has the name of its item.
     CuratorItemLock,
@@ -42,7 +44,8 @@ pub(crate) enum MemberKind {
     ApacheCandidate,
     /// `x-<session in hex>-<seq>`, used by ZooKeeper's C recipes.
     NativeLock,
-    /// `n-<seq>`, `lock-<seq>` and `<anything>-lock-<seq>`, used by zookeeper-client (Rust) among others.
+    /// `n-<seq>`, `lock-<seq>` and `<anything>-lock-<seq>`, used by zookeeper-client (Rust) among
+    /// others.
     ClientLock,
     /// `<32 hex>__party__`, used by kazoo.
     KazooParty,
@@ -92,7 +95,8 @@ pub(crate) enum MemberKind {
     LedgerLock,
     /// `zlock#<uuid>#<seq>`, used by Accumulo.
     AccumuloLock,
-    /// `flock#<seq>`, persistent, with `READ:` or `WRITE:` and a transaction as data, used by Accumulo.
+    /// `flock#<seq>`, persistent, with `READ:` or `WRITE:` and a transaction as data, used by
+    /// Accumulo.
     AccumuloTableLock,
     /// `R_<seq>` and `W_<seq>`, used by Solr.
     SolrLock,
@@ -100,27 +104,32 @@ pub(crate) enum MemberKind {
     UuidLock,
     /// `job<seq>`, persistent, with JSON that has a `uuid`, used by TaskFlow.
     TaskflowJob,
-    /// The name of a numbered sibling with a suffix, such as TaskFlow's `job<seq>.lock`: a consumer has claimed that item.
+    /// The name of a numbered sibling with a suffix, such as TaskFlow's `job<seq>.lock`: a consumer
+    /// has claimed that item.
     ItemClaim,
-    /// `<32 hex>`, persistent, with JSON that has a `precedence`, used by Zuul: a build or a merge job.
+    /// `<32 hex>`, persistent, with JSON that has a `precedence`, used by Zuul: a build or a merge
+    /// job.
     ZuulRequest,
     /// `q<seq>`, persistent, with JSON that has `event_data`, used by Zuul.
     ZuulEvent,
     /// `<host name><seq>`, with JSON that has a `model_api`, used by Zuul and Nodepool: a process.
     ZuulComponent,
-    /// `<3 digits>-<seq>`, persistent or ephemeral, with JSON that has `node_types`, used by Nodepool.
+    /// `<3 digits>-<seq>`, persistent or ephemeral, with JSON that has `node_types`, used by
+    /// Nodepool.
     NodepoolRequest,
     /// `<seq>` alone, ephemeral, used by Vitess among others.
     BareLock,
     /// Any other ephemeral znode whose name ends with a number.
     Sequential,
-    /// Any other persistent znode whose name ends with a number. This includes txzookeeper's `entry-<seq>`, which each producer may also make ephemeral.
+    /// Any other persistent znode whose name ends with a number. This includes txzookeeper's
+    /// `entry-<seq>`, which each producer may also make ephemeral.
     NumberedItem,
     /// A persistent znode whose name ends in `lock`, and which has never had children.
     LockZnode,
     /// Any other ephemeral znode, with no number in its name.
     Ephemeral,
-    /// `letter-<8 digits of a hash>-<the item's czxid, 19 digits>`, persistent, created by this console.
+    /// `letter-<8 digits of a hash>-<the item's czxid, 19 digits>`, persistent, created by this
+    /// console.
     DeadLetter,
     /// Contenders of a declared recipe.
     DeclaredMember,
@@ -139,7 +148,8 @@ pub(crate) enum ItemNameShape {
     Delay,
     /// The name contains a hexadecimal field that is either an id or a time in another century.
     Hex,
-    /// The name contains a field with the length of a time in this century, but the field is more likely an id.
+    /// The name contains a field with the length of a time in this century, but the field is more
+    /// likely an id.
     LikelyId,
     Priority,
 }
@@ -147,7 +157,8 @@ pub(crate) enum ItemNameShape {
 /// The position of a member among the members of its kind. Positions are compared field by field.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Position {
-    /// The sort key that is compared before the sequence number: a priority, a time in milliseconds, a czxid, or 0.
+    /// The sort key that is compared before the sequence number: a priority, a time in
+    /// milliseconds, a czxid, or 0.
     pub(crate) primary: i64,
     pub(crate) sequence: i32,
     /// The member's mode. A writer sorts before a reader with the same number.
@@ -167,7 +178,8 @@ pub(crate) struct ClassifiedChild {
 }
 
 impl MemberKind {
-    /// The kinds of names under which a process may register itself. One directory can have several of these kinds, because an id may happen to end in ten digits.
+    /// The kinds of names under which a process may register itself. One directory can have several
+    /// of these kinds, because an id may happen to end in ten digits.
     pub(crate) const REGISTRATIONS: [Self; 9] = [
         Self::Ephemeral,
         Self::Sequential,
@@ -219,7 +231,8 @@ impl MemberKind {
         )
     }
 
-    /// Returns the name of the sibling directory in which consumers lock items of this kind. Each lock there is a kazoo lock with the name of its item.
+    /// Returns the name of the sibling directory in which consumers lock items of this kind. Each
+    /// lock there is a kazoo lock with the name of its item.
     pub(crate) fn item_locks(self) -> Option<&'static str> {
         match self {
             Self::ZuulRequest => Some("locks"),
@@ -247,7 +260,8 @@ impl MemberKind {
         )
     }
 
-    /// Whether each waiter is known to set a data or exists watch on its predecessor. This was either observed, or read in the library's source.
+    /// Whether each waiter is known to set a data or exists watch on its predecessor. This was
+    /// either observed, or read in the library's source.
     pub(crate) fn watches_predecessor(self) -> bool {
         matches!(
             self,
@@ -283,13 +297,14 @@ impl MemberKind {
         )
     }
 
-    /// Whether other directories are expected beside the members, such as the partitions of a table.
+    /// Whether other directories are expected beside the members, such as the partitions of a
+    /// table.
     pub(crate) fn allows_subdirectories(self) -> bool {
         matches!(self, Self::HiveLock | Self::MesosMaster)
     }
 
-    /// Checks the type of a znode with the [companion's name](Self::companion_name). A leader's acknowledgement is ephemeral; a barrier's
-    /// signal is persistent.
+    /// Checks the type of a znode with the [companion's name](Self::companion_name). A leader's
+    /// acknowledgement is ephemeral; a barrier's signal is persistent.
     pub(crate) fn is_companion(self, znode: &Znode) -> bool {
         znode.is_ephemeral() == (self == Self::RubyBallot)
     }

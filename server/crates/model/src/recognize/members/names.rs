@@ -1,6 +1,8 @@
-//! Classifies znodes by their names. If two applications use the same names, the first bytes of the data decide.
+//! Classifies znodes by their names. If two applications use the same names, the first bytes of the
+//! data decide.
 //!
-//! A znode that the console may not read has no data, and often no stat. Its name alone decides then.
+//! A znode that the console may not read has no data, and often no stat. Its name alone decides
+//! then.
 
 use std::net::IpAddr;
 
@@ -14,7 +16,8 @@ mod zuul;
 
 pub(crate) use zuul::{REQUESTS, request_kind, request_priority};
 
-/// A claim beside its item has the item's name and one of these suffixes. TaskFlow uses the first, txzookeeper the second.
+/// A claim beside its item has the item's name and one of these suffixes. TaskFlow uses the first,
+/// txzookeeper the second.
 pub(crate) const CLAIM_SUFFIXES: [&str; 9] = [
     ".lock",
     "-processing",
@@ -34,7 +37,8 @@ pub(crate) fn claimed_item(claim: &str) -> Option<&str> {
         .find_map(|suffix| claim.strip_suffix(suffix))
 }
 
-/// A number in this range can be the time of an item in a delay queue: the years 2001 to 2100, in milliseconds.
+/// A number in this range can be the time of an item in a delay queue: the years 2001 to 2100, in
+/// milliseconds.
 pub(crate) const DELAY_QUEUE_TIMES: std::ops::Range<i64> = 978_307_200_000..4_133_980_800_000;
 
 pub(crate) const DEAD_LETTER_PREFIX: &str = "letter-";
@@ -53,7 +57,8 @@ pub(super) fn classify(
         session: znode.stat().owner(),
     };
 
-    // The persistent members of a directory end with a digit or are kazoo semaphore leases. Most znodes are neither, so skip them early.
+    // The persistent members of a directory end with a digit or are kazoo semaphore leases. Most
+    // znodes are neither, so skip them early.
     if znode.is_persistent() && !last.is_ascii_digit() && name.len() != 32 {
         return child.lock_znode();
     }
@@ -62,7 +67,8 @@ pub(super) fn classify(
     }
 
     match name.as_bytes()[0] {
-        // Other names with a guid belong to Curator's `PersistentNode`, which can only register a process.
+        // Other names with a guid belong to Curator's `PersistentNode`, which can only register a
+        // process.
         b'_' if name.starts_with("_c_") => {
             return child.protected().or_else(|| child.registration());
         }
@@ -280,7 +286,8 @@ impl NamedZnode<'_> {
             .then(|| self.member(kind, LockMode::Lease, czxid, 0))
     }
 
-    /// Classifies the names that begin with a guid. Curator and go-zookeeper use the guid to find their znode after a lost connection.
+    /// Classifies the names that begin with a guid. Curator and go-zookeeper use the guid to find
+    /// their znode after a lost connection.
     fn protected(&self) -> Option<ClassifiedChild> {
         let rest = self.name.strip_prefix("_c_")?;
         if !self.may_be_ephemeral() {
@@ -445,7 +452,8 @@ impl NamedZnode<'_> {
         }
 
         if label == "flock#" {
-            // The mode of an unreadable request is unknown. It is treated as a writer, so it is shown as waiting for all requests before it.
+            // The mode of an unreadable request is unknown. It is treated as a writer, so it is
+            // shown as waiting for all requests before it.
             let mode = match self.znode.data().starts_with(b"READ:") {
                 true => LockMode::Read,
                 false => LockMode::Write,
@@ -482,7 +490,8 @@ impl NamedZnode<'_> {
         }
 
         self.session?;
-        // In a Curator double barrier, each participant stores its address. A uuid with other data is a member of a registry.
+        // In a Curator double barrier, each participant stores its address. A uuid with other data
+        // is a member of a registry.
         let is_participant = is_uuid(self.name) && is_default_of_curator(self.znode.data());
         let kind = if is_participant {
             MemberKind::CuratorParticipant
@@ -493,7 +502,8 @@ impl NamedZnode<'_> {
     }
 }
 
-/// Curator writes the address of its host into a znode without data, unless the application has switched that off.
+/// Curator writes the address of its host into a znode without data, unless the application has
+/// switched that off.
 pub(super) fn is_default_of_curator(data: &[u8]) -> bool {
     data.is_empty() || str::from_utf8(data).is_ok_and(|text| text.parse::<IpAddr>().is_ok())
 }
@@ -506,7 +516,8 @@ pub(super) fn hbase_server(name: &str) -> Option<(&str, u16)> {
     Some((host, port.parse().ok()?))
 }
 
-/// Classifies the labels that contain the session which owns the znode: `x-<session>-` and `<session>-<node>-n_`.
+/// Classifies the labels that contain the session which owns the znode: `x-<session>-` and
+/// `<session>-<node>-n_`.
 fn label_with_session(label: &str, znode: &Znode) -> Option<(MemberKind, LockMode)> {
     // If the owner is unknown, any number of the length of a session id counts.
     let is_owner = |text: &str, radix: u32, format: fn(i64) -> String| match znode.stat().owner() {
@@ -522,7 +533,8 @@ fn label_with_session(label: &str, znode: &Znode) -> Option<(MemberKind, LockMod
             return Some((MemberKind::NativeLock, LockMode::Exclusive));
         }
 
-        // `WriteLock` writes these two bytes into each of its znodes. Other applications use its names without them.
+        // `WriteLock` writes these two bytes into each of its znodes. Other applications use its
+        // names without them.
         let is_write_lock = znode.data() == [0x12, 0x34] || !znode.readable();
         let kind = if is_write_lock {
             MemberKind::ApacheLock
@@ -576,9 +588,11 @@ fn other_label(label: &str) -> Option<(MemberKind, LockMode)> {
     is_uuid(guid).then_some((MemberKind::AccumuloLock, LockMode::Exclusive))
 }
 
-/// Parses the name of a Curator item after `queue-`. Returns its shape, sort key and sequence number.
+/// Parses the name of a Curator item after `queue-`. Returns its shape, sort key and sequence
+/// number.
 fn parse_curator_item(rest: &str, created: Timestamp) -> Option<(ItemNameShape, i64, i32)> {
-    // Curator sorts names as text. The first nine characters of a number or a priority sort the same way when they are read as a hexadecimal number.
+    // Curator sorts names as text. The first nine characters of a number or a priority sort the
+    // same way when they are read as a hexadecimal number.
     let sort_key = || {
         rest.get(..9)
             .and_then(|digits| i64::from_str_radix(digits, 16).ok())
@@ -610,14 +624,17 @@ fn parse_curator_item(rest: &str, created: Timestamp) -> Option<(ItemNameShape, 
     })?
 }
 
-/// The time of a Curator delay queue: milliseconds as `%08X`, so at least eight digits. An id may look the same; the other items of the
-/// queue decide. Curator reads numbers of more than 64 bits as 0.
+/// The time of a Curator delay queue: milliseconds as `%08X`, so at least eight digits. An id may
+/// look the same; the other items of the queue decide. Curator reads numbers of more than 64 bits
+/// as 0.
 fn parse_curator_time(field: &str) -> Option<i64> {
     let has_time_width = field.len() == 8 || (field.len() > 8 && !field.starts_with('0'));
     (has_time_width && is_upper_hex(field)).then(|| i64::from_str_radix(field, 16).unwrap_or(0))
 }
 
-/// Decides whether a hexadecimal field is a time or an id. Decimal ids, such as phone numbers, also parse as hexadecimal times, but fewer than one real time in a hundred has no letter. So a field without letters counts as a time only if it is near the creation of its item.
+/// Decides whether a hexadecimal field is a time or an id. Decimal ids, such as phone numbers, also
+/// parse as hexadecimal times, but fewer than one real time in a hundred has no letter. So a field
+/// without letters counts as a time only if it is near the creation of its item.
 fn time_shape(field: &str, time: i64, created: Timestamp) -> ItemNameShape {
     const TIME_DIGITS: usize = 11;
     const MAX_DISTANCE_MS: u64 = 30 * 24 * 3_600_000;

@@ -1,11 +1,13 @@
-//! Decodes the protocol buffers of Hadoop, HBase and Mesos. Without the definition of a message, only its strings and small numbers can be read. These are the names, hosts and ports.
+//! Decodes the protocol buffers of Hadoop, HBase and Mesos. Without the definition of a message,
+//! only its strings and small numbers can be read. These are the names, hosts and ports.
 
 use zooscope_protocol::text::protobuf::{Value, read_field, strip_hbase_header};
 
 const MAX_VALUES: usize = 8;
 const MAX_DEPTH: usize = 4;
 
-/// The texts and small numbers of a message in their order. `None` if data is not a message or has no text.
+/// The texts and small numbers of a message in their order. `None` if data is not a message or has
+/// no text.
 pub(super) fn decode_texts(data: &[u8]) -> Option<String> {
     let mut values = Vec::new();
     read(message(data), &mut values, MAX_DEPTH)?;
@@ -17,7 +19,8 @@ pub(super) fn decode_texts(data: &[u8]) -> Option<String> {
         return Some(format!("{host}:{port}"));
     }
 
-    // HDFS's `ActiveNodeInfo` has the name service, the name node, its host, its port, and the port of its failover controller.
+    // HDFS's `ActiveNodeInfo` has the name service, the name node, its host, its port, and the port
+    // of its failover controller.
     let is_port = |value: &String| value.parse::<u16>().is_ok();
     if let [service, node, host, port, controller] = values.as_slice()
         && [service, host, port, controller].map(is_port) == [false, false, true, true]

@@ -4,8 +4,8 @@ use crate::tree::Znode;
 
 /// Parses a number: ten digits, or a sign with nine digits or more.
 ///
-/// Source: `String.format("%010d", cversion)` in ZooKeeper's `PrepRequestProcessor` (3.8). The number has 32 bits, and the width of ten
-/// includes its sign.
+/// Source: `String.format("%010d", cversion)` in ZooKeeper's `PrepRequestProcessor` (3.8). The
+/// number has 32 bits, and the width of ten includes its sign.
 pub(crate) fn parse(text: &str) -> Option<i32> {
     let digits = text.strip_prefix('-').unwrap_or(text);
     if !digits.bytes().all(|byte| byte.is_ascii_digit()) {
@@ -20,7 +20,8 @@ pub(crate) fn parse(text: &str) -> Option<i32> {
     }
 }
 
-/// Splits a name into its prefix and its number. A single `-` before ten digits belongs to the prefix, so `lock-1000000000` has the prefix `lock-` and a positive number.
+/// Splits a name into its prefix and its number. A single `-` before ten digits belongs to the
+/// prefix, so `lock-1000000000` has the prefix `lock-` and a positive number.
 pub(crate) fn split(name: &str) -> Option<(&str, i32)> {
     let digits = name.bytes().rev().take_while(u8::is_ascii_digit).count();
     let before = &name[..name.len() - digits];
@@ -34,9 +35,11 @@ pub(crate) fn split(name: &str) -> Option<(&str, i32)> {
     Some((prefix, parse(number)?))
 }
 
-/// Whether this number can have come from the directory's counter. Times and ids also have ten digits, and `order-123456789` looks like a negative number after the counter has overflowed.
+/// Whether this number can have come from the directory's counter. Times and ids also have ten
+/// digits, and `order-123456789` looks like a negative number after the counter has overflowed.
 pub(crate) fn fits_counter(number: i32, directory: &Znode) -> bool {
-    /// How far a number may be ahead of the counter, because the directory's stat may be older than its children.
+    /// How far a number may be ahead of the counter, because the directory's stat may be older than
+    /// its children.
     const MAX_COUNTER_LAG: i64 = 10_000;
 
     let created = i64::from(directory.stat().children_created());

@@ -1,4 +1,5 @@
-//! Suggests patterns for `leave_out` that make the rest of a tree fit into memory, while leaving out as few locks as possible.
+//! Suggests patterns for `leave_out` that make the rest of a tree fit into memory, while leaving
+//! out as few locks as possible.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -24,7 +25,8 @@ enum Loss {
     Locks,
 }
 
-/// The goals that are tried in turn. Each has the worst acceptable loss, and the percentage of the available memory that the mirrored tree may use. The remaining memory is left for growth.
+/// The goals that are tried in turn. Each has the worst acceptable loss, and the percentage of the
+/// available memory that the mirrored tree may use. The remaining memory is left for growth.
 const ATTEMPTS: [(Loss, u64); 5] = [
     (Loss::Data, 65),
     (Loss::Sessions, 65),
@@ -40,15 +42,19 @@ struct Group<'a> {
     bytes: u64,
 }
 
-/// The segments of a pattern that matches the tops of subtrees. During a descent, these are the segments that are still to be matched.
+/// The segments of a pattern that matches the tops of subtrees. During a descent, these are the
+/// segments that are still to be matched.
 type Globs<'a> = &'a [String];
 
 impl Outline {
-    /// Returns patterns that leave out enough for the rest of the tree to take clearly less than `room_bytes`. The list is empty if no patterns achieve that.
+    /// Returns patterns that leave out enough for the rest of the tree to take clearly less than
+    /// `room_bytes`. The list is empty if no patterns achieve that.
     pub fn suggest(&self, room_bytes: u64) -> Vec<SuggestedPattern> {
         let candidates = self.candidates();
 
-        // A pattern for all children of a directory is often enough by itself, but it leaves out the small children along with the large ones. So the search is also run without such patterns.
+        // A pattern for all children of a directory is often enough by itself, but it leaves out
+        // the small children along with the large ones. So the search is also run without such
+        // patterns.
         let mut narrow = candidates.clone();
         narrow.retain(|top| top.last().is_some_and(|glob| glob != "*"));
 
@@ -146,7 +152,9 @@ impl<'a> Group<'a> {
         }
     }
 
-    /// Groups the subdirectories in three ways: by name, by name without numbers and ids, and all together. A wider group is kept only if it is at least `min_bytes` larger than each narrower group that it includes.
+    /// Groups the subdirectories in three ways: by name, by name without numbers and ids, and all
+    /// together. A wider group is kept only if it is at least `min_bytes` larger than each narrower
+    /// group that it includes.
     fn subgroups(&self, min_bytes: u64) -> Vec<Self> {
         let children = || {
             self.directories
@@ -187,19 +195,22 @@ impl<'a> Group<'a> {
 }
 
 impl Directory {
-    /// Returns the children that may be left out. Some children of the root, the only directory without a name, are always mirrored.
+    /// Returns the children that may be left out. Some children of the root, the only directory
+    /// without a name, are always mirrored.
     fn optional_children(&self) -> impl Iterator<Item = &Self> {
         let children = self.children.iter();
         children.filter(|child| !self.name.is_empty() || !ALWAYS_MIRRORED.contains(&&*child.name))
     }
 }
 
-/// Formats a pattern for `leave_out`. Without the suffix `/**`, a final `*` would be read as the children of the top, and not as the top itself.
+/// Formats a pattern for `leave_out`. Without the suffix `/**`, a final `*` would be read as the
+/// children of the top, and not as the top itself.
 fn pattern_below(top: Globs<'_>) -> String {
     format!("/{}/**", top.join("/"))
 }
 
-/// Picks the next pattern. If a single pattern can remove the `excess`, it picks the one that leaves out least. Otherwise it picks the narrowest of the patterns that leave out most.
+/// Picks the next pattern. If a single pattern can remove the `excess`, it picks the one that
+/// leaves out least. Otherwise it picks the narrowest of the patterns that leave out most.
 fn best(
     effects: Vec<(Globs<'_>, SuggestedPattern)>,
     excess: u64,
@@ -221,7 +232,8 @@ fn best(
     })
 }
 
-/// Adds to `effect` the subtrees at or below `directory` that `top` matches, minus the parts that the `chosen` patterns already leave out.
+/// Adds to `effect` the subtrees at or below `directory` that `top` matches, minus the parts that
+/// the `chosen` patterns already leave out.
 fn add_matches(
     directory: &Directory,
     top: Globs<'_>,
@@ -262,7 +274,8 @@ fn subtract_chosen(directory: &Directory, chosen: &[Globs<'_>], size: &mut Subtr
     }
 }
 
-/// Descends into a child, and returns the remaining segments of each pattern that can still match below it. Returns `None` if a pattern matches the child itself.
+/// Descends into a child, and returns the remaining segments of each pattern that can still match
+/// below it. Returns `None` if a pattern matches the child itself.
 fn enter<'a>(patterns: &[Globs<'a>], name: &str) -> Option<Vec<Globs<'a>>> {
     let steps = patterns.iter().filter_map(|globs| globs.split_first());
     let matching = steps.filter(|(glob, _)| glob_matches(glob, name));

@@ -28,7 +28,8 @@ fn add_lock(tree: &mut Tree, directory: &str) {
     tree.put_with_ancestors(&path(&format!("{directory}/{MEMBER}")), record);
 }
 
-/// Builds the outline of a tree. Directories that are called `unlistable` are treated as too large to list.
+/// Builds the outline of a tree. Directories that are called `unlistable` are treated as too large
+/// to list.
 fn outline(tree: &Tree, max_directories: usize) -> Outline {
     fn visit(
         builder: &mut OutlineBuilder,
@@ -57,7 +58,8 @@ fn outline(tree: &Tree, max_directories: usize) -> Outline {
     builder.finish()
 }
 
-/// Returns the patterns that are suggested when only `percent` of the tree fits, each with its number of locks. Also checks their sizes against what `leave_out` really removes.
+/// Returns the patterns that are suggested when only `percent` of the tree fits, each with its
+/// number of locks. Also checks their sizes against what `leave_out` really removes.
 fn suggest(tree: &Tree, max_directories: usize, percent: u64) -> Vec<(String, u64)> {
     let outline = outline(tree, max_directories);
     let suggestion = outline.suggest(outline.total().memory_bytes / 100 * percent);

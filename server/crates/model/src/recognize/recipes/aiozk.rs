@@ -1,4 +1,5 @@
-//! The recipes of aiozk 0.32 (Python). All its members are ephemeral, and are named `<label>-<32 hex>-<seq>`.
+//! The recipes of aiozk 0.32 (Python). All its members are ephemeral, and are named
+//! `<label>-<32 hex>-<seq>`.
 
 use zooscope_protocol::fact::Guidance;
 use zooscope_protocol::{Confidence, LockKind};
@@ -8,7 +9,8 @@ use super::{Evidence, Recipe, Structure};
 use crate::recognize::holders::HolderRule;
 use crate::recognize::members::MemberKind;
 
-/// An aiozk waiter sets an exists watch on its predecessor. If its own znode is deleted, it queues again at the tail.
+/// An aiozk waiter sets an exists watch on its predecessor. If its own znode is deleted, it queues
+/// again at the tail.
 const RELEASE: ReleaseRule = ReleaseRule {
     reaction: Guidance::Tried(
         "The old holder is not notified: aiozk still acts as if it held the lock.",
@@ -52,8 +54,8 @@ pub(super) const ELECTION: Recipe = Recipe {
     ..Recipe::DEFAULT
 };
 
-/// The data is the time at which the lease ends, in seconds. A client that finds too many leases gives up and does not queue, so all leases
-/// are held. Their maximum number is not stored.
+/// The data is the time at which the lease ends, in seconds. A client that finds too many leases
+/// gives up and does not queue, so all leases are held. Their maximum number is not stored.
 pub(super) const LEASE: Recipe = Recipe {
     names: &["aiozk.Lease"],
     evidence: Evidence::Run,
@@ -66,7 +68,8 @@ pub(super) const LEASE: Recipe = Recipe {
     ..Recipe::DEFAULT
 };
 
-/// aiozk's party. Any application may choose such names, and a member that is called `worker` looks like a participant of a double barrier.
+/// aiozk's party. Any application may choose such names, and a member that is called `worker` looks
+/// like a participant of a double barrier.
 pub(super) const PARTY: Recipe = Recipe {
     names: &["aiozk.Party"],
     evidence: Evidence::Run,

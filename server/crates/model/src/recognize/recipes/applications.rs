@@ -1,7 +1,8 @@
-//! Describes the known applications that own a subtree, such as Kafka or Solr. The root of each is a setting, so it is recognised by the
-//! znodes below it, never by its own path.
+//! Describes the known applications that own a subtree, such as Kafka or Solr. The root of each is
+//! a setting, so it is recognised by the znodes below it, never by its own path.
 //!
-//! All paths in a description are [patterns](pattern) relative to the root. The README explains how to add an application.
+//! All paths in a description are [patterns](pattern) relative to the root. The README explains how
+//! to add an application.
 
 use super::{Evidence, Recipe};
 use crate::tree::{Tree, Znode};
@@ -77,37 +78,46 @@ pub(super) static APPLICATIONS: &[&KnownApplication] = &[
 /// The description of one application.
 pub(crate) struct KnownApplication {
     pub(crate) name: &'static str,
-    /// The versions in which the layout was found. Empty if that is not known. An application with a recording in `tests/applications`
-    /// leaves it empty.
+    /// The versions in which the layout was found. Empty if that is not known. An application with
+    /// a recording in `tests/applications` leaves it empty.
     pub(super) version: &'static str,
-    /// The sets of marks that identify the application. A znode is a root if it has all marks of one signature. Put the rarest mark first, because the first scan looks for that one.
+    /// The sets of marks that identify the application. A znode is a root if it has all marks of
+    /// one signature. Put the rarest mark first, because the first scan looks for that one.
     signatures: &'static [&'static [Mark]],
-    /// The children that the application creates in its root. If the root is `/`, it owns only these.
+    /// The children that the application creates in its root. If the root is `/`, it owns only
+    /// these.
     children: &'static [&'static str],
-    /// Whether the application owns only its `children` even if its root is not `/`. Otherwise it owns the root with everything below it.
+    /// Whether the application owns only its `children` even if its root is not `/`. Otherwise it
+    /// owns the root with everything below it.
     shares_root: bool,
     /// The names of the root's siblings that the application also owns.
     owned_siblings: &'static [&'static str],
-    /// The znodes with keys or passwords. A pattern may end with `**` for a whole subtree, and begin with `../`.
+    /// The znodes with keys or passwords. A pattern may end with `**` for a whole subtree, and
+    /// begin with `../`.
     secrets: &'static [&'static str],
-    /// The signatures of the znode below which the `secrets` are, if that znode is not a root of the application.
+    /// The signatures of the znode below which the `secrets` are, if that znode is not a root of
+    /// the application.
     secret_signatures: &'static [&'static [Mark]],
     /// Which of the application's roots belong to the same installation.
     pub(crate) extent: Extent,
     /// The names of other applications whose layouts this application uses inside its own subtree.
     embedded: &'static [&'static str],
-    /// The advice for operators: why the application's znodes must not be changed, and what to do instead.
+    /// The advice for operators: why the application's znodes must not be changed, and what to do
+    /// instead.
     pub(crate) fix: Guidance,
-    /// The recipes of the application's locks and queues, each with a pattern for its directories. They are tried in this order.
+    /// The recipes of the application's locks and queues, each with a pattern for its directories.
+    /// They are tried in this order.
     pub(super) recipes: &'static [(&'static str, &'static Recipe)],
     /// The roles for which the application elects a leader, starting with the main role.
     pub(super) leaderships: &'static [Leadership],
-    /// The znodes of the candidates for the main role. An application that has never run in a test sets this instead of `leaderships`. If these znodes are missing, no problem is raised.
+    /// The znodes of the candidates for the main role. An application that has never run in a test
+    /// sets this instead of `leaderships`. If these znodes are missing, no problem is raised.
     pub(crate) unchecked_leader: Option<&'static [&'static str]>,
     pub(super) publications: &'static [Publication],
     /// The directories in which each running member has an ephemeral znode.
     registries: &'static [&'static str],
-    /// The unusual modes of the application, in which `fix` is wrong. The first mode that applies is used.
+    /// The unusual modes of the application, in which `fix` is wrong. The first mode that applies
+    /// is used.
     pub(super) modes: &'static [Mode],
     /// Additional checks for faults of the application. They run once a second for each root.
     checks: &'static [fn(&ApplicationRoot<'_>, &mut Vec<Symptom>)],
@@ -121,27 +131,33 @@ pub(crate) enum Extent {
     Root,
     /// The roots with the same parent form one installation.
     Siblings,
-    /// All roots count as one installation, because nothing in the tree tells which of them belong together.
+    /// All roots count as one installation, because nothing in the tree tells which of them belong
+    /// together.
     Tree,
 }
 
-/// A znode whose presence is a sign of an application. The first segment of its pattern must not be `*` alone.
+/// A znode whose presence is a sign of an application. The first segment of its pattern must not be
+/// `*` alone.
 struct Mark {
     pattern: &'static str,
-    /// A test that the znode must pass. It receives the name and the znode, and must not look at the children.
+    /// A test that the znode must pass. It receives the name and the znode, and must not look at
+    /// the children.
     test: fn(&str, &Znode) -> bool,
 }
 
-/// A role, such as controller, that one member of an application should have as long as any member is alive.
+/// A role, such as controller, that one member of an application should have as long as any member
+/// is alive.
 pub(super) struct Leadership {
     pub(super) role: &'static str,
     /// Whether a test run has shown the case in which members are alive but none has this role.
     pub(super) evidence: Evidence,
-    /// A pattern for the directories that each have their own leader. It is empty if there is one leader for the whole root.
+    /// A pattern for the directories that each have their own leader. It is empty if there is one
+    /// leader for the whole root.
     groups: &'static str,
     /// The ephemeral znodes of the members, relative to the group.
     members: &'static [&'static str],
-    /// The znodes that show a leader. At least one of them exists while a member leads. `$1` and `$2` stand for the names that match the wildcards of `groups`.
+    /// The znodes that show a leader. At least one of them exists while a member leads. `$1` and
+    /// `$2` stand for the names that match the wildcards of `groups`.
     leader: &'static [&'static str],
     /// The subtrees with the queues that only the leader consumes.
     queues: &'static [&'static str],
@@ -155,15 +171,19 @@ pub(super) struct Leadership {
     pub(super) fix: Guidance,
 }
 
-/// An election whose winner leads only after it has published itself in other znodes. Usually the winner publishes itself in ephemeral znodes of its session. If the election is a single znode, it writes a persistent copy of that znode's data instead.
+/// An election whose winner leads only after it has published itself in other znodes. Usually the
+/// winner publishes itself in ephemeral znodes of its session. If the election is a single znode,
+/// it writes a persistent copy of that znode's data instead.
 pub(super) struct Publication {
     pub(super) role: &'static str,
     /// Whether a test run has shown a published leader that was not the first candidate.
     pub(super) evidence: Evidence,
     pub(super) election: &'static str,
-    /// A pattern for the znodes in which the winner publishes itself. `$1` and `$2` stand for the names that match the wildcards of `election`.
+    /// A pattern for the znodes in which the winner publishes itself. `$1` and `$2` stand for the
+    /// names that match the wildcards of `election`.
     published: &'static str,
-    /// The advice for the case that the published leader is not the first candidate: the consequence, and what to do.
+    /// The advice for the case that the published leader is not the first candidate: the
+    /// consequence, and what to do.
     pub(super) fix: Guidance,
 }
 
@@ -173,9 +193,11 @@ pub(crate) struct Mode {
     applies: fn(&Znode, Timestamp) -> bool,
     /// What the mode is, and what the console cannot see in it.
     pub(crate) summary: Guidance,
-    /// Replaces the application's `fix`. For an unknown mode, it also replaces the advice on each fault.
+    /// Replaces the application's `fix`. For an unknown mode, it also replaces the advice on each
+    /// fault.
     pub(super) fix: Guidance,
-    /// Whether the process named in the leader's znode is alive in this mode, although that znode is persistent.
+    /// Whether the process named in the leader's znode is alive in this mode, although that znode
+    /// is persistent.
     pub(crate) has_leader: bool,
 }
 
@@ -219,20 +241,23 @@ impl KnownApplication {
             .any(|marks| Mark::are_all_in(marks, znode))
     }
 
-    /// Returns the left-out subtree that may contain the marks which `znode` lacks to be a root. `path` is the path of `znode`.
+    /// Returns the left-out subtree that may contain the marks which `znode` lacks to be a root.
+    /// `path` is the path of `znode`.
     fn left_out_marks(&self, path: &ZnodePath, znode: &Znode) -> Option<ZnodePath> {
         let mut signatures = self.signatures.iter();
         signatures.find_map(|marks| Mark::left_out(marks, path, znode))
     }
 
-    /// Whether the application keeps secrets below this znode. Marks that may be in a left-out subtree count as present.
+    /// Whether the application keeps secrets below this znode. Marks that may be in a left-out
+    /// subtree count as present.
     fn keeps_secrets_in(&self, path: &ZnodePath, znode: &Znode) -> bool {
         self.signatures_of_secrets().any(|marks| {
             Mark::are_all_in(marks, znode) || Mark::left_out(marks, path, znode).is_some()
         })
     }
 
-    /// Returns the signatures of the znodes below which the application keeps secrets. It omits signatures that match a mere lock directory, such as the lock of each Accumulo server.
+    /// Returns the signatures of the znodes below which the application keeps secrets. It omits
+    /// signatures that match a mere lock directory, such as the lock of each Accumulo server.
     fn signatures_of_secrets(&self) -> impl Iterator<Item = &'static [Mark]> {
         let is_lock = |marks: &[Mark]| matches!(marks, [only] if only.pattern.ends_with('*') && !only.pattern.contains('/'));
 
@@ -259,7 +284,8 @@ impl KnownApplication {
         !self.is_guest_at(root) || self.children.iter().any(is_own)
     }
 
-    /// Returns the tops of the subtrees that the application at `root` owns. If the root `is_taken` by another application, only the application's `children` are returned in its place.
+    /// Returns the tops of the subtrees that the application at `root` owns. If the root `is_taken`
+    /// by another application, only the application's `children` are returned in its place.
     pub(crate) fn subtrees(&self, tree: &Tree, root: &ZnodePath, is_taken: bool) -> Vec<ZnodePath> {
         let mut subtrees = if is_taken || self.is_guest_at(root) {
             pattern::paths(tree, root, self.children)
@@ -273,7 +299,8 @@ impl KnownApplication {
         subtrees
     }
 
-    /// Returns the znodes of the candidates for the application's main role, or those in which its leader publishes itself. Returns `None` if the description names no role.
+    /// Returns the znodes of the candidates for the application's main role, or those in which its
+    /// leader publishes itself. Returns `None` if the description names no role.
     pub(crate) fn leader_znodes(&self, tree: &Tree, root: &ZnodePath) -> Option<Vec<ZnodePath>> {
         let checked = self.leaderships.first().map(|main| main.leader);
         let patterns = checked.or(self.unchecked_leader)?;
@@ -302,7 +329,8 @@ impl KnownApplication {
         }
     }
 
-    /// Builds the advice for znodes that contradict the application's description. It keeps only one part of the usual `fix`: the tool to check with.
+    /// Builds the advice for znodes that contradict the application's description. It keeps only
+    /// one part of the usual `fix`: the tool to check with.
     fn unknown_mode(&self, known: &'static str) -> Guidance {
         let check = match self.fix {
             Guidance::Untried { check, .. } | Guidance::UnknownMode { check, .. } => check,
@@ -332,7 +360,8 @@ impl Mark {
         marks.iter().all(|mark| mark.is_in(znode))
     }
 
-    /// The left-out subtree that may have the first missing mark. `None` if no mark is missing, or if one is known to be absent.
+    /// The left-out subtree that may have the first missing mark. `None` if no mark is missing, or
+    /// if one is known to be absent.
     fn left_out(marks: &[Self], path: &ZnodePath, znode: &Znode) -> Option<ZnodePath> {
         if !znode.is_partial() {
             return None;

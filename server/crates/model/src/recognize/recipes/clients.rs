@@ -1,4 +1,5 @@
-//! Other client libraries: go-zookeeper, crates for Rust, and libraries for Ruby, PHP, Python and JavaScript.
+//! Other client libraries: go-zookeeper, crates for Rust, and libraries for Ruby, PHP, Python and
+//! JavaScript.
 
 use serde_json::{Map, Value};
 use zooscope_protocol::fact::Guidance;
@@ -11,8 +12,9 @@ use crate::recognize::holders::{HolderRule, lease_end};
 use crate::recognize::members::{MemberKind, is_symfony_token};
 use crate::tree::Znode;
 
-/// go-zookeeper/zk, 1.0.4, `Lock`. The data is that of `LockWithData`. The guid is new for each znode. The lowest number of *all* children
-/// holds; a child whose name does not end in a number makes every `Lock()` fail and leave its znode behind.
+/// go-zookeeper/zk, 1.0.4, `Lock`. The data is that of `LockWithData`. The guid is new for each
+/// znode. The lowest number of *all* children holds; a child whose name does not end in a number
+/// makes every `Lock()` fail and leave its znode behind.
 pub(super) const GO_LOCK: Recipe = Recipe {
     names: &["go-zookeeper.Lock"],
     evidence: Evidence::Run,
@@ -36,9 +38,12 @@ pub(super) const GO_LOCK: Recipe = Recipe {
     ..Recipe::DEFAULT
 };
 
-/// The lock of zookeeper-client 0.11.2 (Rust), with `LockPrefix::new_shared` or `new_custom`. A waiter watches its predecessor.
+/// The lock of zookeeper-client 0.11.2 (Rust), with `LockPrefix::new_shared` or `new_custom`. A
+/// waiter watches its predecessor.
 ///
-/// The application chooses the prefix: the documentation uses `n-` and `lock-`, and applications use `<anything>-lock-`. php-zookeeper-recipes and hand-written locks use the same names. They are more common, so they are listed first.
+/// The application chooses the prefix: the documentation uses `n-` and `lock-`, and applications
+/// use `<anything>-lock-`. php-zookeeper-recipes and hand-written locks use the same names. They
+/// are more common, so they are listed first.
 pub(super) const RUST_LOCK: Recipe = Recipe {
     names: &[
         "zookeeper-docs.Lock",
@@ -62,7 +67,8 @@ pub(super) const RUST_LOCK: Recipe = Recipe {
     ..Recipe::DEFAULT
 };
 
-/// The `zookeeper-async` crate (Rust), 4.1 (`recipes/shared_lock.rs`). A waiter watches its predecessor.
+/// The `zookeeper-async` crate (Rust), 4.1 (`recipes/shared_lock.rs`). A waiter watches its
+/// predecessor.
 pub(super) const RUST_ASYNC_LOCK: Recipe = Recipe {
     names: &["zookeeper-async.Lock"],
     structure: Structure::mutex(MemberKind::UuidLock),
@@ -76,8 +82,9 @@ pub(super) const RUST_ASYNC_LOCK: Recipe = Recipe {
     ..Recipe::DEFAULT
 };
 
-/// The `zookeeper` crate (Rust), 0.8, `LeaderLatch`. A candidate watches its predecessor and its own znode, so it notices when that is
-/// deleted, and joins again. The queue of this crate has the layout of ZooKeeper's own.
+/// The `zookeeper` crate (Rust), 0.8, `LeaderLatch`. A candidate watches its predecessor and its
+/// own znode, so it notices when that is deleted, and joins again. The queue of this crate has the
+/// layout of ZooKeeper's own.
 pub(super) const RUST_LEADER_LATCH: Recipe = Recipe {
     names: &["zookeeper-crate.LeaderLatch"],
     structure: Structure::election(MemberKind::CrateLatch),
@@ -86,8 +93,8 @@ pub(super) const RUST_LEADER_LATCH: Recipe = Recipe {
     ..Recipe::DEFAULT
 };
 
-/// zk (Ruby), 1.9, `ZK::Locker`, in `/_zklocking/<name>`. A waiter watches all contenders that block it; only the nearest one is shown. The
-/// directory is deleted when it is empty.
+/// zk (Ruby), 1.9, `ZK::Locker`, in `/_zklocking/<name>`. A waiter watches all contenders that
+/// block it; only the nearest one is shown. The directory is deleted when it is empty.
 pub(super) const RUBY_LOCK: Recipe = Recipe {
     names: &["zk-ruby.ExclusiveLocker"],
     structure: Structure::mutex(MemberKind::RubyLock),
@@ -108,8 +115,8 @@ pub(super) const RUBY_SHARED_LOCK: Recipe = Recipe {
     ..Recipe::DEFAULT
 };
 
-/// `ZK::Locker::Semaphore`, in `/_zksemaphore/<name>`. The lowest numbers hold, but only the clients know how many of them. So no member is
-/// shown as waiting.
+/// `ZK::Locker::Semaphore`, in `/_zksemaphore/<name>`. The lowest numbers hold, but only the
+/// clients know how many of them. So no member is shown as waiting.
 pub(super) const RUBY_SEMAPHORE: Recipe = Recipe {
     names: &["zk-ruby.Semaphore"],
     structure: Structure::Lock(
@@ -130,8 +137,8 @@ pub(super) const RUBY_ELECTION: Recipe = Recipe {
     ..Recipe::DEFAULT
 };
 
-/// `ZK::MessageQueue`. A consumer locks a message with an exclusive lock that is named after its path, in another directory, and deletes it
-/// when it is done.
+/// `ZK::MessageQueue`. A consumer locks a message with an exclusive lock that is named after its
+/// path, in another directory, and deletes it when it is done.
 pub(super) const RUBY_QUEUE: Recipe = Recipe {
     names: &["zk-ruby.MessageQueue"],
     structure: Structure::Queue(
@@ -163,8 +170,8 @@ pub(super) const SYMFONY_LOCK: Recipe = Recipe {
     ..Recipe::DEFAULT
 };
 
-/// k3zkutil (Python), 0.1, `ZKLock` (`zklock.py`). Waiters create nothing and watch the znode. The holder watches it too, and so notices
-/// when it is deleted.
+/// k3zkutil (Python), 0.1, `ZKLock` (`zklock.py`). Waiters create nothing and watch the znode. The
+/// holder watches it too, and so notices when it is deleted.
 pub(super) const K3ZKUTIL_LOCK: Recipe = Recipe {
     names: &["k3zkutil.ZKLock"],
     evidence: Evidence::Run,
@@ -187,7 +194,9 @@ pub(super) fn is_k3zkutil_lock(znode: &Znode) -> bool {
     })
 }
 
-/// The master in the master-and-workers example, which npm's `zookeeper` and the ZooKeeper book both have. The data is the client's id. The example's tasks stay after they are assigned, so they are not a queue.
+/// The master in the master-and-workers example, which npm's `zookeeper` and the ZooKeeper book
+/// both have. The data is the client's id. The example's tasks stay after they are assigned, so
+/// they are not a queue.
 pub(super) const NODE_MASTER: Recipe = Recipe {
     names: &["npm-zookeeper.Master"],
     confidence: Confidence::Likely,
@@ -197,7 +206,8 @@ pub(super) const NODE_MASTER: Recipe = Recipe {
     ..LEADER_ZNODE
 };
 
-/// ShedLock 4.42.0, with its default path. The znode has no owner, so it outlives a crash of the holder.
+/// ShedLock 4.42.0, with its default path. The znode has no owner, so it outlives a crash of the
+/// holder.
 pub(super) const SHEDLOCK: Recipe = Recipe {
     names: &["shedlock.ZookeeperCuratorLockProvider"],
     evidence: Evidence::Run,

@@ -1,4 +1,5 @@
-//! Apache Curator, 2.13 to 5.7. The guid in the names of its contenders is new for each znode, so a name is never used twice.
+//! Apache Curator, 2.13 to 5.7. The guid in the names of its contenders is new for each znode, so a
+//! name is never used twice.
 
 use zooscope_protocol::fact::Guidance;
 use zooscope_protocol::{Confidence, LockKind, QueueKind};
@@ -26,10 +27,12 @@ pub(super) const LOCK_RELEASE: ReleaseRule = ReleaseRule {
     ..ReleaseRule::COMMON
 };
 
-/// `InterProcessMutex`. `LeaderSelector` and zookeeper-client (Rust) with `LockPrefix::new_curator(dir, "lock-")` have the same layout.
+/// `InterProcessMutex`. `LeaderSelector` and zookeeper-client (Rust) with
+/// `LockPrefix::new_curator(dir, "lock-")` have the same layout.
 ///
-/// The data is the client's address, a custom value, or empty if the lock is revocable. Curator sorts *all* children by the text after
-/// `lock-`, or else by the whole name. The first one holds. A waiter watches its predecessor.
+/// The data is the client's address, a custom value, or empty if the lock is revocable. Curator
+/// sorts *all* children by the text after `lock-`, or else by the whole name. The first one holds.
+/// A waiter watches its predecessor.
 pub(super) const MUTEX: Recipe = Recipe {
     names: &[
         "curator.InterProcessMutex",
@@ -44,8 +47,8 @@ pub(super) const MUTEX: Recipe = Recipe {
     ..Recipe::DEFAULT
 };
 
-/// One directory in which `InterProcessMutex`, go-zookeeper's `Lock` (1.0.4) and locks with znodes `…lock-<seq>` (zookeeper-client,
-/// hand-written ones) contend together.
+/// One directory in which `InterProcessMutex`, go-zookeeper's `Lock` (1.0.4) and locks with znodes
+/// `…lock-<seq>` (zookeeper-client, hand-written ones) contend together.
 ///
 /// Curator and go-zookeeper wait for all of them. Other applications may ignore foreign znodes.
 pub(super) const MIXED_LOCK: Recipe = Recipe {
@@ -73,8 +76,9 @@ pub(super) const MIXED_LOCK: Recipe = Recipe {
 
 /// `InterProcessReadWriteLock`. A reader watches the *lowest* writer, a writer its predecessor.
 ///
-/// The thread of the holding writer may also read. From 5.5 its reader has the writer's own number. Before, it had the next one, like the
-/// reader of another thread, which waits. The two look the same, so all readers of the writer's session count as holders.
+/// The thread of the holding writer may also read. From 5.5 its reader has the writer's own number.
+/// Before, it had the next one, like the reader of another thread, which waits. The two look the
+/// same, so all readers of the writer's session count as holders.
 pub(super) const READ_WRITE_LOCK: Recipe = Recipe {
     names: &["curator.InterProcessReadWriteLock"],
     evidence: Evidence::Run,
@@ -90,10 +94,12 @@ pub(super) const READ_WRITE_LOCK: Recipe = Recipe {
     ..Recipe::DEFAULT
 };
 
-/// `LeaderLatch`, and the lock of zookeeper-client (Rust) with `LockPrefix::new_curator(dir, "latch-")`.
+/// `LeaderLatch`, and the lock of zookeeper-client (Rust) with
+/// `LockPrefix::new_curator(dir, "latch-")`.
 ///
-/// The data is the id, which may be empty. A candidate watches its predecessor with a watch that fires once. If the predecessor's data is
-/// written, the watch is gone, and the candidate never leads.
+/// The data is the id, which may be empty. A candidate watches its predecessor with a watch that
+/// fires once. If the predecessor's data is written, the watch is gone, and the candidate never
+/// leads.
 pub(super) const LEADER_LATCH: Recipe = Recipe {
     names: &["curator.LeaderLatch", "zookeeper-client.Lock"],
     evidence: Evidence::Run,
@@ -120,12 +126,14 @@ pub(super) const LEADER_LATCH: Recipe = Recipe {
     ..Recipe::DEFAULT
 };
 
-/// `InterProcessSemaphoreV2`, and `InterProcessSemaphoreMutex`, which is a semaphore with one lease.
+/// `InterProcessSemaphoreV2`, and `InterProcessSemaphoreMutex`, which is a semaphore with one
+/// lease.
 ///
-/// Clients queue for a lease in the mutex `locks`. The first client there creates its lease at once, but acquires it only when `leases` has
-/// few enough children. Until then, the lease is pending; all other leases are held. The pending lease is the newest of the session that is
-/// first in `locks`, and was created after that session queued. The maximum number of leases is not stored. Deleting a znode of `locks`
-/// blocks the semaphore forever.
+/// Clients queue for a lease in the mutex `locks`. The first client there creates its lease at
+/// once, but acquires it only when `leases` has few enough children. Until then, the lease is
+/// pending; all other leases are held. The pending lease is the newest of the session that is first
+/// in `locks`, and was created after that session queued. The maximum number of leases is not
+/// stored. Deleting a znode of `locks` blocks the semaphore forever.
 pub(super) const SEMAPHORE: Recipe = Recipe {
     names: &[
         "curator.InterProcessSemaphoreV2",
@@ -160,11 +168,11 @@ pub(super) const SEMAPHORE: Recipe = Recipe {
     ..Recipe::DEFAULT
 };
 
-/// Counts Curator's znodes and other children, first in `leases`, then in `locks`. A semaphore may have other children: if it were not
-/// recognised, its inner lock could be released by mistake.
+/// Counts Curator's znodes and other children, first in `leases`, then in `locks`. A semaphore may
+/// have other children: if it were not recognised, its inner lock could be released by mistake.
 ///
-/// Both directories are containers, and `locks` is empty while nobody waits. The server then deletes it within a minute, so a lease
-/// alone shows a semaphore.
+/// Both directories are containers, and `locks` is empty while nobody waits. The server then
+/// deletes it within a minute, so a lease alone shows a semaphore.
 fn semaphore_parts(directory: &Directory<'_>) -> Option<[(usize, usize); 2]> {
     let leases = ("leases", MemberKind::CuratorLease);
     let held = || {
@@ -182,15 +190,17 @@ pub(super) fn is_semaphore(directory: &Directory<'_>) -> bool {
     semaphore_parts(directory).is_some()
 }
 
-/// Whether the child `locks` of a directory is the inner lock of a semaphore. If `locks` has only foreign children, it may be a separate lock.
+/// Whether the child `locks` of a directory is the inner lock of a semaphore. If `locks` has only
+/// foreign children, it may be a separate lock.
 pub(super) fn has_inner_lock(directory: &Directory<'_>) -> bool {
     semaphore_parts(directory).is_some_and(|[_, inner]| !matches!(inner, (0, 1..)))
 }
 
 /// `DistributedDoubleBarrier`. The data of a participant is its address.
 ///
-/// Flink locks its job graphs and checkpoints with children of the same names, below a znode whose data is a Java object; from 1.12 on
-/// they are in a directory `locks` there (`ZooKeeperStateHandleStore`).
+/// Flink locks its job graphs and checkpoints with children of the same names, below a znode whose
+/// data is a Java object; from 1.12 on they are in a directory `locks` there
+/// (`ZooKeeperStateHandleStore`).
 pub(super) const DOUBLE_BARRIER: Recipe = Recipe {
     names: &["curator.DistributedDoubleBarrier"],
     evidence: Evidence::Run,
@@ -217,8 +227,8 @@ pub(super) const DOUBLE_BARRIER: Recipe = Recipe {
     ..super::DOUBLE_BARRIER
 };
 
-/// Dubbo 3.3.6 registers each provider with Curator's `ServiceDiscovery`, and its consumers follow that list. The parent is `/services`, or
-/// the group of the registry.
+/// Dubbo 3.3.6 registers each provider with Curator's `ServiceDiscovery`, and its consumers follow
+/// that list. The parent is `/services`, or the group of the registry.
 pub(super) const DUBBO_INSTANCES: Recipe = Recipe {
     names: &["dubbo.ServiceDiscovery", "curator.ServiceDiscovery"],
     evidence: Evidence::Run,
@@ -260,10 +270,11 @@ fn has_payload(directory: &Directory<'_>, class: &str) -> bool {
     first.is_some_and(|member| member.data_contains(class))
 }
 
-/// `GroupMember`, and any other group of services. The application chooses ids and payloads, and nothing else marks a group.
+/// `GroupMember`, and any other group of services. The application chooses ids and payloads, and
+/// nothing else marks a group.
 ///
-/// OpenStack's tooz (9.2) keeps the election of a group beside its members, as a kazoo lock in `leader`. A member that is deleted is
-/// created again at once.
+/// OpenStack's tooz (9.2) keeps the election of a group beside its members, as a kazoo lock in
+/// `leader`. A member that is deleted is created again at once.
 pub(super) const GROUP_MEMBER: Recipe = Recipe {
     names: &["curator.GroupMember", "zookeeper-docs.GroupMembership"],
     evidence: Evidence::Run,
@@ -286,8 +297,9 @@ pub(super) const GROUP_MEMBER: Recipe = Recipe {
     ..Recipe::DEFAULT
 };
 
-/// `DistributedQueue`. The data is framed by `ItemSerializer`: `00 01 00 01`, then `01`, a length and the bytes of each item, then `02`.
-/// Without a lock path a consumer deletes an item before it processes it. The lock path is not stored.
+/// `DistributedQueue`. The data is framed by `ItemSerializer`: `00 01 00 01`, then `01`, a length
+/// and the bytes of each item, then `02`. Without a lock path a consumer deletes an item before it
+/// processes it. The lock path is not stored.
 pub(super) const QUEUE: Recipe = Recipe {
     names: &["curator.DistributedQueue"],
     evidence: Evidence::Run,
@@ -297,7 +309,8 @@ pub(super) const QUEUE: Recipe = Recipe {
     ..Recipe::DEFAULT
 };
 
-/// A shard of a `QueueSharder`, which is a queue by itself. A leader creates new shards if the others are too long.
+/// A shard of a `QueueSharder`, which is a queue by itself. A leader creates new shards if the
+/// others are too long.
 pub(super) const QUEUE_SHARD: Recipe = Recipe {
     names: &["curator.QueueSharder", "curator.DistributedQueue"],
     evidence: Evidence::Read,
@@ -316,7 +329,9 @@ pub(super) const QUEUE_SHARD: Recipe = Recipe {
     ..QUEUE
 };
 
-/// `DistributedIdQueue`, whose consumers sort by number. An id of eight or more upper-case hexadecimal digits looks like the time of a delay queue. Such fields are taken for ids if any item has another kind of id, or if most of the times are implausible.
+/// `DistributedIdQueue`, whose consumers sort by number. An id of eight or more upper-case
+/// hexadecimal digits looks like the time of a delay queue. Such fields are taken for ids if any
+/// item has another kind of id, or if most of the times are implausible.
 pub(super) const ID_QUEUE: Recipe = Recipe {
     names: &["curator.DistributedIdQueue"],
     evidence: Evidence::Run,
@@ -333,8 +348,8 @@ pub(super) const ID_QUEUE: Recipe = Recipe {
     ..Recipe::DEFAULT
 };
 
-/// `DistributedPriorityQueue`. The sign is `0` for a negative priority, else `1`. Consumers sort by name. An item without a priority was
-/// put back by the library after a failure.
+/// `DistributedPriorityQueue`. The sign is `0` for a negative priority, else `1`. Consumers sort by
+/// name. An item without a priority was put back by the library after a failure.
 pub(super) const PRIORITY_QUEUE: Recipe = Recipe {
     names: &["curator.DistributedPriorityQueue"],
     evidence: Evidence::Run,
@@ -344,7 +359,8 @@ pub(super) const PRIORITY_QUEUE: Recipe = Recipe {
     ..Recipe::DEFAULT
 };
 
-/// `DistributedDelayQueue`. The time is in milliseconds since 1970. An item without one, or with one that has passed, is taken at once.
+/// `DistributedDelayQueue`. The time is in milliseconds since 1970. An item without one, or with
+/// one that has passed, is taken at once.
 pub(super) const DELAY_QUEUE: Recipe = Recipe {
     names: &["curator.DistributedDelayQueue"],
     evidence: Evidence::Run,

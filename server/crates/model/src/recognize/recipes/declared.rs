@@ -1,8 +1,11 @@
 //! Recognises the locks and queues that a setting declares.
 //!
-//! The members are the children whose whole name matches the declared pattern. Everything else follows from the declared kind. A declared directory without children is a lock or a queue, too. A directory that has children but no member is recognised like any other directory.
+//! The members are the children whose whole name matches the declared pattern. Everything else
+//! follows from the declared kind. A declared directory without children is a lock or a queue, too.
+//! A directory that has children but no member is recognised like any other directory.
 //!
-//! A setting can also declare a kind without a pattern for names. That only corrects what the console recognises by itself, so a known library keeps its recipe.
+//! A setting can also declare a kind without a pattern for names. That only corrects what the
+//! console recognises by itself, so a known library keeps its recipe.
 
 use zooscope_protocol::fact::Guidance;
 use zooscope_protocol::tree::recipe::DeclaredKind;
@@ -49,7 +52,8 @@ pub(super) fn detect(directory: &Directory<'_>) -> Option<Detection> {
     (is_match && declared.has_names()).then(|| apply(directory, declared))?
 }
 
-/// Corrects what the console has `found` by itself, if a setting declares a kind without names. A protected lock or queue is never changed.
+/// Corrects what the console has `found` by itself, if a setting declares a kind without names. A
+/// protected lock or queue is never changed.
 pub(super) fn correct(
     directory: &Directory<'_>,
     declarations: &Declarations,
@@ -84,7 +88,8 @@ pub(super) fn correct(
     }
 }
 
-/// Returns a placeholder lock or queue for an empty directory whose kind is declared. It is used until a client creates a znode that shows the real recipe.
+/// Returns a placeholder lock or queue for an empty directory whose kind is declared. It is used
+/// until a client creates a znode that shows the real recipe.
 pub(crate) fn stated_while_empty(
     directory: &Directory<'_>,
     declarations: &Declarations,
@@ -93,7 +98,8 @@ pub(crate) fn stated_while_empty(
         _ if directory.znode.child_count() > 0 || directory.znode.is_ephemeral() => None,
         DeclaredKind::Plain => None,
         DeclaredKind::Queue => apply(directory, directory.declared()?),
-        // A znode with data that never had children may be a lock that is held for as long as it exists, so it must not be shown as free.
+        // A znode with data that never had children may be a lock that is held for as long as it
+        // exists, so it must not be shown as free.
         _ if !directory.znode.data().is_empty()
             && directory.znode.stat().children_created() == 0 =>
         {
@@ -107,7 +113,8 @@ pub(crate) fn stated_while_empty(
     }
 }
 
-/// Returns the reason why the items of a queue without declared names cannot be moved, if there is one.
+/// Returns the reason why the items of a queue without declared names cannot be moved, if there is
+/// one.
 fn item_protection(directory: &Directory<'_>, declared: &DeclaredRecipe) -> Option<Guidance> {
     let items = directory.members(MemberKind::DeclaredItem)?;
 

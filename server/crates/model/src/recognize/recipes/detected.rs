@@ -1,4 +1,5 @@
-//! The locks and queues that are recognised at directories, with the data that depends only on the tree.
+//! The locks and queues that are recognised at directories, with the data that depends only on the
+//! tree.
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -49,7 +50,8 @@ pub(crate) struct DetectedRecipe {
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct DetectedLock {
     pub(crate) recipe: DetectedRecipe,
-    /// The kind according to the tree and the declarations. `ClusterState::kind_of` also considers the recent holds.
+    /// The kind according to the tree and the declarations. `ClusterState::kind_of` also considers
+    /// the recent holds.
     pub(crate) kind: LockKind,
     pub(crate) kind_evidence: KindEvidence,
     pub(crate) capacity: Option<u32>,
@@ -115,7 +117,8 @@ impl Detection {
         }
 
         let directories = match self {
-            // A single-znode lock is complete if it has no children, even at the top of a left-out subtree.
+            // A single-znode lock is complete if it has no children, even at the top of a left-out
+            // subtree.
             Self::Lock(lock) if matches!(lock.rule, HolderRule::Znode { .. }) => {
                 return directory.znode.is_left_out() && directory.znode.stat().num_children != 0;
             }
@@ -162,7 +165,8 @@ impl DetectedRecipe {
         }
     }
 
-    /// Sets the owning application. Everything that an application owns is protected, even if the recipe allows actions elsewhere.
+    /// Sets the owning application. Everything that an application owns is protected, even if the
+    /// recipe allows actions elsewhere.
     pub(super) fn assign_to(&mut self, application: Option<&'static KnownApplication>) {
         self.application = application.map(|application| application.name);
         self.protection = self
@@ -218,7 +222,8 @@ impl DetectedRecipe {
 impl DetectedLock {
     /// Whether the members of this lock could instead be claims on the items of a queue.
     pub(crate) fn may_be_claims(&self) -> bool {
-        // Names with a random id are not those of claims. kazoo may reuse a name, but its names contain a random id too.
+        // Names with a random id are not those of claims. kazoo may reuse a name, but its names
+        // contain a random id too.
         let has_random_names = self.release.pin == super::IdentityPin::UniqueName
             || self
                 .recipe
@@ -299,8 +304,9 @@ impl DetectedLock {
         }
     }
 
-    /// Whether the directory has no members. The companion that some recipes create beside them may remain: the last participant of a
-    /// Curator double barrier deletes `ready` after its own znode.
+    /// Whether the directory has no members. The companion that some recipes create beside them may
+    /// remain: the last participant of a Curator double barrier deletes `ready` after its own
+    /// znode.
     pub(crate) fn is_empty(&self, directory: &Znode) -> bool {
         // A single-znode election is never empty, because its znode is the leader.
         if self.kind == LockKind::Election && matches!(self.rule, HolderRule::Znode { .. }) {
@@ -342,7 +348,8 @@ impl DetectedQueue {
             });
 
         let mut recipe = DetectedRecipe::new(recipe, directory);
-        // Curator items and ClickHouse items differ only in their data, so an unreadable item could be either.
+        // Curator items and ClickHouse items differ only in their data, so an unreadable item could
+        // be either.
         if item_kind == MemberKind::CuratorItem && oldest.is_some_and(|item| !item.readable()) {
             recipe.confidence = Confidence::Likely;
         }
@@ -364,7 +371,9 @@ impl DetectedQueue {
         })
     }
 
-    /// Whether the queue was recognised only by its shape, so that the order in which its items leave must confirm it. All items must be persistent, because an ephemeral item would not stay ephemeral when it is moved.
+    /// Whether the queue was recognised only by its shape, so that the order in which its items
+    /// leave must confirm it. All items must be persistent, because an ephemeral item would not
+    /// stay ephemeral when it is moved.
     pub(crate) fn is_hand_written(&self, directory: &Directory<'_>) -> bool {
         let items = directory.members(self.item_kind);
 
@@ -387,7 +396,8 @@ impl DetectedQueue {
         self.claims.as_ref() == Some(&self.items)
     }
 
-    /// The name of the item that a child of [`Self::claims`] claims. `None` for a child that is no claim.
+    /// The name of the item that a child of [`Self::claims`] claims. `None` for a child that is no
+    /// claim.
     pub(crate) fn item_of_claim<'a>(&self, claim: &'a str) -> Option<Cow<'a, str>> {
         if self.has_claims_beside_items() {
             claimed_item(claim).map(Cow::from)
@@ -396,7 +406,8 @@ impl DetectedQueue {
         }
     }
 
-    /// The znode with which a consumer would claim an item of this name. `None` if the queue has no claims.
+    /// The znode with which a consumer would claim an item of this name. `None` if the queue has no
+    /// claims.
     pub(crate) fn claim_path(&self, item: &str) -> Option<ZnodePath> {
         self.claims
             .as_ref()?
@@ -469,7 +480,8 @@ impl QueueLayout {
     }
 }
 
-/// The items that consumers have taken, according to their claims. The numbers are `None` if consumers set no claims.
+/// The items that consumers have taken, according to their claims. The numbers are `None` if
+/// consumers set no claims.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct TakenItems {
     pub(crate) in_flight: Option<u32>,
@@ -489,7 +501,9 @@ impl TakenItems {
         orphans: Vec::new(),
     };
 
-    /// Counts the items whose lock has a holder. Unused locks stay for hours, so the smaller of the two directories is scanned. Returns `None` if both are too large, or if the locks are private or left out.
+    /// Counts the items whose lock has a holder. Unused locks stay for hours, so the smaller of the
+    /// two directories is scanned. Returns `None` if both are too large, or if the locks are
+    /// private or left out.
     fn scan_locks(items: &Znode, locks: Option<&Znode>) -> Option<Self> {
         let Some(locks) = locks else {
             return Some(Self::NONE);
@@ -516,7 +530,9 @@ impl TakenItems {
         })
     }
 
-    /// Counts the claims in a declared or learned directory, where claims can have any names. The directory may be missing, because the server removes empty containers. If it `is_shared` with another queue or a lock, a claim without an item is not reported as an orphan.
+    /// Counts the claims in a declared or learned directory, where claims can have any names. The
+    /// directory may be missing, because the server removes empty containers. If it `is_shared`
+    /// with another queue or a lock, a claim without an item is not reported as an orphan.
     pub(crate) fn scan_place(
         queue: &Directory<'_>,
         place: &ZnodePath,
@@ -580,7 +596,8 @@ impl TakenItems {
             MemberKind::ItemClaim,
         ];
         let Some(members) = kinds.into_iter().find_map(|kind| index?.members(kind)) else {
-            // If kazoo's `taken` is empty, or a job board has no claims, then no item is taken. Any other empty directory proves nothing, because it may only be named like a lock path.
+            // If kazoo's `taken` is empty, or a job board has no claims, then no item is taken. Any
+            // other empty directory proves nothing, because it may only be named like a lock path.
             let is_known = taken.name() == "taken" || taken == items_path;
             return is_known.then_some(Self::NONE);
         };

@@ -1,6 +1,7 @@
 //! kazoo (Python), 2.8 to 2.11 (`kazoo/recipe/*.py`), and Salt and TaskFlow, which are built on it.
 //!
-//! kazoo's `Barrier`, like Curator's, is one persistent znode without a mark of its own, so it cannot be recognised.
+//! kazoo's `Barrier`, like Curator's, is one persistent znode without a mark of its own, so it
+//! cannot be recognised.
 
 use zooscope_protocol::fact::Guidance;
 use zooscope_protocol::{LockKind, LockMode, QueueKind};
@@ -27,8 +28,9 @@ const LOCK_RELEASE: ReleaseRule = ReleaseRule {
 
 /// `Lock`. `Election` and a `WriteLock` without readers have the same layout.
 ///
-/// The znodes are ephemeral, except with `acquire(ephemeral=False)`. The data is the optional identifier. A waiter watches its
-/// predecessor. A `Lock` object reuses its uuid, so names can repeat if the directory is recreated.
+/// The znodes are ephemeral, except with `acquire(ephemeral=False)`. The data is the optional
+/// identifier. A waiter watches its predecessor. A `Lock` object reuses its uuid, so names can
+/// repeat if the directory is recreated.
 pub(super) const LOCK: Recipe = Recipe {
     names: &["kazoo.Lock", "kazoo.Election", "kazoo.WriteLock"],
     evidence: Evidence::Run,
@@ -41,10 +43,12 @@ pub(super) const LOCK: Recipe = Recipe {
     ..Recipe::DEFAULT
 };
 
-/// `ReadLock` and `WriteLock`, if there is a reader. A reader watches the nearest writer before it, a writer its predecessor.
+/// `ReadLock` and `WriteLock`, if there is a reader. A reader watches the nearest writer before it,
+/// a writer its predecessor.
 ///
-/// Before 2.9 a reader that wakes while a *later* writer is queued waits for that writer, which waits for the reader: by the layout
-/// the reader holds, but in fact nobody does. Only the watches show it.
+/// Before 2.9 a reader that wakes while a *later* writer is queued waits for that writer, which
+/// waits for the reader: by the layout the reader holds, but in fact nobody does. Only the watches
+/// show it.
 pub(super) const READ_WRITE_LOCK: Recipe = Recipe {
     names: &["kazoo.ReadLock", "kazoo.WriteLock"],
     evidence: Evidence::Run,
@@ -58,9 +62,10 @@ pub(super) const READ_WRITE_LOCK: Recipe = Recipe {
     ..Recipe::DEFAULT
 };
 
-/// `Semaphore`. Each lease holds; its data is the identifier. The waiters queue in a lock beside the directory, with the `repr` of the
-/// identifier's bytes as data. The first of them watches the leases, the others their predecessor. If a znode of that inner lock is
-/// deleted, too many clients hold.
+/// `Semaphore`. Each lease holds; its data is the identifier. The waiters queue in a lock beside
+/// the directory, with the `repr` of the identifier's bytes as data. The first of them watches the
+/// leases, the others their predecessor. If a znode of that inner lock is deleted, too many clients
+/// hold.
 pub(super) const SEMAPHORE: Recipe = Recipe {
     names: &["kazoo.Semaphore"],
     evidence: Evidence::Run,
@@ -80,20 +85,22 @@ pub(super) const SEMAPHORE: Recipe = Recipe {
         ..ReleaseRule::COMMON
     },
     matches: |directory| {
-        // The inner lock is empty while nobody waits, so a job that cleans up unused locks may have deleted it.
+        // The inner lock is empty while nobody waits, so a job that cleans up unused locks may have
+        // deleted it.
         let is_held =
             || kazoo_limit(directory.znode).is_some() && directory.all_are(MemberKind::KazooLease);
         !has_persistent_leases(directory) && (is_semaphore(directory) || is_held())
     },
-    // Foreign children make the match uncertain. They may be leases that another application created, or the directory may also serve another purpose.
+    // Foreign children make the match uncertain. They may be leases that another application
+    // created, or the directory may also serve another purpose.
     is_certain: |directory| {
         directory.member_count(MemberKind::KazooLease) == directory.znode.child_count()
     },
     ..Recipe::DEFAULT
 };
 
-/// Salt's `zk_concurrency`, 3008: a semaphore with persistent leases. A lease stays when its client dies, until a client with the same
-/// identifier returns it.
+/// Salt's `zk_concurrency`, 3008: a semaphore with persistent leases. A lease stays when its client
+/// dies, until a client with the same identifier returns it.
 pub(super) const SALT_SEMAPHORE: Recipe = Recipe {
     names: &["salt.zk_concurrency", "kazoo.Semaphore"],
     layout: "`<32 hex>` persistent for each holder, with its identifier as data: it remains if its client dies; waiters in \
@@ -111,8 +118,8 @@ pub(super) const SALT_SEMAPHORE: Recipe = Recipe {
     ..SEMAPHORE
 };
 
-/// Whether a directory has the sibling in which the waiters of a semaphore queue. Its own content does not matter: the first member of that
-/// inner lock must never be mistaken for a holder.
+/// Whether a directory has the sibling in which the waiters of a semaphore queue. Its own content
+/// does not matter: the first member of that inner lock must never be mistaken for a holder.
 pub(super) fn is_semaphore(directory: &Directory<'_>) -> bool {
     !directory.znode.is_ephemeral()
         && inner_lock_path(directory.path).is_some_and(|inner| directory.tree.get(&inner).is_some())
@@ -126,8 +133,9 @@ fn has_persistent_leases(directory: &Directory<'_>) -> bool {
 
 const LEASE_HOLDER: &str = "lease_holder";
 
-/// `NonBlockingLease`. The holder has the lease until its end by the clocks of the clients, whether or not the znode still exists. Clients
-/// do not wait. To take it, a client briefly takes a kazoo lock in the same directory.
+/// `NonBlockingLease`. The holder has the lease until its end by the clocks of the clients, whether
+/// or not the znode still exists. Clients do not wait. To take it, a client briefly takes a kazoo
+/// lock in the same directory.
 pub(super) const LEASE: Recipe = Recipe {
     names: &["kazoo.NonBlockingLease"],
     evidence: Evidence::Run,
@@ -151,8 +159,8 @@ pub(super) const LEASE: Recipe = Recipe {
     ..Recipe::DEFAULT
 };
 
-/// `MultiNonBlockingLease`: a directory with one lease for each place, named `0`, `1` and so on. Each place is recognised by itself,
-/// because they are created on demand.
+/// `MultiNonBlockingLease`: a directory with one lease for each place, named `0`, `1` and so on.
+/// Each place is recognised by itself, because they are created on demand.
 pub(super) const MULTI_LEASE: Recipe = Recipe {
     names: &["kazoo.MultiNonBlockingLease", "kazoo.NonBlockingLease"],
     layout: "`<place, 0 and up>/lease_holder` persistent, with the holder and the end as JSON: each place is a lease.",
@@ -170,7 +178,9 @@ fn has_numeric_name(directory: &Directory<'_>) -> bool {
     !name.is_empty() && name.bytes().all(|byte| byte.is_ascii_digit())
 }
 
-/// kazoo's `DoubleBarrier`. The required number of participants is not stored. All participants wait until `ready` exists. The first one to leave deletes `ready`, so a barrier that is being left looks like one that is being entered.
+/// kazoo's `DoubleBarrier`. The required number of participants is not stored. All participants
+/// wait until `ready` exists. The first one to leave deletes `ready`, so a barrier that is being
+/// left looks like one that is being entered.
 pub(super) const DOUBLE_BARRIER: Recipe = Recipe {
     names: &["kazoo.DoubleBarrier"],
     evidence: Evidence::Run,
@@ -179,7 +189,8 @@ pub(super) const DOUBLE_BARRIER: Recipe = Recipe {
         HolderRule::Barrier(MemberKind::KazooLease),
     ),
     layout: "`<32 hex>` ephemeral for each participant. All wait for `ready`, which is created once there are enough.",
-    // The leases of a semaphore have the same names, but a semaphore's directory has its limit as data. Persistent znodes with such names can be anything.
+    // The leases of a semaphore have the same names, but a semaphore's directory has its limit as
+    // data. Persistent znodes with such names can be anything.
     matches: |directory| {
         kazoo_limit(directory.znode).is_none()
             && !has_persistent_leases(directory)
@@ -204,8 +215,8 @@ pub(super) const SHALLOW_PARTY: Recipe = Recipe {
     ..Recipe::DEFAULT
 };
 
-/// `SetPartitioner`: a `ShallowParty` of the clients that share a set, and a `Lock` for each item. When a member joins or leaves, all
-/// release their items and share them again.
+/// `SetPartitioner`: a `ShallowParty` of the clients that share a set, and a `Lock` for each item.
+/// When a member joins or leaves, all release their items and share them again.
 pub(super) const SET_PARTITIONER: Recipe = Recipe {
     names: &["kazoo.SetPartitioner"],
     layout: "`party/<32 hex>-<identifier>` ephemeral for each member, beside `locks` with a lock for each item.",
@@ -214,8 +225,8 @@ pub(super) const SET_PARTITIONER: Recipe = Recipe {
     ..SHALLOW_PARTY
 };
 
-/// `Queue`. Consumers take the lowest name and delete it before they process it, so items in progress are not visible. They take any
-/// child, whatever its name.
+/// `Queue`. Consumers take the lowest name and delete it before they process it, so items in
+/// progress are not visible. They take any child, whatever its name.
 pub(super) const QUEUE: Recipe = Recipe {
     names: &["kazoo.Queue"],
     evidence: Evidence::Run,
@@ -227,7 +238,8 @@ pub(super) const QUEUE: Recipe = Recipe {
     ..Recipe::DEFAULT
 };
 
-/// `LockingQueue`. The data of a claim is the consumer's uuid. If a consumer dies, its entry is free again.
+/// `LockingQueue`. The data of a claim is the consumer's uuid. If a consumer dies, its entry is
+/// free again.
 pub(super) const LOCKING_QUEUE: Recipe = Recipe {
     names: &["kazoo.LockingQueue"],
     evidence: Evidence::Run,
@@ -245,8 +257,9 @@ pub(super) fn is_locking_queue(directory: &Directory<'_>) -> bool {
         .is_some()
 }
 
-/// TaskFlow's `ZookeeperJobBoard`, 6.5 (`taskflow/jobs/backends/impl_zookeeper.py`). The data of a claim is JSON with its `owner`. A
-/// job stays on the board until its owner consumes it or moves it to `.trash`.
+/// TaskFlow's `ZookeeperJobBoard`, 6.5 (`taskflow/jobs/backends/impl_zookeeper.py`). The data of a
+/// claim is JSON with its `owner`. A job stays on the board until its owner consumes it or moves it
+/// to `.trash`.
 pub(super) const TASKFLOW_JOB_BOARD: Recipe = Recipe {
     names: &["taskflow.JobBoard"],
     evidence: Evidence::Run,

@@ -1,4 +1,5 @@
-//! Tells locks from elections, as far as the tree and the declarations can. kazoo and Curator create the same znodes for both.
+//! Tells locks from elections, as far as the tree and the declarations can. kazoo and Curator
+//! create the same znodes for both.
 //!
 //! `ClusterState::kind_of` adds the evidence of the recent holds and of the counters.
 
@@ -10,9 +11,12 @@ use crate::recognize::holders::HolderRule;
 use crate::recognize::members::{Declarations, Directory, MemberKind};
 
 impl DetectedLock {
-    /// Applies the declarations and the other evidence to a detected lock. A guessed lock becomes certain if a setting declares it. The strongest evidence then decides between a mutex and an election, which have the same holder.
+    /// Applies the declarations and the other evidence to a detected lock. A guessed lock becomes
+    /// certain if a setting declares it. The strongest evidence then decides between a mutex and an
+    /// election, which have the same holder.
     pub(crate) fn judged(mut self, declarations: &Declarations, directory: &Directory<'_>) -> Self {
-        // A lock that several libraries share stays uncertain, because no setting says whether their contenders exclude each other.
+        // A lock that several libraries share stays uncertain, because no setting says whether
+        // their contenders exclude each other.
         let is_uncertain = matches!(
             self.recipe.confidence,
             Confidence::Likely | Confidence::Observed
@@ -69,7 +73,8 @@ impl DetectedLock {
         }
     }
 
-    /// Whether the holder has written to the lock's directory. Vault 1.21 and valkeyrie hold elections with go-zookeeper's lock, and their leader writes its name there.
+    /// Whether the holder has written to the lock's directory. Vault 1.21 and valkeyrie hold
+    /// elections with go-zookeeper's lock, and their leader writes its name there.
     fn has_holder_written(&self, directory: &Directory<'_>) -> bool {
         let stat = directory.znode.stat();
         if self.rule.member_kind() != Some(MemberKind::GoLock) || stat.version <= 0 {
@@ -81,7 +86,8 @@ impl DetectedLock {
     }
 }
 
-/// Whether a whole name denotes an election, in any case and with any separators. `leader-board` does not. `electionpath` does, because kazoo's example uses that name.
+/// Whether a whole name denotes an election, in any case and with any separators. `leader-board`
+/// does not. `electionpath` does, because kazoo's example uses that name.
 pub(super) fn says_election(name: &str) -> bool {
     const NAMES: [&str; 11] = [
         "elect",

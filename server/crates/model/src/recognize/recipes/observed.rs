@@ -1,4 +1,5 @@
-//! Recognises the locks that are known only from the behaviour of their clients. `learn/handovers.rs` collects that evidence.
+//! Recognises the locks that are known only from the behaviour of their clients.
+//! `learn/handovers.rs` collects that evidence.
 
 use zooscope_protocol::tree::lock::KindEvidence;
 use zooscope_protocol::{Confidence, LockKind, RecipeNames, ZnodePath};
@@ -18,7 +19,8 @@ const NUMBERED_LOCK: Recipe = Recipe {
     ..Recipe::DEFAULT
 };
 
-/// A lock whose contenders have no numbers, so that the oldest znode holds. A directory is taken for such a lock only if a setting says so.
+/// A lock whose contenders have no numbers, so that the oldest znode holds. A directory is taken
+/// for such a lock only if a setting says so.
 const UNNUMBERED_LOCK: Recipe = Recipe {
     names: &["unknown.UnnumberedLock"],
     protection: Some(NO_UNIQUE_NAMES),
@@ -32,7 +34,8 @@ const RESOURCE_LOCKS: Recipe = Recipe {
 };
 
 impl DetectedLock {
-    /// Whether only the behaviour of the clients suggests that this is a lock. No library, name or declaration supports it.
+    /// Whether only the behaviour of the clients suggests that this is a lock. No library, name or
+    /// declaration supports it.
     pub(crate) fn is_guess(&self, path: &ZnodePath, holder: Option<&ZnodePath>) -> bool {
         let label = holder.and_then(|holder| sequence::split(holder.name()));
         let is_named = || {
@@ -54,7 +57,8 @@ impl DetectedLock {
             && !is_named()
     }
 
-    /// Whether this directory is shown as one lock but may contain several, because its clients choose their own labels.
+    /// Whether this directory is shown as one lock but may contain several, because its clients
+    /// choose their own labels.
     pub(crate) fn may_have_resources(&self) -> bool {
         matches!(
             self.rule,
@@ -81,12 +85,14 @@ impl DetectedLock {
         ) && !self.recipe.is_protected()
     }
 
-    /// Whether the console knows the lock well enough to propose a release. A user may still release other locks.
+    /// Whether the console knows the lock well enough to propose a release. A user may still
+    /// release other locks.
     pub(crate) fn is_release_known(&self) -> bool {
         self.recipe.confidence != Confidence::Likely && self.release.pin != IdentityPin::Never
     }
 
-    /// Marks a lock as confirmed by its handovers. The effects of a release stay unknown: the names may be those of a library, but nothing shows that the library's code is running.
+    /// Marks a lock as confirmed by its handovers. The effects of a release stay unknown: the names
+    /// may be those of a library, but nothing shows that the library's code is running.
     pub(super) fn confirmed(mut self) -> Self {
         let pin = match self.rule {
             HolderRule::Znode { .. } => IdentityPin::Reread,
@@ -141,7 +147,8 @@ pub(super) fn detect(
     Some(Detection::Lock(lock.confirmed()))
 }
 
-/// Builds the lock for one of this module's recipes, given the recipe's names. Returns `None` for the names of any other recipe.
+/// Builds the lock for one of this module's recipes, given the recipe's names. Returns `None` for
+/// the names of any other recipe.
 pub(super) fn by_names(directory: &Directory<'_>, names: &RecipeNames) -> Option<DetectedLock> {
     if RESOURCE_LOCKS.names.iter().eq(&names.0) {
         return apply(&RESOURCE_LOCKS, directory).map(DetectedLock::confirmed);
@@ -157,7 +164,8 @@ pub(super) fn by_names(directory: &Directory<'_>, names: &RecipeNames) -> Option
         .map(DetectedLock::confirmed)
 }
 
-/// Builds the lock that a znode would be if it were one. Returns `None` if it would have no holder, or if the order of its contenders is unknown.
+/// Builds the lock that a znode would be if it were one. Returns `None` if it would have no holder,
+/// or if the order of its contenders is unknown.
 pub(super) fn any_lock(directory: &Directory<'_>, may_be_single: bool) -> Option<DetectedLock> {
     let lock = if directory.znode.is_ephemeral() {
         apply(&shapes::SINGLE_LOCK, directory).filter(|_| may_be_single)
@@ -215,7 +223,8 @@ fn has_single_locks(directory: &ZnodePath, roles: &Roles) -> bool {
         })
 }
 
-/// Returns the role that a znode would have if it turned out to be a lock. `guess` is the lock that the tree suggests at that path.
+/// Returns the role that a znode would have if it turned out to be a lock. `guess` is the lock that
+/// the tree suggests at that path.
 pub(crate) fn possible_role(
     directory: &Directory<'_>,
     guess: Option<&DetectedLock>,
@@ -228,7 +237,8 @@ pub(crate) fn possible_role(
     let is_candidate =
         first_label(directory, members).and_then(kind_of_label) == Some(LockKind::Election);
 
-    // A number far beyond the directory's counter is an id with ten digits, not a sequence number. This margin allows for the directory's stat lagging behind its children.
+    // A number far beyond the directory's counter is an id with ten digits, not a sequence number.
+    // This margin allows for the directory's stat lagging behind its children.
     const MAX_LAG: i64 = 10_000;
     let number = directory.members(members)?.first()?.sequence;
     let is_id = i64::from(number) > i64::from(directory.znode.stat().children_created()) + MAX_LAG;
@@ -250,7 +260,8 @@ pub(crate) fn possible_single_role(path: &ZnodePath, znode: &Znode) -> Option<Ro
     }
 }
 
-/// Returns the kind of the children that would be the contenders. Persistent children count only if the tree already suggests a lock, which takes a name like a lock's.
+/// Returns the kind of the children that would be the contenders. Persistent children count only if
+/// the tree already suggests a lock, which takes a name like a lock's.
 pub(crate) fn contender_kind(
     directory: &Directory<'_>,
     guess: Option<&DetectedLock>,
@@ -261,7 +272,8 @@ pub(crate) fn contender_kind(
     }
 }
 
-/// Returns the only kind of numbered contenders in a directory. Returns `None` if there are several kinds, because their order is unknown.
+/// Returns the only kind of numbered contenders in a directory. Returns `None` if there are several
+/// kinds, because their order is unknown.
 fn numbered_kind(directory: &Directory<'_>) -> Option<MemberKind> {
     let kinds = directory
         .member_index?

@@ -11,12 +11,14 @@ pub(super) const NO_UNIQUE_NAMES: Guidance = Guidance::Description(
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct ReleaseRule {
     pub(crate) pin: IdentityPin,
-    /// Whether the holder can be asked to release the lock, by writing `__REVOKE__` as its data. The error explains why it cannot.
+    /// Whether the holder can be asked to release the lock, by writing `__REVOKE__` as its data.
+    /// The error explains why it cannot.
     pub(crate) revoke: Result<(), Guidance>,
     /// How the old holder reacts to the release.
     pub(crate) reaction: Guidance,
     pub(crate) old_holder: OldHolder,
-    /// What happens if the old holder unlocks after it was released. This is `None` if it never unlocks, or if that was not tested.
+    /// What happens if the old holder unlocks after it was released. This is `None` if it never
+    /// unlocks, or if that was not tested.
     pub(crate) late_release: Option<Guidance>,
     /// How a waiter reacts if its znode is deleted. It explains why waiters are never deleted.
     pub(crate) waiter_deleted: Guidance,
@@ -36,16 +38,20 @@ pub(crate) enum IdentityPin {
     UniqueName,
     /// The znode's name is never used twice while its parent exists, so the parent is pinned.
     Parent,
-    /// The znode's name may be reused, so the console writes the znode's own data back and compares the stat.
+    /// The znode's name may be reused, so the console writes the znode's own data back and compares
+    /// the stat.
     Touch,
-    /// The znode's name may be reused, and clients may watch the znode. A write would use up their watches, and they would miss the deletion. So the console only reads the znode again just before deleting it.
+    /// The znode's name may be reused, and clients may watch the znode. A write would use up their
+    /// watches, and they would miss the deletion. So the console only reads the znode again just
+    /// before deleting it.
     Reread,
     /// The znode is never deleted, because the consequences are unknown or harmful.
     Never,
 }
 
 impl ReleaseRule {
-    /// The defaults: the old holder doesn't notice the release, and a name is unique in its directory.
+    /// The defaults: the old holder doesn't notice the release, and a name is unique in its
+    /// directory.
     pub(super) const COMMON: Self = Self {
         pin: IdentityPin::Parent,
         old_holder: OldHolder::NotTold,

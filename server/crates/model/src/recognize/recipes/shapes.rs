@@ -1,4 +1,5 @@
-//! Recognises the layouts of unknown applications by their shape. A shape alone never gives more confidence than `Likely`.
+//! Recognises the layouts of unknown applications by their shape. A shape alone never gives more
+//! confidence than `Likely`.
 
 use std::collections::BTreeSet;
 
@@ -10,7 +11,8 @@ use crate::recognize::holders::{HolderRule, lease_end};
 use crate::recognize::members::{Directory, MemberKind, sequence};
 use crate::tree::Znode;
 
-/// Words that mark a directory as a log and not a queue. Old entries of a log are deleted, but nobody consumes them.
+/// Words that mark a directory as a log and not a queue. Old entries of a log are deleted, but
+/// nobody consumes them.
 const LOG_WORDS: [&str; 15] = [
     "audit",
     "backup",
@@ -29,10 +31,12 @@ const LOG_WORDS: [&str; 15] = [
     "version",
 ];
 const ITEM_WORDS: [&str; 7] = ["entry", "item", "job", "message", "msg", "request", "task"];
-/// Words that mark the registration of a process, in addition to the words for the members of a group.
+/// Words that mark the registration of a process, in addition to the words for the members of a
+/// group.
 const PRESENCE_WORDS: [&str; 6] = ["active", "alive", "heartbeat", "id", "live", "node"];
 
-/// txzookeeper 0.9.8, `ReliableQueue`. Its items are ephemeral by default. Other applications use the same names.
+/// txzookeeper 0.9.8, `ReliableQueue`. Its items are ephemeral by default. Other applications use
+/// the same names.
 pub(super) const TXZOOKEEPER_QUEUE: Recipe = Recipe {
     names: &["txzookeeper.ReliableQueue", "unknown.Queue"],
     evidence: Evidence::Run,
@@ -66,7 +70,8 @@ pub(super) const QUEUE: Recipe = Recipe {
     ..Recipe::DEFAULT
 };
 
-/// A queue of ephemeral items. Lists of processes have the same shape, so the names or a claim must show that the children are work.
+/// A queue of ephemeral items. Lists of processes have the same shape, so the names or a claim must
+/// show that the children are work.
 pub(super) const EPHEMERAL_QUEUE: Recipe = Recipe {
     structure: Structure::Queue(
         QueueKind::Fifo,
@@ -121,7 +126,8 @@ pub(super) const LEASE: Recipe = Recipe {
     ..Recipe::DEFAULT
 };
 
-/// A lock that is a single znode. The other clients get `NodeExists` and watch the znode. They create nothing, so they are not listed as waiters.
+/// A lock that is a single znode. The other clients get `NodeExists` and watch the znode. They
+/// create nothing, so they are not listed as waiters.
 pub(super) const SINGLE_LOCK: Recipe = Recipe {
     names: &["unknown.SingleZnodeLock"],
     structure: Structure::single(LockKind::Mutex, LockMode::Exclusive),
@@ -142,7 +148,8 @@ pub(super) const SINGLE_ELECTION: Recipe = Recipe {
     ..SINGLE_LOCK
 };
 
-/// A directory with the contenders of several libraries. An application's lock keeps its own recipe in that case, but `DetectedLock::new` gives it the same rule and confidence.
+/// A directory with the contenders of several libraries. An application's lock keeps its own recipe
+/// in that case, but `DetectedLock::new` gives it the same rule and confidence.
 pub(super) const SEVERAL_LIBRARIES: Recipe = Recipe {
     names: &["mixed.Lock"],
     structure: Structure::Lock(LockKind::Mutex, HolderRule::SeveralLibraries),
@@ -151,7 +158,8 @@ pub(super) const SEVERAL_LIBRARIES: Recipe = Recipe {
     ..Recipe::DEFAULT
 };
 
-/// The name of the first child without its number, if all children are of this kind and ZooKeeper may have numbered them.
+/// The name of the first child without its number, if all children are of this kind and ZooKeeper
+/// may have numbered them.
 fn sequential_label<'a>(directory: &Directory<'a>, kind: MemberKind) -> Option<&'a str> {
     let first = directory.members(kind)?.first()?;
     let fits_counter = directory.znode.stat().children_created() > 0
@@ -162,7 +170,8 @@ fn sequential_label<'a>(directory: &Directory<'a>, kind: MemberKind) -> Option<&
     (fits_counter && is_leaf && directory.all_are(kind)).then_some(label)
 }
 
-/// Whether a directory is a group in which each session has registered once. Directories in which no name has a known form are left to `curator::GROUP_MEMBER`.
+/// Whether a directory is a group in which each session has registered once. Directories in which
+/// no name has a known form are left to `curator::GROUP_MEMBER`.
 fn is_group(directory: &Directory<'_>) -> bool {
     const MAX_SCANNED: usize = 100;
 
@@ -235,7 +244,8 @@ pub(crate) fn is_presence_name(name: &str) -> bool {
     is_membership(name.trim_end_matches('s')) || has_word(name, &PRESENCE_WORDS)
 }
 
-/// Whether a znode would count as a lock if another session watched it. Registrations are excluded, because clients also watch the addresses and the liveness of services.
+/// Whether a znode would count as a lock if another session watched it. Registrations are excluded,
+/// because clients also watch the addresses and the liveness of services.
 pub(crate) fn may_be_watched_lock(path: &ZnodePath, znode: &Znode) -> bool {
     let name = path.name();
     let parent_name = path.segments().rev().nth(1).unwrap_or_default();

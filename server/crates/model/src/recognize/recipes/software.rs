@@ -1,4 +1,5 @@
-//! The libraries and applications that the console knows, and how well it knows them, for the tables in the documentation.
+//! The libraries and applications that the console knows, and how well it knows them, for the
+//! tables in the documentation.
 
 use std::collections::BTreeSet;
 
@@ -9,7 +10,8 @@ use zooscope_protocol::{Confidence, LockKind};
 use super::applications::{APPLICATIONS, KnownApplication};
 use super::{Evidence, IdentityPin, RECIPES, Recipe, Structure, shapes};
 
-/// The known libraries by the prefix of their recipe names, each with the versions in which its layouts were found. A library that is missing here has never been run.
+/// The known libraries by the prefix of their recipe names, each with the versions in which its
+/// layouts were found. A library that is missing here has never been run.
 const LIBRARIES: &[(&str, &str, Evidence)] = &[
     ("aiozk", "0.32", Evidence::Run),
     ("curator", "2.13, 5.7, 5.9", Evidence::Run),
@@ -37,7 +39,8 @@ pub struct Software {
     /// The name of the software. For a library, this is the prefix of its recipe names.
     pub name: &'static str,
     pub is_application: bool,
-    /// The versions in which the layouts were found. This is empty if they do not come from a specific version, or if the software has a recording.
+    /// The versions in which the layouts were found. This is empty if they do not come from a
+    /// specific version, or if the software has a recording.
     pub version: &'static str,
     pub capabilities: Vec<Capability>,
 }
@@ -58,7 +61,8 @@ pub enum Subject {
     /// The znodes of an application that belong to none of its recipes.
     Subtree,
     Recipe {
-        /// All classes that create the layout, or the directory below the root of an application. Empty for the root itself.
+        /// All classes that create the layout, or the directory below the root of an application.
+        /// Empty for the root itself.
         names: Vec<&'static str>,
         kind: RecipeKind,
         confidence: Confidence,
@@ -96,7 +100,8 @@ pub fn known_software() -> Vec<Software> {
         .collect();
     let mut all: Vec<Software> = names.into_iter().map(library).collect();
 
-    // An application's recipes have variants that are only `Likely`. These must not be listed as a library.
+    // An application's recipes have variants that are only `Likely`. These must not be listed as a
+    // library.
     let is_application = |name: &str| {
         APPLICATIONS
             .iter()
@@ -141,7 +146,8 @@ fn library(name: &'static str) -> Software {
 fn application(application: &KnownApplication) -> Software {
     let mut capabilities = Vec::new();
     for (directory, recipe) in application.recipes {
-        // The console never acts on an application's locks and queues, so only the reason for that is shown.
+        // The console never acts on an application's locks and queues, so only the reason for that
+        // is shown.
         capabilities.push(Capability {
             guidance: vec![recipe.protection.unwrap_or(application.fix)],
             ..Capability::of_recipe(recipe, vec![directory])
@@ -188,7 +194,8 @@ fn application(application: &KnownApplication) -> Software {
     }
 }
 
-/// Lists the actions that a recipe allows for one library. `layout` is the evidence that this library creates the recipe's layout.
+/// Lists the actions that a recipe allows for one library. `layout` is the evidence that this
+/// library creates the recipe's layout.
 fn actions(recipe: &Recipe, library: &str, layout: Evidence) -> Vec<(RecipeAction, Evidence)> {
     if recipe.protection.is_some() || recipe.confidence == Confidence::Likely {
         return Vec::new();
@@ -203,7 +210,8 @@ fn actions(recipe: &Recipe, library: &str, layout: Evidence) -> Vec<(RecipeActio
             let release = (RecipeAction::Release, layout.only_if(is_tried));
             let release = (rule.pin != IdentityPin::Never).then_some(release);
 
-            // Only the recipe's first library listens for requests to release. The others merely share its layout.
+            // Only the recipe's first library listens for requests to release. The others merely
+            // share its layout.
             let listens = prefixes(recipe).next() == Some(library);
             let revoke = (RecipeAction::Revoke, layout.only_if(listens));
             let revoke = rule.revoke.is_ok().then_some(revoke);

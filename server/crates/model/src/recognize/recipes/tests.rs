@@ -1,4 +1,5 @@
-//! Lists the sentences of all recipes in a snapshot. `INSTA_UPDATE=always cargo test --lib recipes` renews it.
+//! Lists the sentences of all recipes in a snapshot. `INSTA_UPDATE=always cargo test --lib recipes`
+//! renews it.
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;

@@ -1,4 +1,5 @@
-//! ZooKeeper's own recipes in Java (`zookeeper-recipes-*`) and C, 3.8, and those of its documentation (Recipes and Solutions).
+//! ZooKeeper's own recipes in Java (`zookeeper-recipes-*`) and C, 3.8, and those of its
+//! documentation (Recipes and Solutions).
 
 use zooscope_protocol::fact::Guidance;
 use zooscope_protocol::{Confidence, LockKind, QueueKind, ZnodePath};
@@ -29,7 +30,9 @@ pub(super) const WRITE_LOCK: Recipe = Recipe {
     ..Recipe::DEFAULT
 };
 
-/// ZooKeeper's `LeaderElectionSupport` in Java. A candidate sets an exists watch on its predecessor. It fails if any child has another kind of name, because it expects a number in every name. Tutorials use the same names with rules of their own.
+/// ZooKeeper's `LeaderElectionSupport` in Java. A candidate sets an exists watch on its
+/// predecessor. It fails if any child has another kind of name, because it expects a number in
+/// every name. Tutorials use the same names with rules of their own.
 pub(super) const LEADER_ELECTION_SUPPORT: Recipe = Recipe {
     names: &[
         "zookeeper.LeaderElectionSupport",
@@ -77,8 +80,9 @@ pub(super) const C_LOCK: Recipe = Recipe {
     ..Recipe::DEFAULT
 };
 
-/// The queues in Java and C, Curator's `SimpleDistributedQueue` (5.7) and the queue of the `zookeeper` crate (Rust), which share one
-/// layout. A consumer deletes an item before it processes it. Solr's overseer uses the same names.
+/// The queues in Java and C, Curator's `SimpleDistributedQueue` (5.7) and the queue of the
+/// `zookeeper` crate (Rust), which share one layout. A consumer deletes an item before it processes
+/// it. Solr's overseer uses the same names.
 pub(super) const QUEUE: Recipe = Recipe {
     names: &[
         "curator.SimpleDistributedQueue",
@@ -107,9 +111,11 @@ pub(super) const DOCUMENTED_SHARED_LOCK: Recipe = Recipe {
 
 /// Hand-written locks that follow the documentation.
 ///
-/// Groups look the same (HiveServer2's `serverUri=…;sequence=<seq>`, ServerSets' `member_<seq>`), and so do logs, apart from being
-/// persistent. So every child must be ephemeral and have a number. In addition, the servers' watches must show that each child waits for
-/// its predecessor (see `lock_candidates`), or the names must contain a word for a lock or an election and none for members.
+/// Groups look the same (HiveServer2's `serverUri=…;sequence=<seq>`, ServerSets' `member_<seq>`),
+/// and so do logs, apart from being persistent. So every child must be ephemeral and have a number.
+/// In addition, the servers' watches must show that each child waits for its predecessor (see
+/// `lock_candidates`), or the names must contain a word for a lock or an election and none for
+/// members.
 pub(super) const DOCUMENTED_LOCK: Recipe = Recipe {
     names: &["zookeeper-docs.Lock"],
     structure: Structure::mutex(MemberKind::Sequential),
@@ -152,7 +158,9 @@ pub(super) const DOCUMENTED_ELECTION_OF_NUMBERS: Recipe = Recipe {
     ..DOCUMENTED_ELECTION
 };
 
-/// An election whose candidates watch each other. Its recipe names differ from those of [`DOCUMENTED_ELECTION`], because the history has no watches and can tell recipes apart only by their names.
+/// An election whose candidates watch each other. Its recipe names differ from those of
+/// [`DOCUMENTED_ELECTION`], because the history has no watches and can tell recipes apart only by
+/// their names.
 pub(super) const MUTUAL_ELECTION: Recipe = Recipe {
     names: &["zookeeper-docs.LeaderElection", "unknown.Election"],
     structure: Structure::election(MemberKind::Sequential),
@@ -195,12 +203,15 @@ fn kind_by_names(directory: &Directory<'_>, members: MemberKind) -> Option<LockK
     kind_of_label(label).or_else(|| names.into_iter().find_map(kind_of_name))
 }
 
-/// Whether the members watch each other in a way that the contenders of a lock never would. This does not count if the names suggest a lock, because its clients may only be caching the directory.
+/// Whether the members watch each other in a way that the contenders of a lock never would. This
+/// does not count if the names suggest a lock, because its clients may only be caching the
+/// directory.
 pub(super) fn watches_rule_out_lock(directory: &Directory<'_>, members: MemberKind) -> bool {
     directory.watch_pattern() == WatchPattern::Mutual && !is_named_as_lock(directory, members)
 }
 
-/// Whether a directory such as `members` is a list of processes, although its children have names that a lock library also uses.
+/// Whether a directory such as `members` is a list of processes, although its children have names
+/// that a lock library also uses.
 pub(super) fn is_list_of_members(directory: &Directory<'_>, members: MemberKind) -> bool {
     directory.watch_pattern() != WatchPattern::Queue
         && is_membership(directory.path.name().trim_end_matches('s'))
@@ -275,12 +286,14 @@ pub(super) fn kind_of_name(name: &str) -> Option<LockKind> {
         return Some(LockKind::Election);
     }
 
-    // ClickHouse before 20 numbers its blocks with `abandonable_lock-<seq>`, which nobody waits for.
+    // ClickHouse before 20 numbers its blocks with `abandonable_lock-<seq>`, which nobody waits
+    // for.
     let is_abandonable = words.iter().any(|word| word == "abandonable");
     (!is_abandonable && words.iter().any(|word| is_lock(word))).then_some(LockKind::Mutex)
 }
 
-/// The kind of lock that the name of a member suggests. Lists of processes put a host name before the number, such as `ci-master-1`.
+/// The kind of lock that the name of a member suggests. Lists of processes put a host name before
+/// the number, such as `ci-master-1`.
 pub(super) fn kind_of_label(label: &str) -> Option<LockKind> {
     let kind = kind_of_name(label)?;
     let stem = label.trim_end_matches(|c: char| !c.is_alphanumeric());

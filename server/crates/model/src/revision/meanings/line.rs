@@ -1,4 +1,5 @@
-//! Follows the members of a lock, or the items of a queue, through the changes of their directory from one revision to the next.
+//! Follows the members of a lock, or the items of a queue, through the changes of their directory
+//! from one revision to the next.
 
 use std::collections::HashMap;
 
@@ -23,7 +24,8 @@ pub(super) struct Line<'a> {
     changes: Vec<(&'a Change<'a>, Part<'a>)>,
     before: &'a Revision,
     after: &'a Revision,
-    /// For each znode, the event number of its first deletion that has no meaning yet, even if no revision shows that deletion.
+    /// For each znode, the event number of its first deletion that has no meaning yet, even if no
+    /// revision shows that deletion.
     deleted: &'a HashMap<&'a ZnodePath, u64>,
     /// Whether the order of the changes is known. It is not if any change has no event.
     is_ordered: bool,
@@ -91,7 +93,8 @@ impl<'a> Line<'a> {
             .collect()
     }
 
-    /// Returns the number of contenders or items after each change. The numbers are known only if the changes add up to the count in the new revision.
+    /// Returns the number of contenders or items after each change. The numbers are known only if
+    /// the changes add up to the count in the new revision.
     fn lengths(&self) -> Vec<Option<u32>> {
         let mut length = i64::from(self.length_in(self.before).unwrap_or(0));
         let mut unknown = 0;
@@ -119,7 +122,8 @@ impl<'a> Line<'a> {
         lengths
     }
 
-    /// Returns the number of items or contenders in a revision. `None` unless the directory is a queue, or a lock with one line and one holder.
+    /// Returns the number of items or contenders in a revision. `None` unless the directory is a
+    /// queue, or a lock with one line and one holder.
     fn length_in(&self, revision: &Revision) -> Option<u32> {
         if let Some((_, queue)) = revision.queue_of_items(self.directory) {
             return Some(queue.depth);
@@ -176,7 +180,8 @@ impl<'a> Line<'a> {
         let may_have_waited = member.state == MemberState::Holding
             && lock.rule.shows_waiters()
             && (self.is_out_of_turn || self.deletions.is_some_and(|(_, last)| last > index));
-        // Every client of a semaphore queues first, even if a lease is free, so a queued client may not have to wait.
+        // Every client of a semaphore queues first, even if a lease is free, so a queued client may
+        // not have to wait.
         let may_not_wait = member.state != MemberState::Holding
             && contender.has_inner_lock()
             && !(contender.is_full_in(self.before) && contender.is_full_in(self.after));
@@ -205,7 +210,8 @@ impl<'a> Line<'a> {
         let (first, last) = self.deletions?;
         let at = self.changes[index].0.time();
 
-        // A deletion in a semaphore's inner lock may not be a departure: a client also deletes its waiting znode when it gets its lease.
+        // A deletion in a semaphore's inner lock may not be a departure: a client also deletes its
+        // waiting znode when it gets its lease.
         let is_lease = self.directory == path || self.directory.name() == "leases";
         let may_have_lease = contender.has_inner_lock() && !is_lease;
 
@@ -244,7 +250,8 @@ impl<'a> Line<'a> {
         })
     }
 
-    /// Returns the new holders that were already in line when the last contender left. They got the lock from that departure, since no later change can have given it to them.
+    /// Returns the new holders that were already in line when the last contender left. They got the
+    /// lock from that departure, since no later change can have given it to them.
     fn successors(
         &self,
         index: usize,
@@ -259,11 +266,14 @@ impl<'a> Line<'a> {
             directory.map(|directory| lock.rule.waiters(&directory, index + MAX_SUCCESSORS));
         let waiters = waiters.into_iter().flatten().map(|waiter| waiter.path);
 
-        // A newly arrived holder counts as a successor only in a plain mutex, and only at the last deletion. A new reader may never have waited, and a contender that the mirror never read may have been ahead of it.
+        // A newly arrived holder counts as a successor only in a plain mutex, and only at the last
+        // deletion. A new reader may never have waited, and a contender that the mirror never read
+        // may have been ahead of it.
         let is_last_deletion = self.deletions.is_some_and(|(_, last)| last == index);
         let have_waited = is_last_deletion && matches!(lock.rule, HolderRule::First { .. });
         let arrival = |(change, part): &(&Change<'_>, Part<'_>)| {
-            // kazoo's `NonBlockingLease` creates `lease_holder` in the lock's directory. That znode has never waited.
+            // kazoo's `NonBlockingLease` creates `lease_holder` in the lock's directory. That znode
+            // has never waited.
             let is_same_line = matches!(part, Part::Contender(new) if new.lock.rule == lock.rule);
             (change.kind == EventKind::Created && is_same_line).then(|| change.path.clone())
         };
@@ -298,7 +308,8 @@ impl<'a> Line<'a> {
         let items = self.before.items(queue);
         let claim = items.and_then(|items| items.claim(change.path.name()));
 
-        // If the claim ended before the item left, another consumer may have taken the item in between.
+        // If the claim ended before the item left, another consumer may have taken the item in
+        // between.
         let has_lasted = |claim: &ZnodePath| {
             let claim_end = self.deleted.get(claim);
             change
@@ -403,7 +414,8 @@ impl<'a> Part<'a> {
     }
 }
 
-/// Returns the client of a member. `None` for a very long path, because the size limit of the event list does not count the paths inside meanings.
+/// Returns the client of a member. `None` for a very long path, because the size limit of the event
+/// list does not count the paths inside meanings.
 fn client(revision: &Revision, member: &Member) -> Option<Client> {
     member.path.check_openable().ok()?;
     Some(revision.client(member))
@@ -429,7 +441,8 @@ fn written(change: &Change<'_>) -> Option<Step> {
     })
 }
 
-/// Returns the excerpt of the data to show with a change. A new contender or claim gets none, because its data is already shown as the name of its client.
+/// Returns the excerpt of the data to show with a change. A new contender or claim gets none,
+/// because its data is already shown as the name of its client.
 fn value(change: &Change<'_>, part: &Part<'_>) -> Option<Value> {
     let new = change.new.filter(|new| new.readable())?;
     let is_first_version = new.stat().version == 0;
@@ -437,7 +450,8 @@ fn value(change: &Change<'_>, part: &Part<'_>) -> Option<Value> {
 
     match (change.kind, part) {
         (EventKind::DataChanged, _) => match change.old.filter(|old| old.readable()) {
-            // Equal data does not mean unchanged data here: a version in between, which the mirror never read, may have differed.
+            // Equal data does not mean unchanged data here: a version in between, which the mirror
+            // never read, may have differed.
             Some(old) if old.data() == new.data() && !is_previous(old) => value::start(new.data()),
             Some(old) if old.has_whole_data() && new.has_whole_data() => {
                 value::difference(old.data(), new.data())

@@ -1,4 +1,5 @@
-//! Shortens the data of a znode, or the difference between two of its versions, so that it fits into part of a line.
+//! Shortens the data of a znode, or the difference between two of its versions, so that it fits
+//! into part of a line.
 
 use zooscope_protocol::history::event::Value;
 
@@ -47,7 +48,8 @@ pub(super) fn difference(old: &[u8], new: &[u8]) -> Option<Value> {
     let removed = removed[..removed.len() - suffix].concat();
     let added = added[..added.len() - suffix].concat();
 
-    // If both words begin with the same long prefix, move it into the context. Otherwise shortening would cut off the difference.
+    // If both words begin with the same long prefix, move it into the context. Otherwise shortening
+    // would cut off the difference.
     let pairs = removed.chars().zip(added.chars());
     let start: String = pairs.map_while(|(a, b)| (a == b).then_some(a)).collect();
     let is_long = start.chars().count() > MAX_CHARS / 2;
@@ -74,7 +76,8 @@ fn is_binary(text: &str) -> bool {
     text.chars().any(|c| c.is_control() && !c.is_whitespace())
 }
 
-/// Splits a text into values and the single characters between them. Comparing whole values shows `10` → `100` rather than an added `0`. A time of day counts as one value.
+/// Splits a text into values and the single characters between them. Comparing whole values shows
+/// `10` → `100` rather than an added `0`. A time of day counts as one value.
 fn words(text: &str) -> Vec<&str> {
     let is_separator = |c: char| c.is_whitespace() || ",:=;{}[]<>".contains(c);
 

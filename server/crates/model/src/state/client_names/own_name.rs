@@ -1,4 +1,5 @@
-//! Finds the name that a member gives itself. Unless a library defines the format of the data, the data may be any payload rather than a name.
+//! Finds the name that a member gives itself. Unless a library defines the format of the data, the
+//! data may be any payload rather than a name.
 
 use std::cell::LazyCell;
 
@@ -43,9 +44,11 @@ pub(super) fn find(
     Some(ClientName::new(text, &member.path))
 }
 
-/// Returns an id that distinguishes a member from another member with the same name. `None` if there is no such member.
+/// Returns an id that distinguishes a member from another member with the same name. `None` if
+/// there is no such member.
 ///
-/// The contenders of a lock get an id only if all clients of the lock use the same name. Otherwise a client's name would change whenever a namesake comes or goes.
+/// The contenders of a lock get an id only if all clients of the lock use the same name. Otherwise
+/// a client's name would change whenever a namesake comes or goes.
 fn id_among_namesakes(
     names: ClientNames<'_>,
     lock_path: &ZnodePath,
@@ -126,14 +129,16 @@ fn may_name_directory(lock: &DetectedLock) -> bool {
     lock.kind == LockKind::Election && lock.rule.member_kind() == Some(MemberKind::GoLock)
 }
 
-/// Returns the name in a member's data. If the data is payload, or all members have the same text, an id from the data or from the znode's name is preferred.
+/// Returns the name in a member's data. If the data is payload, or all members have the same text,
+/// an id from the data or from the znode's name is preferred.
 fn name_or_id(
     names: ClientNames<'_>,
     directory: &Directory<'_>,
     lock: &DetectedLock,
     member: &Member,
 ) -> Option<String> {
-    // Decoding the data of each member is costly, and usually the first member already differs. So the others are read only when needed.
+    // Decoding the data of each member is costly, and usually the first member already differs. So
+    // the others are read only when needed.
     let first = LazyCell::new(|| other_members(names, directory, lock, member, 1));
     let others = LazyCell::new(|| other_members(names, directory, lock, member, MAX_COMPARED));
     let distinct = |read: &dyn Fn(&Member) -> Option<String>| {
@@ -159,7 +164,8 @@ fn name_or_id(
 
     let in_data = |member: &Member| id_in_data(directory.znode.child(&member.name)?.data());
     let in_name = |member: &Member| {
-        // A lock's only contender is named after the lock as often as after its process. So outside groups, only an address counts as an id.
+        // A lock's only contender is named after the lock as often as after its process. So outside
+        // groups, only an address counts as an id.
         let is_id =
             |id: &String| lock.kind == LockKind::Group || address_in(id.as_bytes()).is_some();
         id_in_name(&member.name, directory.znode).filter(is_id)
@@ -190,7 +196,8 @@ fn other_members(
     others
 }
 
-/// Returns the name that the leader of an election has written into the election's directory. valkeyrie's leader writes its value there, while Vault's writes only a random id.
+/// Returns the name that the leader of an election has written into the election's directory.
+/// valkeyrie's leader writes its value there, while Vault's writes only a random id.
 fn name_in_directory(
     names: ClientNames<'_>,
     lock_path: &ZnodePath,

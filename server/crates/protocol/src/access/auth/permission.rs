@@ -31,11 +31,13 @@ pub enum Permission {
     Create,
     SetData,
     SetAcl,
-    /// The permission for an empty batch. No other action needs it, but configurations may still name it.
+    /// The permission for an empty batch. No other action needs it, but configurations may still
+    /// name it.
     Other,
     /// Change any field of the setting of any path.
     DeclareRecipe,
-    /// Change the time limits, the maximum depth and the note of a lock or queue. The user must also be allowed to release that lock, or to requeue in that queue.
+    /// Change the time limits, the maximum depth and the note of a lock or queue. The user must
+    /// also be allowed to release that lock, or to requeue in that queue.
     SetLimits,
     TryRecipe,
     Freeze,

@@ -1,4 +1,5 @@
-//! The details of audit entries. The log stores them as JSON. If a variant is changed, old entries can no longer be decoded and keep only their sentence.
+//! The details of audit entries. The log stores them as JSON. If a variant is changed, old entries
+//! can no longer be decoded and keep only their sentence.
 
 use crate::fact::{Client, FactPath, Statement, Verbatim, fact};
 use crate::{ActionKind, AuthMode, Refusal, Timestamp};
@@ -30,7 +31,8 @@ fact!(
         HolderReleased,
         /// The holder was asked to release the lock, and did not do so in time.
         HolderKeptLock,
-        /// Some ACLs were replaced, but `count` znodes were skipped. `first` is the first skipped znode, and `refusal` says why it was skipped.
+        /// Some ACLs were replaced, but `count` znodes were skipped. `first` is the first skipped
+        /// znode, and `refusal` says why it was skipped.
         ZnodesSkipped {
             count: u64,
             first: FactPath,
@@ -44,7 +46,8 @@ fact!(
         Refused {
             refusal: Refusal,
         },
-        /// A request was denied. `suppressed` counts earlier denials that were not logged, because they exceeded the limit per minute.
+        /// A request was denied. `suppressed` counts earlier denials that were not logged, because
+        /// they exceeded the limit per minute.
         Denied {
             refusal: Refusal,
             suppressed: u32,
@@ -93,7 +96,8 @@ fact!(
             incident: u64,
             finding: Verbatim,
         },
-        /// An operator marked an incident as a fault, so the console does not raise any time limit because of it.
+        /// An operator marked an incident as a fault, so the console does not raise any time limit
+        /// because of it.
         MarkedAsFault {
             incident: u64,
             finding: Verbatim,
@@ -167,13 +171,15 @@ fact!(
             id: Verbatim,
             guest: Verbatim,
         },
-        /// Old entries were archived. `seq` and `hash` belong to the last archived entry, and confirm the anchor from which the log continues.
+        /// Old entries were archived. `seq` and `hash` belong to the last archived entry, and
+        /// confirm the anchor from which the log continues.
         Archived {
             seq: u64,
             hash: Verbatim,
             file: Verbatim,
         },
-        /// At startup, the console found that the log had been emptied or replaced. `entries` is the number of entries that the log had before, if that is known.
+        /// At startup, the console found that the log had been emptied or replaced. `entries` is
+        /// the number of entries that the log had before, if that is known.
         LogLost {
             entries: Option<u64>,
         },

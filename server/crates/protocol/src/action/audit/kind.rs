@@ -37,7 +37,8 @@ pub enum AuditKind {
     Job,
     /// All actions were frozen or unfrozen.
     Freeze,
-    /// The alerts of an incident were muted or unmuted, or a note about a released holder was dismissed.
+    /// The alerts of an incident were muted or unmuted, or a note about a released holder was
+    /// dismissed.
     Mute,
     /// Znodes were exported.
     Export,

@@ -7,7 +7,8 @@ use crate::{AclEntry, Timestamp};
 
 worded_fact! {
     #[code(EffectCode)]
-    /// An expected consequence of a plan. Sizes are in bytes. `lock` is set if the plan releases several locks.
+    /// An expected consequence of a plan. Sizes are in bytes. `lock` is set if the plan releases
+    /// several locks.
     pub enum Effect {
         #[sentence(
             at_lock(lock.as_ref(), "No client is waiting. The next one to ask gets the lock.")
@@ -51,7 +52,8 @@ worded_fact! {
         #[sentence(at_lock(lock.as_ref(), &still_waiting(*count)))]
         StillWaiting { lock: Option<NamedLock>, count: u32 },
 
-        /// What happens if the old holder later releases the lock that it has lost. `description` comes from the recipe.
+        /// What happens if the old holder later releases the lock that it has lost. `description`
+        /// comes from the recipe.
         #[sentence(at_lock(lock.as_ref(), description.text()))]
         LateRelease { lock: Option<NamedLock>, description: RecipeText },
 
@@ -202,7 +204,8 @@ worded_fact! {
         })]
         CreatedZnodesDeleted { count: u32 },
 
-        /// How many znodes an import, a copy or a move creates, edits and deletes in its target, and how many ACLs it replaces.
+        /// How many znodes an import, a copy or a move creates, edits and deletes in its target,
+        /// and how many ACLs it replaces.
         #[sentence(target_written(*created, *edited, *acls, *deleted))]
         TargetWritten { created: u32, edited: u32, acls: u32, deleted: u32 },
 
@@ -216,7 +219,8 @@ worded_fact! {
         })]
         EphemeralsStay { count: u32 },
 
-        /// `count` znodes are not written, because they are members of locks. The first of them belongs to `lock`.
+        /// `count` znodes are not written, because they are members of locks. The first of them
+        /// belongs to `lock`.
         #[sentence(match count {
             1 => format!(
                 "1 member of the lock `{}` stays behind, because it would block its clients.",
@@ -298,7 +302,8 @@ worded_fact! {
 }
 
 impl EffectCode {
-    /// Returns whether the effect is a detail that an operator does not need for the decision. The review shows such effects only on request.
+    /// Returns whether the effect is a detail that an operator does not need for the decision. The
+    /// review shows such effects only on request.
     pub fn is_detail(self) -> bool {
         matches!(self, Self::LateRelease | Self::SessionStaysOpen)
     }
@@ -322,7 +327,8 @@ fact!(
         SameTime,
         NewPriority {
             priority: i32,
-            /// The number of items that consumers take before this one. `null` in a batch, and if there are very many.
+            /// The number of items that consumers take before this one. `null` in a batch, and if
+            /// there are very many.
             #[serde(default)]
             ahead: Option<u32>,
             /// The number of all other items, if `ahead` is known.
@@ -376,7 +382,8 @@ fact!(
 );
 
 impl Effect {
-    /// The action that a job applies to the items of a queue. `None` for the jobs that work on trees.
+    /// The action that a job applies to the items of a queue. `None` for the jobs that work on
+    /// trees.
     pub fn of_job(action: &JobAction) -> Option<Self> {
         Some(match action {
             JobAction::Requeue {
@@ -495,7 +502,8 @@ fn item_moved_to_tail(position: &TailPosition) -> String {
     }
 }
 
-/// Words the effect of dead-lettering an item. The sentence names only the directory, because the steps of the plan already show the generated name.
+/// Words the effect of dead-lettering an item. The sentence names only the directory, because the
+/// steps of the plan already show the generated name.
 fn item_dead_lettered(dead_letter: &FactPath) -> String {
     let path = dead_letter.text();
     let directory = match path.rsplit_once('/') {

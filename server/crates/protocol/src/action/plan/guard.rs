@@ -86,7 +86,8 @@ worded_fact! {
         )]
         AtomicRelease,
 
-        /// The name of the znode is never reused, so the znode cannot be confused with a later one. `declared` is true if only a declared recipe says so.
+        /// The name of the znode is never reused, so the znode cannot be confused with a later one.
+        /// `declared` is true if only a declared recipe says so.
         #[sentence(match declared {
             true => "The declared recipe says that the name is never used twice.".into(),
             false => "The name contains a UUID that is never used twice.".into(),
@@ -116,11 +117,13 @@ worded_fact! {
         )]
         ParentPinned,
 
-        /// The znode is still unreadable. If it has become readable, its data could be saved first, and it may be a different znode.
+        /// The znode is still unreadable. If it has become readable, its data could be saved first,
+        /// and it may be a different znode.
         #[sentence("The console still cannot read it.")]
         StillUnreadable,
 
-        /// This guard replaces the czxid check for a znode whose stat is withheld. It does not say how many children were deleted, because that would reveal hidden znodes.
+        /// This guard replaces the czxid check for a znode whose stat is withheld. It does not say
+        /// how many children were deleted, because that would reveal hidden znodes.
         #[sentence(
             "No child of `{parent}` was deleted since this plan, so it is still the same znode."
         )]

@@ -28,7 +28,8 @@ impl<W: Redact> Redact for OperationPlan<W> {
     }
 }
 
-/// The paths in the action, the steps and the identities are not redacted. Only a reader who can see all of them may be given the plan.
+/// The paths in the action, the steps and the identities are not redacted. Only a reader who can
+/// see all of them may be given the plan.
 impl Redact for Transaction {
     fn redact(&mut self, reader: &dyn Reader) {
         let Self {
@@ -55,7 +56,8 @@ impl Redact for Transaction {
     }
 }
 
-/// The number of changed znodes is not redacted, because only a reader who can see all of them may be given the plan. The caller counts the excluded znodes.
+/// The number of changed znodes is not redacted, because only a reader who can see all of them may
+/// be given the plan. The caller counts the excluded znodes.
 impl Redact for Job {
     fn redact(&mut self, reader: &dyn Reader) {
         let Self {
@@ -81,7 +83,8 @@ impl Redact for TransferPlan {
             comparison,
         } = self;
 
-        // The counts in a comparison would reveal which hidden znodes exist, and whether masked data is equal.
+        // The counts in a comparison would reveal which hidden znodes exist, and whether masked
+        // data is equal.
         comparison.take_if(|_| !reader.is_unrestricted());
     }
 }
@@ -169,7 +172,8 @@ fn remove_masked_data(step: &mut Step, reader: &dyn Reader) -> bool {
     }
 }
 
-/// Updates the warnings that count skipped znodes, so that their counts do not include hidden znodes.
+/// Updates the warnings that count skipped znodes, so that their counts do not include hidden
+/// znodes.
 #[cfg(feature = "facts")]
 fn recount_excluded(
     warnings: &mut Vec<crate::fact::Statement<super::Warning>>,

@@ -25,7 +25,8 @@ pub enum RefusalCode {
     BadMediaType,
     /// The URL does not support the method.
     BadMethod,
-    /// The request did not come from this site: `Host`, `Origin` or `X-Zooscope` is missing or wrong.
+    /// The request did not come from this site: `Host`, `Origin` or `X-Zooscope` is missing or
+    /// wrong.
     ForeignRequest,
     /// The request names a host that is not configured.
     ForeignHost,
@@ -113,7 +114,8 @@ pub enum RefusalCode {
     NoRecipe,
     /// The server failed. Its log says why.
     Internal,
-    /// ZooKeeper's watches show that the supposed holder is waiting, so the console has detected the wrong recipe. Declare a recipe for the path.
+    /// ZooKeeper's watches show that the supposed holder is waiting, so the console has detected
+    /// the wrong recipe. Declare a recipe for the path.
     HolderWaits,
     /// The znode has children. The action `delete_tree` deletes them too.
     NotEmpty,

@@ -6,7 +6,8 @@ use super::RefusalCode;
 use crate::access::redact::nothing_to_redact;
 use crate::fact::{Fact, Wording};
 
-/// An empty stand-in for the reason of a refusal. The real enum is compiled only with the feature `facts`.
+/// An empty stand-in for the reason of a refusal. The real enum is compiled only with the feature
+/// `facts`.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Reason {}
 

@@ -47,7 +47,8 @@ macro_rules! reasons {
     };
 }
 
-/// The advice for when an ACL denies the console access. In a sentence, this text follows a semicolon.
+/// The advice for when an ACL denies the console access. In a sentence, this text follows a
+/// semicolon.
 const GET_ACCESS: &str = "give the console credentials that the ACL names, or use `zkCli.sh` with such credentials or as ZooKeeper's \
                           super user (`superDigest`)";
 
@@ -94,7 +95,8 @@ pub use znode::{TargetChange, ZnodeRefusal, ZnodeRefusalKind};
 /// Declares [`Reason`], with one variant for each group of reasons.
 macro_rules! reason_groups {
     ($($variant:ident($group:ident)),* $(,)?) => {
-        /// The exact reason for a refusal. The names of the reasons are unique, so JSON does not name their group.
+        /// The exact reason for a refusal. The names of the reasons are unique, so JSON does not
+        /// name their group.
         ///
         /// Unstable: the names and fields of reasons may change with any version.
         #[derive(Debug, Clone, PartialEq, Eq, Hash)]

@@ -7,7 +7,8 @@ use strum::VariantNames as _;
 use super::{LinkClient, Period};
 use crate::zookeeper::path_pattern::glob_matches;
 
-/// The characters that must be percent-encoded in a URL. A template may contain them unencoded, so that the JSON in a link to Grafana stays readable.
+/// The characters that must be percent-encoded in a URL. A template may contain them unencoded, so
+/// that the JSON in a link to Grafana stays readable.
 const ILLEGAL_IN_URL: &AsciiSet = &CONTROLS
     .add(b' ')
     .add(b'"')
@@ -22,10 +23,12 @@ const ILLEGAL_IN_URL: &AsciiSet = &CONTROLS
     .add(b'|')
     .add(b'}');
 
-/// The maximum length of a placeholder's value, which is also the longest name in DNS and in Kubernetes.
+/// The maximum length of a placeholder's value, which is also the longest name in DNS and in
+/// Kubernetes.
 const MAX_VALUE_BYTES: usize = 253;
 
-/// A link template from the configuration. The pages of locks, problems and sessions fill in its placeholders.
+/// A link template from the configuration. The pages of locks, problems and sessions fill in its
+/// placeholders.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct LinkTemplate {
@@ -33,7 +36,8 @@ pub struct LinkTemplate {
     name: String,
     /// A pattern for the names of the clusters to which the link applies.
     cluster: String,
-    /// The URL with placeholders such as `{pod}`, which may appear only after the host and port. All other braces are percent-encoded.
+    /// The URL with placeholders such as `{pod}`, which may appear only after the host and port.
+    /// All other braces are percent-encoded.
     url: String,
 }
 
@@ -72,10 +76,12 @@ enum Placeholder {
 }
 
 impl LinkTemplate {
-    /// Parses a template. Braces around a single word are a placeholder. All other braces are text, as in JSON and LogQL.
+    /// Parses a template. Braces around a single word are a placeholder. All other braces are text,
+    /// as in JSON and LogQL.
     ///
     /// # Errors
-    /// Fails unless `url` has the scheme `http` or `https`, a fixed host, and only known placeholders.
+    /// Fails unless `url` has the scheme `http` or `https`, a fixed host, and only known
+    /// placeholders.
     pub fn new(name: &str, cluster: &str, url: &str) -> Result<Self, TemplateError> {
         if url.contains(char::is_control) {
             return Err(TemplateError::ControlCharacter);
@@ -110,7 +116,8 @@ impl LinkTemplate {
         glob_matches(&self.cluster, cluster)
     }
 
-    /// Returns the URL with its placeholders filled in, or `None` if a value is unknown or is not a plain name.
+    /// Returns the URL with its placeholders filled in, or `None` if a value is unknown or is not a
+    /// plain name.
     pub(super) fn fill(&self, client: &LinkClient, period: Period) -> Option<String> {
         let mut url = String::new();
         let mut rest = self.url.as_str();
@@ -135,7 +142,8 @@ impl Placeholder {
             Self::Ip => client.ip.clone(),
             Self::Pod => client.pod.clone(),
             Self::Namespace => client.namespace.clone(),
-            // ZooKeeper's server and Java client log session IDs without leading zeros, and a log search must find those lines.
+            // ZooKeeper's server and Java client log session IDs without leading zeros, and a log
+            // search must find those lines.
             Self::Session => client.session.map(|session| format!("{:#x}", session.0)),
             Self::From => Some(period.from.to_string()),
             Self::To => Some(period.to.to_string()),
@@ -145,7 +153,9 @@ impl Placeholder {
     }
 }
 
-/// Returns whether a value is safe to put into a link. Percent-encoding is not enough: the other tool decodes the value into its own query, where a quote would end a string, and a browser treats `..` as the parent folder even if it is encoded.
+/// Returns whether a value is safe to put into a link. Percent-encoding is not enough: the other
+/// tool decodes the value into its own query, where a quote would end a string, and a browser
+/// treats `..` as the parent folder even if it is encoded.
 fn is_plain(value: &str) -> bool {
     let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-._:".contains(&byte);
 
@@ -154,7 +164,8 @@ fn is_plain(value: &str) -> bool {
         && value.bytes().any(|byte| byte.is_ascii_alphanumeric())
 }
 
-/// Splits a URL into its origin (scheme, host and port) and the rest, which is empty or begins with one of `/?#`.
+/// Splits a URL into its origin (scheme, host and port) and the rest, which is empty or begins with
+/// one of `/?#`.
 fn split_origin(url: &str) -> Result<(&str, &str), TemplateError> {
     let after_scheme = url.strip_prefix("https://").or(url.strip_prefix("http://"));
     let after_scheme = after_scheme.ok_or(TemplateError::Scheme)?;
@@ -173,7 +184,8 @@ fn split_origin(url: &str) -> Result<(&str, &str), TemplateError> {
     Ok(url.split_at(url.len() - after_scheme.len() + host.len()))
 }
 
-/// Rejects placeholders in the syntax of other tools, and our own placeholders if a browser has percent-encoded them. Neither would be filled in, so the link would find nothing.
+/// Rejects placeholders in the syntax of other tools, and our own placeholders if a browser has
+/// percent-encoded them. Neither would be filled in, so the link would find nothing.
 fn check_syntax(url: &str) -> Result<(), TemplateError> {
     for name in Placeholder::VARIANTS {
         for (before, after) in [("{{", "}}"), ("${", "}"), ("%7B", "%7D")] {
@@ -185,7 +197,8 @@ fn check_syntax(url: &str) -> Result<(), TemplateError> {
     Ok(())
 }
 
-/// Splits a text at the first word in braces. Returns the text before it, the word, and the text after it.
+/// Splits a text at the first word in braces. Returns the text before it, the word, and the text
+/// after it.
 fn split_placeholder(text: &str) -> Option<(&str, &str, &str)> {
     let is_in_word = |c: char| c.is_alphanumeric() || "-._ ".contains(c);
 

@@ -6,7 +6,8 @@ use super::Request;
 use crate::Timestamp;
 use crate::action::audit::{AuditAction, AuditPage};
 
-/// A page of audit log entries, the newest first. An empty filter matches all entries, and no filter may be longer than 200 characters.
+/// A page of audit log entries, the newest first. An empty filter matches all entries, and no
+/// filter may be longer than 200 characters.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]

@@ -15,7 +15,8 @@ use crate::{Timestamp, ZnodePath};
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct EnsembleRequest {
-    /// A time in the past. The default is now. For a past time, each value is the maximum of a ten-second interval.
+    /// A time in the past. The default is now. For a past time, each value is the maximum of a
+    /// ten-second interval.
     pub at: Option<Timestamp>,
 }
 
@@ -24,15 +25,18 @@ impl Request for EnsembleRequest {
     type Answer = Ensemble;
 }
 
-/// Connections, sessions and requests by host, and the sessions and directories with the most watches. The request waits up to six seconds for the servers, and six more if it counts watches.
+/// Connections, sessions and requests by host, and the sessions and directories with the most
+/// watches. The request waits up to six seconds for the servers, and six more if it counts watches.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct ClientHostsRequest {
-    /// Whether to count the watches. Counting is costly for a server, so it happens at most every 30 seconds, and only on servers with up to 20,000 watches (500 without the AdminServer).
+    /// Whether to count the watches. Counting is costly for a server, so it happens at most every
+    /// 30 seconds, and only on servers with up to 20,000 watches (500 without the AdminServer).
     #[serde(default)]
     pub watches: bool,
-    /// Raises the limit from 20,000 to 200,000 watches. **A server may then block all writes for three seconds.** Needs the role `operator`.
+    /// Raises the limit from 20,000 to 200,000 watches. **A server may then block all writes for
+    /// three seconds.** Needs the role `operator`.
     #[serde(default)]
     pub force: bool,
     #[serde(default)]
@@ -46,7 +50,8 @@ impl Request for ClientHostsRequest {
     type Answer = ClientHosts;
 }
 
-/// The sizes of a tree that does not fit into the console's memory, and what to leave out. `null` for any other tree.
+/// The sizes of a tree that does not fit into the console's memory, and what to leave out. `null`
+/// for any other tree.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]

@@ -20,7 +20,8 @@ pub struct CompareRequest {
     pub source_cluster: Option<String>,
     /// The ID of an upload, instead of `source`.
     pub upload: Option<String>,
-    /// Whether to compare ACLs. By default they are compared if the smaller side has at most 10,000 znodes.
+    /// Whether to compare ACLs. By default they are compared if the smaller side has at most 10,000
+    /// znodes.
     pub acl: Option<bool>,
     /// The value of `next` from the previous page.
     pub after: Option<u32>,

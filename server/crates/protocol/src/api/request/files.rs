@@ -31,7 +31,8 @@ impl Request for FilesSentencesRequest {
     type Answer = FilesSentences;
 }
 
-/// Sentences that state the period of the files, the result of the digest check, and each reason to doubt the data.
+/// Sentences that state the period of the files, the result of the digest check, and each reason to
+/// doubt the data.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct FilesSentences(pub Vec<Statement<FilesNote>>);
@@ -48,7 +49,8 @@ pub struct LoggedChangesRequest {
     pub session: Option<SessionId>,
     /// Only transactions with a lower zxid.
     pub before: Option<Zxid>,
-    /// The number of changes on a page, 1 to 10,000. The default is 50. A page may have more, because it never ends inside a transaction.
+    /// The number of changes on a page, 1 to 10,000. The default is 50. A page may have more,
+    /// because it never ends inside a transaction.
     pub limit: Option<u32>,
 }
 
@@ -85,7 +87,8 @@ impl Request for ActivityRequest {
     type Answer = FilesActivity;
 }
 
-/// The last deletion of each matching path, the best matches first. A znode that was deleted together with a matching ancestor is counted in the ancestor's row.
+/// The last deletion of each matching path, the best matches first. A znode that was deleted
+/// together with a matching ancestor is counted in the ancestor's row.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]

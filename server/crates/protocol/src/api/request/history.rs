@@ -44,11 +44,13 @@ impl Request for HistorySummaryRequest {
     type Answer = HistorySummary;
 }
 
-/// The incidents, ZooKeeper elections and gaps in a time range. Each list has at most 200 entries, the newest first.
+/// The incidents, ZooKeeper elections and gaps in a time range. Each list has at most 200 entries,
+/// the newest first.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct HistorySummary {
-    /// One row for each incident, without its clients, symptoms and item. Incidents that have not ended come first.
+    /// One row for each incident, without its clients, symptoms and item. Incidents that have not
+    /// ended come first.
     pub incidents: Vec<ProblemRow>,
     pub elections: Vec<EnsembleMark>,
     pub gaps: Vec<RecordingGap>,
@@ -66,7 +68,8 @@ pub struct HistoryStepRequest {
     /// Where the search starts.
     pub at: Timestamp,
     pub to: Direction,
-    /// The lock whose changes are searched. For a queue, the changes of its claims and depth are searched. The default is all locks.
+    /// The lock whose changes are searched. For a queue, the changes of its claims and depth are
+    /// searched. The default is all locks.
     pub path: Option<ZnodePath>,
 }
 
@@ -156,7 +159,8 @@ pub struct LeftItemsRequest {
     /// Selects only the rows whose name contains this text, ignoring case.
     #[serde(default)]
     pub q: String,
-    /// Returns only the znodes with this `chain` number, which all belong to one item that kept coming back.
+    /// Returns only the znodes with this `chain` number, which all belong to one item that kept
+    /// coming back.
     pub chain: Option<u64>,
     /// Returns only the items that had left by this time. The default is now.
     pub at: Option<Timestamp>,
@@ -186,7 +190,8 @@ impl Request for ItemWaitsRequest {
     type Answer = ItemWaits;
 }
 
-/// The latency, requests, connections, watches, znodes and file sizes of each server in a time range.
+/// The latency, requests, connections, watches, znodes and file sizes of each server in a time
+/// range.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
@@ -229,20 +234,26 @@ impl Request for ContentionRequest {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct ContentionProfileRequest {
-    /// The path of a lock, or the pattern of a family, such as `/locks/order-*`. The default is all locks.
+    /// The path of a lock, or the pattern of a family, such as `/locks/order-*`. The default is all
+    /// locks.
     pub path: Option<ZnodePath>,
     /// The start of the time range. The default is one hour before `to`.
     pub from: Option<Timestamp>,
     /// The end of the time range. The default is now.
     pub to: Option<Timestamp>,
-    /// The start of a selection within the range. The figures and the ranking then cover only the selection, which is widened to whole bars of the chart. If the selection is outside the range, the figures are unknown.
+    /// The start of a selection within the range. The figures and the ranking then cover only the
+    /// selection, which is widened to whole bars of the chart. If the selection is outside the
+    /// range, the figures are unknown.
     pub selected_from: Option<Timestamp>,
     /// The end of the selection. The default is `to`.
     pub selected_to: Option<Timestamp>,
-    /// A text to search for, ignoring case. Only locks that contain it in their path, a client or a session are counted. The locks of a family are then ranked one by one, unless the text has a `*`. If `path` is set, the text filters only the ranked `keys`.
+    /// A text to search for, ignoring case. Only locks that contain it in their path, a client or a
+    /// session are counted. The locks of a family are then ranked one by one, unless the text has a
+    /// `*`. If `path` is set, the text filters only the ranked `keys`.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub q: String,
-    /// The name of a client. Locks are then ranked by how long this client waited and made others wait.
+    /// The name of a client. Locks are then ranked by how long this client waited and made others
+    /// wait.
     pub client: Option<String>,
     /// Whether to include a chart of the waiting over time.
     #[serde(default)]
@@ -258,7 +269,8 @@ impl Request for ContentionProfileRequest {
 
 nothing_to_redact!(HistoryStep);
 
-// Nothing needs redaction: the pattern comes from the request, and a family with hidden members gets no statistics.
+// Nothing needs redaction: the pattern comes from the request, and a family with hidden members
+// gets no statistics.
 nothing_to_redact!(FamilyStatistics);
 
 impl Redact for RecordedPeriod {

@@ -20,7 +20,8 @@ pub struct LocksRequest {
     /// Whether to omit membership groups, whose members neither hold nor wait.
     #[serde(default)]
     pub without_groups: bool,
-    /// Leave out the members of families, unless they have a problem. `locks/families` lists the families.
+    /// Leave out the members of families, unless they have a problem. `locks/families` lists the
+    /// families.
     #[serde(default)]
     pub fold_families: bool,
     /// Only the members of the family with this pattern, such as `/locks/order-*`.
@@ -40,7 +41,8 @@ impl Request for LocksRequest {
     type Answer = Page<LockBody>;
 }
 
-/// The families of locks by pattern: ten or more siblings whose names differ only in a number or an id.
+/// The families of locks by pattern: ten or more siblings whose names differ only in a number or an
+/// id.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]

@@ -1,4 +1,5 @@
-//! Planned, running and finished actions and jobs. An operation is subject to the access rules of every cluster that it touches.
+//! Planned, running and finished actions and jobs. An operation is subject to the access rules of
+//! every cluster that it touches.
 
 use serde::{Deserialize, Serialize};
 

@@ -40,7 +40,8 @@ impl Request for ProblemsRequest {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct ProblemRequest {
-    /// The key of the problem. The key of a symptom selects the problem that causes it. A key such as `incident:17` selects that incident instead of the newest.
+    /// The key of the problem. The key of a symptom selects the problem that causes it. A key such
+    /// as `incident:17` selects that incident instead of the newest.
     pub key: String,
     /// A time in the past. The default is now.
     pub at: Option<Timestamp>,

@@ -47,7 +47,8 @@ impl Request for NodeDataRequest {
     type Answer = Download;
 }
 
-/// Up to 1,000 earlier values of a znode that the console has seen, the newest first. The znode may have been deleted.
+/// Up to 1,000 earlier values of a znode that the console has seen, the newest first. The znode may
+/// have been deleted.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
@@ -62,7 +63,8 @@ impl Request for EarlierValuesRequest {
     type Answer = Vec<ZnodeValue>;
 }
 
-/// When a znode was deleted, its owner and its last value. The console keeps the newest deletions in memory.
+/// When a znode was deleted, its owner and its last value. The console keeps the newest deletions
+/// in memory.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
@@ -102,7 +104,8 @@ impl Request for ChildrenRequest {
     type Answer = ChildrenBody;
 }
 
-/// A page of the znodes that match a search. The search stops after 250 ms, so a page may be empty although more pages follow.
+/// A page of the znodes that match a search. The search stops after 250 ms, so a page may be empty
+/// although more pages follow.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
@@ -144,7 +147,8 @@ pub struct ExportRequest {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct SelectionExport {
-    /// The roots of the subtrees to export, at most 1,000. A subtree inside another selected subtree is exported once.
+    /// The roots of the subtrees to export, at most 1,000. A subtree inside another selected
+    /// subtree is exported once.
     pub trees: Vec<ZnodePath>,
     /// Whether to include ACLs. By default they are included for up to 10,000 znodes.
     pub acl: Option<bool>,

@@ -49,7 +49,8 @@ fn generate(entries: &[Entry], generator: &mut SchemaGenerator) -> Map<String, V
     entries.iter().map(entry).collect()
 }
 
-/// Formats a section of the file with one line for each schema, so that changes to different types merge without conflicts.
+/// Formats a section of the file with one line for each schema, so that changes to different types
+/// merge without conflicts.
 fn section(name: &str, schemas: &Map<String, Value>) -> String {
     let lines: Vec<String> = schemas
         .iter()

@@ -29,7 +29,9 @@ pub enum Metric {
     Outstanding,
 }
 
-/// The load of the servers over time, in about 360 columns. In short ranges within the last hour, a column is two seconds wide. Otherwise its width is a multiple of ten seconds, or of five minutes for data older than two days.
+/// The load of the servers over time, in about 360 columns. In short ranges within the last hour, a
+/// column is two seconds wide. Otherwise its width is a multiple of ten seconds, or of five minutes
+/// for data older than two days.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct LoadHistory {
@@ -53,11 +55,13 @@ pub struct LoadSeries {
     pub values: Vec<Option<f64>>,
 }
 
-/// The client hosts of all servers, including clients outside the chroot and clients without ephemeral znodes.
+/// The client hosts of all servers, including clients outside the chroot and clients without
+/// ephemeral znodes.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ClientHosts {
-    /// When the oldest of the servers' connection lists was fetched. `None` if no server has returned a list.
+    /// When the oldest of the servers' connection lists was fetched. `None` if no server has
+    /// returned a list.
     pub at: Option<Timestamp>,
     /// The number of hosts, regardless of the limit.
     pub total: u32,
@@ -67,7 +71,8 @@ pub struct ClientHosts {
     pub hosts: Vec<ClientHost>,
     /// The servers whose clients are not included.
     pub missing: Vec<MissingServer>,
-    /// The last count of watches. Watches are counted only on request, and the result is kept for ten minutes.
+    /// The last count of watches. Watches are counted only on request, and the result is kept for
+    /// ten minutes.
     pub watches: Option<WatchCount>,
     /// Whether a count is still running.
     pub is_counting_watches: bool,
@@ -79,22 +84,27 @@ pub struct ClientHost {
     /// The IP address that the servers see. Behind NAT or a proxy, it stands for several machines.
     pub host: String,
     pub has_console: bool,
-    /// The names of up to three clients on the host. Names that are only addresses come last. Only a client with an ephemeral znode can have a name.
+    /// The names of up to three clients on the host. Names that are only addresses come last. Only
+    /// a client with an ephemeral znode can have a name.
     pub names: Vec<String>,
-    /// The titles of up to three applications in which its clients have ephemeral znodes, the known ones first.
+    /// The titles of up to three applications in which its clients have ephemeral znodes, the known
+    /// ones first.
     pub applications: Vec<String>,
     /// The host's connections to all servers, including connections without a session.
     pub connections: u64,
     pub sessions: u64,
-    /// The host's request rate, including pings. Connections that closed between two polls are not counted. `None` until the second poll.
+    /// The host's request rate, including pings. Connections that closed between two polls are not
+    /// counted. `None` until the second poll.
     pub requests_per_second: Option<u64>,
     /// The number of the host's watches in the last count.
     pub watches: Option<u64>,
-    /// The server on which the host has reached the connection limit, or else the server to which it has the most connections.
+    /// The server on which the host has reached the connection limit, or else the server to which
+    /// it has the most connections.
     pub busiest_server: String,
     /// The number of the host's connections to `busiest_server`.
     pub server_connections: u64,
-    /// The `maxClientCnxns` of `busiest_server`. `None` if there is no limit, or `conf` is not allowed.
+    /// The `maxClientCnxns` of `busiest_server`. `None` if there is no limit, or `conf` is not
+    /// allowed.
     pub limit: Option<u64>,
 }
 

@@ -2,7 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
-/// A status query that can be paused: a four-letter word, or the same command of the AdminServer. `srvr` is never paused.
+/// A status query that can be paused: a four-letter word, or the same command of the AdminServer.
+/// `srvr` is never paused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
@@ -16,7 +17,8 @@ pub enum StatusQuery {
     Watches,
 }
 
-/// A query that the console has paused. Its values are unknown until it is retried, which happens within five minutes.
+/// A query that the console has paused. Its values are unknown until it is retried, which happens
+/// within five minutes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct PausedQuery {

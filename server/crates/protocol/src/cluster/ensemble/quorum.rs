@@ -3,20 +3,24 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The members of an ensemble by id, and the weight of their votes. It has no members for a standalone server.
+/// The members of an ensemble by id, and the weight of their votes. It has no members for a
+/// standalone server.
 ///
-/// A quorum has more than half of the weight in more than half of the groups (`QuorumHierarchical.containsQuorum`). Without `group.`
-/// lines, all voters are one group with equal weights.
+/// A quorum has more than half of the weight in more than half of the groups
+/// (`QuorumHierarchical.containsQuorum`). Without `group.` lines, all voters are one group with
+/// equal weights.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct QuorumRule {
     voters: BTreeSet<u64>,
     observers: BTreeSet<u64>,
-    /// Each group maps server ids to weights. Groups with a total weight of 0 are left out, because ZooKeeper ignores them.
+    /// Each group maps server ids to weights. Groups with a total weight of 0 are left out, because
+    /// ZooKeeper ignores them.
     groups: Vec<BTreeMap<u64, u32>>,
 }
 
 impl QuorumRule {
-    /// Reads the lines `server.ID=…`, `group.N=ID:ID…` and `weight.ID=N`, and ignores all others. `None` if one of them is invalid.
+    /// Reads the lines `server.ID=…`, `group.N=ID:ID…` and `weight.ID=N`, and ignores all others.
+    /// `None` if one of them is invalid.
     pub fn parse(config: &str) -> Option<Self> {
         let entries = |prefix: &'static str| {
             let lines = config.lines();
@@ -76,7 +80,8 @@ impl QuorumRule {
         self.tolerated_losses(is_up).is_some()
     }
 
-    /// Returns how many running servers can fail in the worst case without losing the quorum, or `None` if there is no quorum now.
+    /// Returns how many running servers can fail in the worst case without losing the quorum, or
+    /// `None` if there is no quorum now.
     pub fn tolerated_losses(&self, is_up: impl Fn(u64) -> bool) -> Option<u32> {
         let mut losses: Vec<u32> = self
             .groups
@@ -85,13 +90,15 @@ impl QuorumRule {
             .collect();
         losses.sort_unstable();
 
-        // The quorum is lost when at most half of the groups keep their majority. In the worst case, the groups that need the fewest failures lose it first.
+        // The quorum is lost when at most half of the groups keep their majority. In the worst
+        // case, the groups that need the fewest failures lose it first.
         let weakest = losses.iter().take(self.groups.len().div_ceil(2));
         weakest.sum::<u32>().checked_sub(1)
     }
 }
 
-/// Returns the fewest server failures that cost a group its majority, by assuming that the servers with the highest weights fail first.
+/// Returns the fewest server failures that cost a group its majority, by assuming that the servers
+/// with the highest weights fail first.
 fn losses_to_end_majority(group: &BTreeMap<u64, u32>, is_up: impl Fn(u64) -> bool) -> u32 {
     let half = group.values().copied().map(u64::from).sum::<u64>() / 2;
 

@@ -1,4 +1,5 @@
-//! Describes events in words. The page, the command line and the filter share these texts, so the filter finds what the reader sees.
+//! Describes events in words. The page, the command line and the filter share these texts, so the
+//! filter finds what the reader sees.
 
 use std::fmt;
 
@@ -8,10 +9,12 @@ use crate::fact::{Client, counted};
 use crate::text::duration::{format_duration, format_short_duration};
 use crate::{LockKind, MemberState};
 
-/// The description of an event, displayed as `SUMMARY (DETAIL)`. It contains unescaped text from clients.
+/// The description of an event, displayed as `SUMMARY (DETAIL)`. It contains unescaped text from
+/// clients.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Description {
-    /// The parts of the summary. Empty if the console knows only the kind and the path of the event.
+    /// The parts of the summary. Empty if the console knows only the kind and the path of the
+    /// event.
     pub summary: Vec<(Emphasis, String)>,
     details: Vec<String>,
 }
@@ -313,7 +316,8 @@ impl fmt::Display for Description {
     }
 }
 
-/// Formats a duration. Below 100 ms it uses a finer format, because tenths of a second would show `0.0 s`.
+/// Formats a duration. Below 100 ms it uses a finer format, because tenths of a second would show
+/// `0.0 s`.
 fn duration_text(millis: u64) -> String {
     match millis {
         ..100 => format_short_duration(millis),
@@ -366,7 +370,8 @@ impl LockWords {
     }
 }
 
-/// Returns the end of a sentence that says why a znode was deleted, such as "was removed by an operator". Returns `None` for an ordinary release.
+/// Returns the end of a sentence that says why a znode was deleted, such as "was removed by an
+/// operator". Returns `None` for an ordinary release.
 fn cause(end: ContenderEnd) -> Option<String> {
     let text = match end {
         ContenderEnd::Released | ContenderEnd::ReleasedOrClosed => return None,

@@ -1,4 +1,5 @@
-//! What a change of a znode means for its lock, its queue or its value. The model finds that from the revisions around the change.
+//! What a change of a znode means for its lock, its queue or its value. The model finds that from
+//! the revisions around the change.
 
 use serde::{Deserialize, Serialize};
 
@@ -7,7 +8,8 @@ use crate::access::redact::{Reader, Redact, nothing_to_redact};
 use crate::fact::{Client, FactPath, fact};
 use crate::{LockKind, MemberState, SessionId, Timestamp, ZnodePath, Zxid};
 
-/// What the console knows about a change, beyond its path. Each optional part is `null` if it is unknown.
+/// What the console knows about a change, beyond its path. Each optional part is `null` if it is
+/// unknown.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Meaning {
@@ -17,7 +19,8 @@ pub struct Meaning {
     pub czxid: Option<Zxid>,
     /// The owner of an ephemeral znode.
     pub session: Option<SessionId>,
-    /// Why the znode was deleted. In a running cluster, that becomes known a few seconds after the event.
+    /// Why the znode was deleted. In a running cluster, that becomes known a few seconds after the
+    /// event.
     pub end: Option<ContenderEnd>,
     pub step: Option<Step>,
     /// An excerpt of the data or of its change. `null` if the data is unknown, binary or masked.
@@ -25,7 +28,8 @@ pub struct Meaning {
 }
 
 fact!(
-    /// The part that a change plays in a lock, a queue or the versions of a znode. Durations are in milliseconds.
+    /// The part that a change plays in a lock, a queue or the versions of a znode. Durations are in
+    /// milliseconds.
     pub enum Step {
         /// The znode or its data was replaced before the console could read it.
         Unread,
@@ -39,7 +43,8 @@ fact!(
             lock: FactPath,
             kind: LockKind,
             client: Client,
-            /// Whether the client holds or waits. `null` if the lock changed again before the console could tell.
+            /// Whether the client holds or waits. `null` if the lock changed again before the
+            /// console could tell.
             state: Option<MemberState>,
             /// The number of holders and waiters ahead of the client.
             ahead: Count,
@@ -49,7 +54,8 @@ fact!(
             lock: FactPath,
             kind: LockKind,
             client: Client,
-            /// Whether the client held or waited. `null` if it may have acquired the lock just before it left.
+            /// Whether the client held or waited. `null` if it may have acquired the lock just
+            /// before it left.
             state: Option<MemberState>,
             /// The duration of the client's hold or wait.
             duration_ms: Option<u64>,
@@ -57,7 +63,8 @@ fact!(
             successors: Successors,
             /// Whether the successors took over directly from this client.
             is_handover: bool,
-            /// Whether the client only left the inner lock of a semaphore, because it has obtained its lease.
+            /// Whether the client only left the inner lock of a semaphore, because it has obtained
+            /// its lease.
             #[serde(default)]
             has_lease: bool,
             remaining: Count,
@@ -116,7 +123,8 @@ pub struct Count {
     number: Option<u32>,
 }
 
-/// An excerpt of a znode's data: its start, or the first place where it differs from the previous data. Each text is short, and has `…` where it was cut.
+/// An excerpt of a znode's data: its start, or the first place where it differs from the previous
+/// data. Each text is short, and has `…` where it was cut.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]

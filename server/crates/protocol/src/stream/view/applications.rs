@@ -10,7 +10,8 @@ use crate::{Finding, Lock, Queue, SessionId, Severity, Timestamp, ZnodePath};
 /// The known applications by name, then the other subtrees by path.
 #[derive(Debug, Clone, Copy)]
 pub struct ApplicationsQuery<'a> {
-    /// Selects only the rows whose name, root or leader contains this text, ignoring case. An empty text matches all rows.
+    /// Selects only the rows whose name, root or leader contains this text, ignoring case. An empty
+    /// text matches all rows.
     pub text: &'a str,
     /// The maximum number of rows.
     pub limit: usize,
@@ -34,17 +35,20 @@ pub struct ApplicationList {
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Application {
-    /// The key of the application, such as `Kafka/prod/events` or `/app`. If its znodes are spread over the tree, the key is only its name.
+    /// The key of the application, such as `Kafka/prod/events` or `/app`. If its znodes are spread
+    /// over the tree, the key is only its name.
     pub key: String,
     /// The name of the application. `None` for a subtree that belongs to no known application.
     pub name: Option<String>,
     /// The deepest znode whose subtree contains all znodes of the application.
     pub root: ZnodePath,
-    /// The leader of the whole application, or of its only election. `None` if there is no leader, or the application has no such role.
+    /// The leader of the whole application, or of its only election. `None` if there is no leader,
+    /// or the application has no such role.
     pub leader: Option<Process>,
     /// Whether the application needs a leader, but the console would not report a missing leader.
     pub is_leader_unchecked: bool,
-    /// The number of processes that have an ephemeral znode in the application. Sessions with the same host and port count once.
+    /// The number of processes that have an ephemeral znode in the application. Sessions with the
+    /// same host and port count once.
     pub members: u32,
     pub elections: u32,
     /// The number of locks, without elections and groups.
@@ -63,10 +67,11 @@ pub struct Usage {
     pub znodes: u64,
     /// The total size of the znodes' data.
     pub bytes: u64,
-    /// Creations, deletions and writes in the last 10 to 20 seconds. `None` while the mirror is not live, and if a rule hides any
-    /// znodes from the caller.
+    /// Creations, deletions and writes in the last 10 to 20 seconds. `None` while the mirror is not
+    /// live, and if a rule hides any znodes from the caller.
     pub changes_per_second: Option<f64>,
-    /// Whether some of the znodes are left out. All numbers about the application are then lower bounds, and its leader may be unknown.
+    /// Whether some of the znodes are left out. All numbers about the application are then lower
+    /// bounds, and its leader may be unknown.
     pub is_partial: bool,
 }
 
@@ -84,12 +89,14 @@ pub struct Process {
     pub since: Timestamp,
 }
 
-/// The details of one application. Each list has at most [`Self::MAX_ROWS`] rows. Rows with a problem come first, and the rest are sorted by path.
+/// The details of one application. Each list has at most [`Self::MAX_ROWS`] rows. Rows with a
+/// problem come first, and the rest are sorted by path.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ApplicationDetail {
     pub application: Application,
-    /// Set if the application runs in an unusual mode. The text names the mode and says what the console cannot see in it.
+    /// Set if the application runs in an unusual mode. The text names the mode and says what the
+    /// console cannot see in it.
     pub mode: Option<RecipeText>,
     /// Why its znodes must not be changed, and what to do instead.
     pub protection: Option<Statement<Protection>>,

@@ -1,4 +1,5 @@
-//! The queries for findings, their answers, and the redaction of these. Hidden findings are not counted.
+//! The queries for findings, their answers, and the redaction of these. Hidden findings are not
+//! counted.
 
 use std::cmp::Reverse;
 
@@ -34,7 +35,8 @@ pub struct FindingList {
 }
 
 impl FindingList {
-    /// Adds a finding from another source to the answer of `query`, before the others of its severity.
+    /// Adds a finding from another source to the answer of `query`, before the others of its
+    /// severity.
     pub fn insert(&mut self, finding: Finding, query: &FindingsQuery) {
         let code = finding.code();
         let severity = finding.severity;

@@ -35,10 +35,12 @@ impl<'a, S> ListQuery<'a, S> {
     }
 }
 
-/// The last row of a page, written as its sort key and path, such as `-3,-1,0/locks/a`. It stays valid if that row is deleted.
+/// The last row of a page, written as its sort key and path, such as `-3,-1,0/locks/a`. It stays
+/// valid if that row is deleted.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ListCursor {
-    /// The sort key of the row. If it is `None`, the row's current key is used. Lists sorted by path have no key.
+    /// The sort key of the row. If it is `None`, the row's current key is used. Lists sorted by
+    /// path have no key.
     pub key: Option<[i64; 3]>,
     pub path: ZnodePath,
 }
@@ -90,7 +92,8 @@ pub struct SortedList<T, S> {
 }
 
 impl<T, S> SortedList<T, S> {
-    /// Turns the first page into the content of a frame. The sort order is included because the frontend needs it to apply deltas.
+    /// Turns the first page into the content of a frame. The sort order is included because the
+    /// frontend needs it to apply deltas.
     pub fn new(page: ListPage<T>, sort: S) -> Self {
         Self {
             sort,

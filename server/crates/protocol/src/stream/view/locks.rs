@@ -61,7 +61,8 @@ pub struct LockQuery<'a> {
 #[derive(Debug, Clone, Copy)]
 pub struct IsLockQuery<'a>(pub &'a ZnodePath);
 
-/// Finds one holder or waiter of a lock. If `lock` is the path of a queue, it finds the consumer of one claim.
+/// Finds one holder or waiter of a lock. If `lock` is the path of a queue, it finds the consumer of
+/// one claim.
 #[derive(Debug, Clone, Copy)]
 pub struct MemberQuery<'a> {
     pub lock: &'a ZnodePath,
@@ -74,7 +75,8 @@ pub struct LockList {
     pub sort: LockSort,
     /// The number of all matching locks that have a row of their own, regardless of the limit.
     pub total: u32,
-    /// The first locks in the order of [`Lock::order_by_section`], each with at most 4 holders and 1 waiter.
+    /// The first locks in the order of [`Lock::order_by_section`], each with at most 4 holders and
+    /// 1 waiter.
     pub rows: Vec<Lock>,
     /// The first families by [`LockFamily::order`].
     pub families: Vec<LockFamily>,
@@ -107,7 +109,8 @@ pub struct LockDetail {
     pub remedies: Vec<HolderRemedies>,
     /// Remedies for known causes of a stuck lock.
     pub fixes: Vec<Remedy>,
-    /// The servers that have not listed their watches. The list is also empty before the servers have been asked.
+    /// The servers that have not listed their watches. The list is also empty before the servers
+    /// have been asked.
     pub unknown_watches: Vec<UnknownWatches>,
 }
 

@@ -21,20 +21,22 @@ pub struct OverviewQuery<'a> {
 /// The most urgent problems, locks and queues.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
 pub struct Overview {
-    /// The number of locks, including elections and the members of families, but not membership groups.
+    /// The number of locks, including elections and the members of families, but not membership
+    /// groups.
     pub locks: u32,
     /// The number of known elections.
     pub elections: u32,
     /// The number of locks that are held, without elections.
     pub held: u32,
-    /// The acquisitions per second of all locks; see [`Lock::rate`]. Also `None` with a filter, and if the policy may hide locks from
-    /// the reader.
+    /// The acquisitions per second of all locks; see [`Lock::rate`]. Also `None` with a filter, and
+    /// if the policy may hide locks from the reader.
     pub rate: Option<f64>,
     /// Whether any lock, election or queue is outside the known applications.
     pub has_own_locks: bool,
     /// The number of locks with waiting clients.
     pub contended: u32,
-    /// The number of clients that wait, without the standbys of elections. One that waits for several locks counts once.
+    /// The number of clients that wait, without the standbys of elections. One that waits for
+    /// several locks counts once.
     pub waiter_count: u32,
     /// The number of locks and elections that have a problem.
     pub with_problem: u32,
@@ -51,7 +53,9 @@ pub struct Overview {
     pub findings: Vec<Finding>,
     /// The number of findings of each code, the worst code first.
     pub finding_counts: Vec<FindingCount>,
-    /// Up to 10 locks: those with problems first, then those that block the most clients, then other held locks. Known elections and members of families are included only if they have a problem.
+    /// Up to 10 locks: those with problems first, then those that block the most clients, then
+    /// other held locks. Known elections and members of families are included only if they have a
+    /// problem.
     pub top_locks: Vec<Lock>,
     /// The busiest families, at most 5, by pattern.
     pub top_families: Vec<LockFamily>,
@@ -68,7 +72,8 @@ pub struct QueueTotals {
     pub worst_state: Option<QueueState>,
     /// The number of queues that are in `worst_state`.
     pub in_worst_state: u32,
-    /// The creation time of the oldest item, and the path of its queue. Dead letters and queues whose items are not due are ignored.
+    /// The creation time of the oldest item, and the path of its queue. Dead letters and queues
+    /// whose items are not due are ignored.
     pub oldest: Option<(Timestamp, ZnodePath)>,
     /// New items per second, without dead letters. `None` if no queue has a rate.
     pub in_rate: Option<f64>,

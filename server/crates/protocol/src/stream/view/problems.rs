@@ -1,4 +1,5 @@
-//! The filter for the list of problems. The cluster crate answers it, because problems outlive revisions.
+//! The filter for the list of problems. The cluster crate answers it, because problems outlive
+//! revisions.
 
 use serde::{Deserialize, Serialize};
 

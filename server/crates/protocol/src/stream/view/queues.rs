@@ -45,7 +45,8 @@ pub struct QueueDetail {
     pub items: Vec<Item>,
     /// The 500 oldest claims, the oldest first, whatever the range of `items`.
     pub claims: Vec<Claim>,
-    /// Remedies for the five oldest claims, sorted by the path of the claim. Each claim has `Stop` and then `Release`, which runs the action `give_back` on the item. Empty in a recording.
+    /// Remedies for the five oldest claims, sorted by the path of the claim. Each claim has `Stop`
+    /// and then `Release`, which runs the action `give_back` on the item. Empty in a recording.
     pub remedies: Vec<HolderRemedies>,
     /// Why the directory was recognised as a queue. `None` if the path is not a queue.
     pub detection_reason: Option<Statement<DetectionReason>>,
@@ -58,7 +59,8 @@ impl Redact for Queue {
     }
 }
 
-/// Removes the origin of a dead letter if it is hidden. The restricted revision has removed masked data.
+/// Removes the origin of a dead letter if it is hidden. The restricted revision has removed masked
+/// data.
 impl Redact for Item {
     fn redact(&mut self, reader: &dyn Reader) {
         self.dead_letter_origin.take_if(|origin| {

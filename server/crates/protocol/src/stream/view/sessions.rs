@@ -7,10 +7,12 @@ use crate::text::duration::Elapsed;
 use crate::tree::session::{Session, SessionSource};
 use crate::{LockKind, Member, SessionId, ZnodePath};
 
-/// The sessions with ephemeral znodes and the released holders that may still be running, the holders of stuck locks first.
+/// The sessions with ephemeral znodes and the released holders that may still be running, the
+/// holders of stuck locks first.
 #[derive(Debug, Clone, Copy)]
 pub struct SessionsQuery<'a> {
-    /// Selects only the rows whose id, client, identity or lock contains this text, ignoring case. An empty text matches all rows.
+    /// Selects only the rows whose id, client, identity or lock contains this text, ignoring case.
+    /// An empty text matches all rows.
     pub text: &'a str,
     /// The maximum number of rows.
     pub limit: usize,
@@ -39,7 +41,8 @@ pub struct SessionList {
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct SessionDetail<S = Option<Box<Session>>> {
-    /// The session. `None` if it is unknown: it owns no ephemeral znode, is not a released holder, and no server reports it.
+    /// The session. `None` if it is unknown: it owns no ephemeral znode, is not a released holder,
+    /// and no server reports it.
     pub session: S,
     /// The session's first 200 contenders that hold a lock.
     pub holds: Vec<LockMembership>,

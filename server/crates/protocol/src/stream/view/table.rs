@@ -2,7 +2,8 @@
 
 use super::{Content, View};
 
-/// A view as a type of its own. It names its content, so that reading the wrong content does not compile.
+/// A view as a type of its own. It names its content, so that reading the wrong content does not
+/// compile.
 pub trait TypedView {
     type Content: ViewContent;
 
@@ -26,7 +27,9 @@ pub trait ViewContent: 'static {
 
 /// Declares [`View`], [`Content`], and a [`TypedView`] for each view in the module `typed`.
 ///
-/// An entry is a variant of `Content` and its source, followed by the views that have this content. Content `from revision` is redacted here. Content `from server` outlives revisions, and the server redacts it while reading it.
+/// An entry is a variant of `Content` and its source, followed by the views that have this content.
+/// Content `from revision` is redacted here. Content `from server` outlives revisions, and the
+/// server redacts it while reading it.
 macro_rules! views {
     ($(
         $(#[$content_meta:meta])*

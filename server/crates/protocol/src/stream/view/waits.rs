@@ -20,9 +20,11 @@ pub struct DeadlocksQuery;
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct WaitGraph {
-    /// The sessions that hold contended locks or wait for them: those at stuck locks first, then those that block the most.
+    /// The sessions that hold contended locks or wait for them: those at stuck locks first, then
+    /// those that block the most.
     pub sessions: Vec<WaitNode>,
-    /// The edges of the graph. A contender that waits behind others has a single edge, to its predecessor.
+    /// The edges of the graph. A contender that waits behind others has a single edge, to its
+    /// predecessor.
     pub edges: Vec<WaitEdge>,
     /// Sessions that wait for each other.
     pub deadlocks: Vec<Deadlock>,
@@ -79,14 +81,15 @@ pub struct Deadlock {
     pub since: crate::Timestamp,
     /// The cycle: each session holds the lock for which the previous one waits.
     pub members: Vec<DeadlockMember>,
-    /// Whether the znodes of the cycle have been unchanged for longer than the warning time of each lock. Until then, the cycle may only be caused by threads that share sessions.
+    /// Whether the znodes of the cycle have been unchanged for longer than the warning time of each
+    /// lock. Until then, the cycle may only be caused by threads that share sessions.
     pub confirmed: bool,
     /// The holder to release. `None` if the console may release none of them.
     pub victim: Option<Victim>,
 }
 
-/// Removes the deadlocks at hidden locks. The identities of members are left as they are: a restricted revision has only those from
-/// readable znodes.
+/// Removes the deadlocks at hidden locks. The identities of members are left as they are: a
+/// restricted revision has only those from readable znodes.
 impl Redact for Vec<Deadlock> {
     fn redact(&mut self, reader: &dyn Reader) {
         // Each lock of a cycle is held by one of its members.
@@ -102,7 +105,8 @@ impl Redact for Vec<Deadlock> {
     }
 }
 
-/// The holder in a deadlock whose release affects the fewest waiters. The holder of a known lock is preferred to the holder of a possible election.
+/// The holder in a deadlock whose release affects the fewest waiters. The holder of a known lock is
+/// preferred to the holder of a possible election.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Victim {
@@ -127,7 +131,8 @@ pub struct DeadlockMember {
     pub client: Option<String>,
     /// The lock that the session holds.
     pub holds: ZnodePath,
-    /// Whether the held lock could also be an election. If it is an election, the waiting session is only a standby, and there is no deadlock.
+    /// Whether the held lock could also be an election. If it is an election, the waiting session
+    /// is only a standby, and there is no deadlock.
     pub may_be_election: bool,
     /// The lock for which the session waits.
     pub waits_for: ZnodePath,

@@ -15,7 +15,8 @@ pub struct NodeQuery<'a>(pub &'a ZnodePath);
 #[derive(Debug, Clone, Copy)]
 pub struct LeftOutQuery<'a>(pub &'a ZnodePath);
 
-/// The sessions that watch a znode. The answer is `None` until the servers have been asked for them.
+/// The sessions that watch a znode. The answer is `None` until the servers have been asked for
+/// them.
 #[derive(Debug, Clone, Copy)]
 pub struct WatchersQuery<'a>(pub &'a ZnodePath);
 
@@ -33,9 +34,11 @@ pub struct ChildPageQuery<'a> {
 pub struct ChildRange {
     /// The parent.
     pub path: ZnodePath,
-    /// Selects only the rows whose name contains this text, ignoring case. An empty text matches all rows.
+    /// Selects only the rows whose name contains this text, ignoring case. An empty text matches
+    /// all rows.
     pub query: String,
-    /// The order of the children. If more than [`ChildSort::MAX_CHILDREN`] match, any order except `line` falls back to sorting by name.
+    /// The order of the children. If more than [`ChildSort::MAX_CHILDREN`] match, any order except
+    /// `line` falls back to sorting by name.
     #[serde(default)]
     pub sort: ChildSort,
     /// The index of the first child.
@@ -43,7 +46,9 @@ pub struct ChildRange {
     /// The name of the child in the middle of the range, instead of `start`.
     #[serde(default)]
     pub around: Option<String>,
-    /// An alternative to `start` and `around`: the range starts at the first child whose name begins with this text, ignoring case. The range is empty if no name matches. Each change rescans all names, as with `query`, so unsubscribe after the first response.
+    /// An alternative to `start` and `around`: the range starts at the first child whose name
+    /// begins with this text, ignoring case. The range is empty if no name matches. Each change
+    /// rescans all names, as with `query`, so unsubscribe after the first response.
     #[serde(default)]
     pub prefix: Option<String>,
     /// The maximum number of children, up to [`View::MAX_ROWS`](super::View::MAX_ROWS).
@@ -82,9 +87,11 @@ pub struct ChildList {
     pub descendants: u64,
     /// The size of the parent's data and of everything below it.
     pub subtree_bytes: u64,
-    /// Whether a part of the subtree is left out. `descendants` and `subtree_bytes` are then lower bounds.
+    /// Whether a part of the subtree is left out. `descendants` and `subtree_bytes` are then lower
+    /// bounds.
     pub is_partial: bool,
-    /// The left-out subtree that contains the parent, if there is one. The children are then unknown.
+    /// The left-out subtree that contains the parent, if there is one. The children are then
+    /// unknown.
     pub left_out: Option<LeftOut>,
     /// The number of children that match the query.
     pub total: u32,
@@ -114,7 +121,8 @@ impl Redact for Watchers {
     }
 }
 
-/// Removes masked data. This is necessary because the znode may have been read directly from ZooKeeper, and not from a restricted revision.
+/// Removes masked data. This is necessary because the znode may have been read directly from
+/// ZooKeeper, and not from a restricted revision.
 impl Redact for Node {
     fn redact(&mut self, reader: &dyn Reader) {
         if !reader.can_see_data(&self.path) {

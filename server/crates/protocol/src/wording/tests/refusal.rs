@@ -5,7 +5,8 @@ use crate::fact::protection::{MissingRules, Protection, RulePath};
 use crate::fact::{Fact, Verbatim};
 use crate::{AuthMode, Permission, Refusal, RefusalCode, Role, Timestamp};
 
-/// Checks the sentences of a group of refusals. Also checks that each reason is decoded from JSON into its own group, which fails if two groups use the same name.
+/// Checks the sentences of a group of refusals. Also checks that each reason is decoded from JSON
+/// into its own group, which fails if two groups use the same name.
 pub(super) fn assert_refusals<F>(kind: &str, examples: Vec<F>)
 where
     F: Fact<Code: IntoEnumIterator> + Into<Refusal>,

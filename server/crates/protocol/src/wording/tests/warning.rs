@@ -12,7 +12,8 @@ use crate::{LockKind, Timestamp};
 
 pub(super) const TIME: Timestamp = Timestamp(1_769_860_800_000);
 
-/// Returns a placeholder for a sentence from a recipe. The real sentences are listed in the model crate.
+/// Returns a placeholder for a sentence from a recipe. The real sentences are listed in the model
+/// crate.
 pub(super) fn from_recipe() -> RecipeText {
     RecipeText::new(Guidance::Tried("[From the recipe.]"))
 }

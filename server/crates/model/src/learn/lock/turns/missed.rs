@@ -1,4 +1,5 @@
-//! Counts the contenders that came and went between two reads of the mirror. Their number is the count of deletions in the directory's stat, minus the deletions that the mirror has seen.
+//! Counts the contenders that came and went between two reads of the mirror. Their number is the
+//! count of deletions in the directory's stat, minus the deletions that the mirror has seen.
 
 use zooscope_protocol::{LockMode, Member, ZnodePath, Zxid};
 
@@ -9,9 +10,11 @@ use crate::tree::Znode;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Deletions {
-    /// The number of deleted children that were already seen or counted as missed. The directory's stat may lag behind this number.
+    /// The number of deleted children that were already seen or counted as missed. The directory's
+    /// stat may lag behind this number.
     known: u32,
-    /// The last transaction at which the stat agreed with the mirrored children. Any contender that is missed later was created after this transaction.
+    /// The last transaction at which the stat agreed with the mirrored children. Any contender that
+    /// is missed later was created after this transaction.
     complete_until: Zxid,
     /// Whether a long hold may have blocked a contender since `complete_until`.
     was_occupied: bool,
@@ -37,7 +40,8 @@ impl Deletions {
         }
     }
 
-    /// Counts the contenders that were missed in this step, if any. `capacity` is the number of holders that fill the lock.
+    /// Counts the contenders that were missed in this step, if any. `capacity` is the number of
+    /// holders that fill the lock.
     pub(super) fn count(
         &mut self,
         directory: &ZnodePath,
@@ -57,14 +61,16 @@ impl Deletions {
             *self = Self::start(directory, change, true);
         }
 
-        // The stat may already count deletions that the mirror has not applied to the children yet. Those will still be seen, so they are subtracted.
+        // The stat may already count deletions that the mirror has not applied to the children yet.
+        // Those will still be seen, so they are subtracted.
         let listed = u32::try_from(stat.num_children).unwrap_or(0);
         let present = saturating_u32(znode.child_count());
         let deleted = stat
             .children_deleted()
             .saturating_sub(present.saturating_sub(listed));
 
-        // A copy or an undo raises the counters of its new directory by many numbers in one transaction.
+        // A copy or an undo raises the counters of its new directory by many numbers in one
+        // transaction.
         let transactions = stat.pzxid.0.saturating_sub(self.complete_until.0).max(0);
         let count = deleted
             .saturating_sub(self.known)
@@ -87,7 +93,8 @@ impl Deletions {
 }
 
 impl Missed {
-    /// Decides how the missed turns ended. The missed contenders have given up if older contenders, which are still there, blocked them the whole time.
+    /// Decides how the missed turns ended. The missed contenders have given up if older contenders,
+    /// which are still there, blocked them the whole time.
     pub(super) fn outcome(&self, step: &LockStep<'_>, capacity: Option<u32>) -> TurnOutcome {
         let is_older = |czxid: Zxid| czxid <= self.after;
         let has_older = |tenure: &Tenure| is_older(tenure.czxid);
@@ -113,7 +120,8 @@ impl Missed {
     }
 }
 
-/// Whether a long hold filled the lock before this step. A contender that vanished at once may then have only tried the lock. If all holds are short, such a contender has had its turn.
+/// Whether a long hold filled the lock before this step. A contender that vanished at once may then
+/// have only tried the lock. If all holds are short, such a contender has had its turn.
 fn is_occupied(step: &LockStep<'_>, capacity: Option<u32>) -> bool {
     let held_by = step.old_lock.map_or(0, |lock| lock.counts.held_by);
     let is_long = |tenure: &Tenure| tenure.since.millis_until(step.change.at) > MAX_READ_DELAY_MS;
@@ -121,7 +129,8 @@ fn is_occupied(step: &LockStep<'_>, capacity: Option<u32>) -> bool {
     capacity.is_none_or(|capacity| held_by >= capacity) && step.before.iter().any(is_long)
 }
 
-/// Returns the first waiter of a read/write lock if it is a writer. A writer that waits for readers also blocks all later readers.
+/// Returns the first waiter of a read/write lock if it is a writer. A writer that waits for readers
+/// also blocks all later readers.
 fn waiting_writer(step: &LockStep<'_>) -> Option<Member> {
     let rule = step.lock?.rule;
     let is_shared = matches!(rule, HolderRule::ReadWrite { .. });

@@ -1,7 +1,9 @@
-//! A turn at a semaphore of kazoo or Curator has two znodes: a request in an inner lock, and then a lease.
+//! A turn at a semaphore of kazoo or Curator has two znodes: a request in an inner lock, and then a
+//! lease.
 //!
-//! Only the first request may create a lease, and its client deletes the request when it has got the lease or gives up. So requests and
-//! leases belong together in their order, also if many threads share a session. The mirror may see either of them first.
+//! Only the first request may create a lease, and its client deletes the request when it has got
+//! the lease or gives up. So requests and leases belong together in their order, also if many
+//! threads share a session. The mirror may see either of them first.
 
 use zooscope_protocol::{Member, MemberState, SessionId, Timestamp, ZnodePath, Zxid};
 
@@ -10,12 +12,14 @@ use super::{Children, LockStep, MAX_READ_DELAY_MS, TurnEvent, TurnOutcome, Turns
 use crate::recognize::holders::HolderRule;
 use crate::recognize::recipes::DetectedLock;
 
-/// The time after which a pending lease of Curator counts as blocked. Even a client that finds room has a pending lease for two round trips.
+/// The time after which a pending lease of Curator counts as blocked. Even a client that finds room
+/// has a pending lease for two round trips.
 const MIN_BLOCKED_MS: u64 = 40;
 
 #[derive(Debug, Clone, PartialEq)]
 pub(super) struct Leases {
-    /// The capacity of a Curator semaphore, inferred from the number of leases that were held when a client was last blocked.
+    /// The capacity of a Curator semaphore, inferred from the number of leases that were held when
+    /// a client was last blocked.
     pub(super) capacity: Option<u32>,
     /// The leases that are not granted yet, each with the time at which the console first saw it.
     pending: Vec<(Member, Timestamp)>,
@@ -45,7 +49,9 @@ impl Leases {
         }
     }
 
-    /// Creates the events for one change of a semaphore. Deleted leases are handled first, so that a client that gives up is counted once, whichever of its znodes goes first. Then the new leases are matched with the requests that have left.
+    /// Creates the events for one change of a semaphore. Deleted leases are handled first, so that
+    /// a client that gives up is counted once, whichever of its znodes goes first. Then the new
+    /// leases are matched with the requests that have left.
     pub(super) fn follow(
         &mut self,
         lock: &DetectedLock,
@@ -83,7 +89,8 @@ impl Leases {
             turns.begin_wait(request);
         }
 
-        // kazoo creates a lease only when there is room. So if a full semaphore has no new lease, a request that left has given up.
+        // kazoo creates a lease only when there is room. So if a full semaphore has no new lease, a
+        // request that left has given up.
         let is_full = lock.rule == HolderRule::KazooSemaphore
             && lock.capacity.is_some_and(|it| lock.counts.held_by >= it);
         let stays_full = is_full && leases.created.is_empty() && leases.deleted.is_empty();
@@ -97,7 +104,8 @@ impl Leases {
             }
         }
 
-        // Missed requests are counted here only if they must have given up. The others are counted through their leases.
+        // Missed requests are counted here only if they must have given up. The others are counted
+        // through their leases.
         if let Some(missed) = self.requests.count(line, &requests, step, lock.capacity)
             && (first.is_some_and(|first| missed.came_after(first.czxid))
                 || is_full && missed.outcome(step, lock.capacity) == TurnOutcome::GaveUp)
@@ -109,7 +117,8 @@ impl Leases {
         }
     }
 
-    /// Ends the turn of a Curator client whose lease was deleted before any revision showed it as held.
+    /// Ends the turn of a Curator client whose lease was deleted before any revision showed it as
+    /// held.
     fn end_pending(
         &mut self,
         index: usize,
@@ -171,7 +180,8 @@ impl Leases {
         }
     }
 
-    /// Begins the hold of a pending lease if it has been granted. Returns whether the lease is no longer pending.
+    /// Begins the hold of a pending lease if it has been granted. Returns whether the lease is no
+    /// longer pending.
     fn grant(
         &mut self,
         lease: &Member,

@@ -1,6 +1,8 @@
-//! The parts of declarations that describe no layout: limits, notes, `actions = false`, a kind without names, and the claims of a queue.
+//! The parts of declarations that describe no layout: limits, notes, `actions = false`, a kind
+//! without names, and the claims of a queue.
 //!
-//! Only the last two are stored in the catalogue. The others are looked up by path, so they also apply to idle locks and to plain znodes.
+//! Only the last two are stored in the catalogue. The others are looked up by path, so they also
+//! apply to idle locks and to plain znodes.
 
 use serde::{Deserialize, Serialize};
 use zooscope_protocol::fact::Verbatim;
@@ -137,7 +139,8 @@ fn is_note(text: &str) -> bool {
         && !text.chars().any(char::is_control)
 }
 
-/// The URL becomes a link in the frontend, in Slack and in Markdown, so it must neither run a script nor end the link.
+/// The URL becomes a link in the frontend, in Slack and in Markdown, so it must neither run a
+/// script nor end the link.
 fn is_web_url(url: &str) -> bool {
     let rest = url
         .strip_prefix("https://")
@@ -150,7 +153,8 @@ fn is_web_url(url: &str) -> bool {
 }
 
 impl DeclaredRecipe {
-    /// Whether the declaration's note and `actions` apply to a path. They apply at and below the declared path, and to the dead letters there.
+    /// Whether the declaration's note and `actions` apply to a path. They apply at and below the
+    /// declared path, and to the dead letters there.
     pub(crate) fn covers(&self, path: &ZnodePath) -> bool {
         self.path.covers_tree_of(path)
     }
@@ -222,7 +226,9 @@ impl Declarations {
         }
     }
 
-    /// Returns the kind that is declared for exactly this path, unless the declaration also has names for the members. Single-znode declarations are skipped, because they leave open whether the znode is a lock or an election.
+    /// Returns the kind that is declared for exactly this path, unless the declaration also has
+    /// names for the members. Single-znode declarations are skipped, because they leave open
+    /// whether the znode is a lock or an election.
     pub(crate) fn stated_kind(&self, path: &ZnodePath) -> Option<DeclaredKind> {
         let first = self
             .with_kind_at(path)
@@ -230,7 +236,8 @@ impl Declarations {
         (!first.has_names()).then(|| first.kind())
     }
 
-    /// Like [`Self::stated_kind`], but for a znode without children. A pattern that ends in `**` does not count here, because it also matches all the members.
+    /// Like [`Self::stated_kind`], but for a znode without children. A pattern that ends in `**`
+    /// does not count here, because it also matches all the members.
     pub(crate) fn stated_leaf_kind(&self, path: &ZnodePath) -> Option<DeclaredKind> {
         let first = self.with_kind_at(path).next()?;
         (!first.has_names() && !first.declaration.path.ends_with("**")).then(|| first.kind())

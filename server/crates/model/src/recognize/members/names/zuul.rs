@@ -1,4 +1,5 @@
-//! Classifies the znodes of Zuul 14.3 and Nodepool 11.0. Their names say little, so their JSON decides the kind, and also gives the order of requests.
+//! Classifies the znodes of Zuul 14.3 and Nodepool 11.0. Their names say little, so their JSON
+//! decides the kind, and also gives the order of requests.
 
 use zooscope_protocol::LockMode;
 
@@ -8,7 +9,8 @@ use crate::recognize::members::{ClassifiedChild, MemberKind, Position, sequence}
 /// The name of the directory of Zuul's builds and merge jobs, and of Nodepool's requests.
 pub(crate) const REQUESTS: &str = "requests";
 
-/// The number of low bits in a request's sort key that break ties. The priority is in the bits above them. A time in milliseconds fits into this many bits.
+/// The number of low bits in a request's sort key that break ties. The priority is in the bits
+/// above them. A time in milliseconds fits into this many bits.
 const TIE_BITS: u32 = 44;
 
 impl NamedZnode<'_> {
@@ -26,9 +28,11 @@ impl NamedZnode<'_> {
         }
     }
 
-    /// Classifies a job request. As in `JobRequest.__lt__`, requests are ordered by `precedence`, then by their time of creation.
+    /// Classifies a job request. As in `JobRequest.__lt__`, requests are ordered by `precedence`,
+    /// then by their time of creation.
     fn job_request(&self) -> Option<ClassifiedChild> {
-        /// 2020-01-01 in seconds. Counting from it keeps the time in the 32 bits of a sequence number.
+        /// 2020-01-01 in seconds. Counting from it keeps the time in the 32 bits of a sequence
+        /// number.
         const EPOCH: i64 = 1_577_836_800;
 
         let precedence = json_integer(self.znode.data(), "precedence")?;
@@ -40,7 +44,8 @@ impl NamedZnode<'_> {
         is_request.then(|| self.member(MemberKind::ZuulRequest, LockMode::Exclusive, key, seconds))
     }
 
-    /// Classifies a node request. As in `NodeRequest.priority`, requests are ordered by the priority in the name, then by `relative_priority`, then by number.
+    /// Classifies a node request. As in `NodeRequest.priority`, requests are ordered by the
+    /// priority in the name, then by `relative_priority`, then by number.
     fn node_request(&self) -> Option<ClassifiedChild> {
         let (priority, number) = self.name.split_once('-')?;
         let relative = json_integer(self.znode.data(), "relative_priority").unwrap_or(0);
@@ -81,7 +86,8 @@ pub(crate) fn request_kind(name: &str) -> Option<MemberKind> {
     }
 }
 
-/// Returns Zuul's `precedence`, or the priority in the name of a Nodepool request. The lowest value is served first.
+/// Returns Zuul's `precedence`, or the priority in the name of a Nodepool request. The lowest value
+/// is served first.
 pub(crate) fn request_priority(position: &Position) -> i64 {
     position.primary >> TIE_BITS
 }
@@ -91,7 +97,8 @@ fn sort_key(priority: i64, tie: i64) -> i64 {
     (priority << TIE_BITS) | tie.clamp(0, (1 << TIE_BITS) - 1)
 }
 
-/// Finds the first field with this key, and returns its value if that is a natural number. The JSON is not parsed as a whole, because the mirror truncates long data.
+/// Finds the first field with this key, and returns its value if that is a natural number. The JSON
+/// is not parsed as a whole, because the mirror truncates long data.
 fn json_integer(data: &[u8], key: &str) -> Option<i64> {
     let text = data.utf8_chunks().next()?.valid();
     let (_, rest) = text.split_once(&format!("\"{key}\":"))?;

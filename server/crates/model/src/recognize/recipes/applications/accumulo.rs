@@ -62,7 +62,8 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
     ..KnownApplication::DEFAULT
 };
 
-/// `ServiceLock` (`ZooLock`). A server watches its own znode, and its process halts if that is deleted.
+/// `ServiceLock` (`ZooLock`). A server watches its own znode, and its process halts if that is
+/// deleted.
 const ACCUMULO_LOCK: Recipe = Recipe {
     names: &["accumulo.ServiceLock"],
     evidence: Evidence::Run,
@@ -85,7 +86,8 @@ const ACCUMULO_SERVER: Recipe = Recipe {
     ..ACCUMULO_LOCK
 };
 
-/// The lock of a table or a namespace, 2.1.4. It belongs to a transaction of the manager (FATE), and survives a restart with it.
+/// The lock of a table or a namespace, 2.1.4. It belongs to a transaction of the manager (FATE),
+/// and survives a restart with it.
 const ACCUMULO_TABLE_LOCK: Recipe = Recipe {
     names: &["accumulo.DistributedReadWriteLock"],
     evidence: Evidence::Run,

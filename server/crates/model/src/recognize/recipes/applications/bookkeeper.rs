@@ -1,4 +1,5 @@
-//! Apache BookKeeper. The root is `zkLedgersRootPath`. The auditor is optional, so its absence is no problem.
+//! Apache BookKeeper. The root is `zkLedgersRootPath`. The auditor is optional, so its absence is
+//! no problem.
 
 use zooscope_protocol::fact::Guidance;
 
@@ -18,7 +19,8 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
             Mark::at("underreplication/locks"),
         ],
     ],
-    // The metadata of the ledgers is in directories that are named by the first digits of their ids.
+    // The metadata of the ledgers is in directories that are named by the first digits of their
+    // ids.
     children: &[
         "0*",
         "INSTANCEID",
@@ -46,7 +48,8 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
     ..KnownApplication::DEFAULT
 };
 
-/// The `AuditorElector` of BookKeeper 4.x, at `<ledgers>/underreplication/auditorelection`. The data names the bookie. Two auditors at once were observed with 4.18.2.
+/// The `AuditorElector` of BookKeeper 4.x, at `<ledgers>/underreplication/auditorelection`. The
+/// data names the bookie. Two auditors at once were observed with 4.18.2.
 const BOOKKEEPER_AUDITOR: Recipe = Recipe {
     names: &["bookkeeper.AuditorElector"],
     evidence: Evidence::Run,
@@ -59,8 +62,8 @@ const BOOKKEEPER_AUDITOR: Recipe = Recipe {
     ..Recipe::DEFAULT
 };
 
-/// BookKeeper 4.x, `ZkLedgerUnderreplicationManager`. The digits are the id of a ledger. Each znode is a lock without waiters, so they are
-/// shown as a group of workers.
+/// BookKeeper 4.x, `ZkLedgerUnderreplicationManager`. The digits are the id of a ledger. Each znode
+/// is a lock without waiters, so they are shown as a group of workers.
 const BOOKKEEPER_LEDGER_LOCKS: Recipe = Recipe {
     names: &["bookkeeper.UnderreplicationLocks"],
     evidence: Evidence::Run,
@@ -89,7 +92,8 @@ const UNDERREPLICATED_LEDGERS: Fault = Fault {
     ),
 };
 
-/// The auditor marks each ledger that lacks a copy, below four levels of directories. A worker deletes the mark after its repair.
+/// The auditor marks each ledger that lacks a copy, below four levels of directories. A worker
+/// deletes the mark after its repair.
 fn underreplicated_ledgers(root: &ApplicationRoot<'_>, found: &mut Vec<Symptom>) {
     /// The maximum number of ledgers that are listed, because this check runs once a second.
     const MAX_LISTED: usize = 2_000;
@@ -97,7 +101,8 @@ fn underreplicated_ledgers(root: &ApplicationRoot<'_>, found: &mut Vec<Symptom>)
     let Some((directory, top)) = root.find("underreplication/ledgers").pop() else {
         return;
     };
-    // The check is skipped if some ledgers are left out, because progress among them would go unnoticed.
+    // The check is skipped if some ledgers are left out, because progress among them would go
+    // unnoticed.
     if top.is_partial() {
         return;
     }

@@ -1,5 +1,6 @@
-//! ClickHouse. Each replicated table, Replicated database and KeeperMap table is a root, and so is the queue of distributed DDL,
-//! because their paths are separate settings. So is the parent of `sessions`, in which each server has a persistent znode.
+//! ClickHouse. Each replicated table, Replicated database and KeeperMap table is a root, and so is
+//! the queue of distributed DDL, because their paths are separate settings. So is the parent of
+//! `sessions`, in which each server has a persistent znode.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -54,7 +55,8 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
         "table_shared_id",
         "temp",
     ],
-    // `ReplicatedAccessStorage`, usually at `/clickhouse/access`, stores each user and role as SQL, including password hashes. Its child `U` indexes the users.
+    // `ReplicatedAccessStorage`, usually at `/clickhouse/access`, stores each user and role as SQL,
+    // including password hashes. Its child `U` indexes the users.
     secrets: &["uuid/*"],
     secret_signatures: &[
         &[Mark::at("uuid"), Mark::at("U")],
@@ -78,8 +80,9 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
     ..KnownApplication::DEFAULT
 };
 
-/// `ReplicatedMergeTreeQueue`: the pending fetches, merges and mutations of a replica. Its depth is the replica's lag. `log`, `blocks`,
-/// `block_numbers`, `mutations` and `temp` are internal, not queues.
+/// `ReplicatedMergeTreeQueue`: the pending fetches, merges and mutations of a replica. Its depth is
+/// the replica's lag. `log`, `blocks`, `block_numbers`, `mutations` and `temp` are internal, not
+/// queues.
 const CLICKHOUSE_REPLICATION_QUEUE: Recipe = Recipe {
     names: &["clickhouse.ReplicationQueue"],
     structure: Structure::Queue(
@@ -95,7 +98,8 @@ const CLICKHOUSE_REPLICATION_QUEUE: Recipe = Recipe {
     ..Recipe::DEFAULT
 };
 
-/// `DDLWorker`. In the children `active` and `finished` of a query each host reports its progress. A finished query is deleted later.
+/// `DDLWorker`. In the children `active` and `finished` of a query each host reports its progress.
+/// A finished query is deleted later.
 const CLICKHOUSE_DDL_QUEUE: Recipe = Recipe {
     names: &["clickhouse.DDLWorker"],
     structure: Structure::Queue(
@@ -111,8 +115,8 @@ const CLICKHOUSE_DDL_QUEUE: Recipe = Recipe {
     ..Recipe::DEFAULT
 };
 
-/// The election among the replicas of a table, 18.16 to 20 (`LeaderElection.h`). The data is the replica. Each candidate watches its
-/// predecessor.
+/// The election among the replicas of a table, 18.16 to 20 (`LeaderElection.h`). The data is the
+/// replica. Each candidate watches its predecessor.
 const CLICKHOUSE_ELECTION: Recipe = Recipe {
     names: &["clickhouse.LeaderElection"],
     structure: Structure::election(MemberKind::ClickhouseCandidate),
@@ -139,7 +143,8 @@ fn is_query(_: &str, znode: &Znode) -> bool {
     znode.data().starts_with(b"version: ") && znode.data_contains("\nquery: ")
 }
 
-/// The advice includes `FROM ZKPATH`. Without it, the statement succeeds but skips any table that is missing on the server which runs it (26.9.2).
+/// The advice includes `FROM ZKPATH`. Without it, the statement succeeds but skips any table that
+/// is missing on the server which runs it (26.9.2).
 const INACTIVE_REPLICA: Fault = Fault {
     name: "inactive replica",
     evidence: Evidence::Run,
@@ -151,7 +156,8 @@ const INACTIVE_REPLICA: Fault = Fault {
     },
 };
 
-/// Finds the replicas that are down. Such a replica keeps all its znodes except `is_active`. Its server creates `host` together with those znodes.
+/// Finds the replicas that are down. Such a replica keeps all its znodes except `is_active`. Its
+/// server creates `host` together with those znodes.
 fn inactive_replicas(root: &ApplicationRoot<'_>, found: &mut Vec<Symptom>) {
     for (path, replica) in root.find("replicas/*") {
         let (Some(host), None) = (replica.child("host"), replica.child("is_active")) else {
@@ -174,7 +180,8 @@ fn inactive_replicas(root: &ApplicationRoot<'_>, found: &mut Vec<Symptom>) {
     }
 }
 
-/// Reads a server's address, such as `ch-1:9000`, from a replica's `host` znode. That znode is empty until the replica has been active.
+/// Reads a server's address, such as `ch-1:9000`, from a replica's `host` znode. That znode is
+/// empty until the replica has been active.
 fn server_address(host: &Znode) -> Option<String> {
     let text = str::from_utf8(host.data()).ok()?;
     let field = |label| text.lines().find_map(|line| line.strip_prefix(label));
@@ -261,7 +268,8 @@ fn blocking_hosts(root: &ApplicationRoot<'_>, found: &mut Vec<Symptom>) {
     }
 }
 
-/// The data has a line `hosts: ['a:9000','b:9000']`, with the names that the hosts use in `active` and `finished`.
+/// The data has a line `hosts: ['a:9000','b:9000']`, with the names that the hosts use in `active`
+/// and `finished`.
 fn unfinished_hosts(query: &Znode) -> BTreeSet<&str> {
     let finished = query.child("finished");
     if query.is_partial() || finished.is_some_and(|finished| !finished.readable()) {
@@ -273,7 +281,8 @@ fn unfinished_hosts(query: &Znode) -> BTreeSet<&str> {
     let list = list.and_then(|list| str::from_utf8(list).ok());
     let listed = list.unwrap_or_default().split('\'').skip(1).step_by(2);
 
-    // The hosts in `active` count too, because a long query can push the list of hosts out of the mirrored data.
+    // The hosts in `active` count too, because a long query can push the list of hosts out of the
+    // mirrored data.
     let active = query.child("active").into_iter().flat_map(Znode::children);
     listed
         .chain(active.map(|(host, _)| host))

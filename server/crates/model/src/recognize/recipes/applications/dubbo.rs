@@ -1,5 +1,6 @@
-//! Apache Dubbo. Each interface is a root, and so is the parent of `mapping`, which names the applications that provide an interface.
-//! A provider with `dynamic=false` registers with a persistent znode.
+//! Apache Dubbo. Each interface is a root, and so is the parent of `mapping`, which names the
+//! applications that provide an interface. A provider with `dynamic=false` registers with a
+//! persistent znode.
 
 use zooscope_protocol::ZnodePath;
 use zooscope_protocol::fact::Guidance;
@@ -65,7 +66,8 @@ fn is_url(name: &str, _: &Znode) -> bool {
     name.contains("%3A%2F%2F")
 }
 
-/// Whether a znode is one of Dubbo's mappings: its name is a Java interface with its package, and its data is a list of applications.
+/// Whether a znode is one of Dubbo's mappings: its name is a Java interface with its package, and
+/// its data is a list of applications.
 fn is_mapping(name: &str, znode: &Znode) -> bool {
     let is_class = |class: &str| class.starts_with(|first: char| first.is_ascii_uppercase());
     let is_listed = |byte: &u8| byte.is_ascii_alphanumeric() || b",-_.".contains(byte);
@@ -84,7 +86,8 @@ const MISSING_PROVIDER: Fault = Fault {
     ),
 };
 
-/// Reports a service that has no provider. With application discovery, `providers` is empty even if the applications in `mapping` have instances (3.3.6).
+/// Reports a service that has no provider. With application discovery, `providers` is empty even if
+/// the applications in `mapping` have instances (3.3.6).
 fn missing_provider(service: &ApplicationRoot<'_>, found: &mut Vec<Symptom>) {
     let mut consumers = service.find("consumers/*");
     consumers.retain(|(_, consumer)| consumer.is_ephemeral());
@@ -140,7 +143,8 @@ fn may_have_instances(service: &ApplicationRoot<'_>) -> bool {
         return true;
     }
 
-    // For the default group, the instances are in its sibling `services`. For any other group, they are in the group itself.
+    // For the default group, the instances are in its sibling `services`. For any other group, they
+    // are in the group itself.
     let beside = group
         .parent()
         .and_then(|parent| service.tree.get(&parent)?.child("services"));

@@ -1,4 +1,5 @@
-//! Apache ShardingSphere ElasticJob. Each job is a root. Its `LeaderLatch` is held only during an election.
+//! Apache ShardingSphere ElasticJob. Each job is a root. Its `LeaderLatch` is held only during an
+//! election.
 
 use zooscope_protocol::fact::Guidance;
 
@@ -96,7 +97,9 @@ const ORPHANED_SHARD: Fault = Fault {
     ),
 };
 
-/// Finds the shards of a job that have stopped. While `necessary` exists, the next run waits until no shard is running, and then reassigns the shards. Without it, a shard stays with its instance even if that instance is gone. Both were observed with 3.0.4.
+/// Finds the shards of a job that have stopped. While `necessary` exists, the next run waits until
+/// no shard is running, and then reassigns the shards. Without it, a shard stays with its instance
+/// even if that instance is gone. Both were observed with 3.0.4.
 fn stopped_shards(job: &ApplicationRoot<'_>, found: &mut Vec<Symptom>) {
     let Some(instances) = job
         .znode
@@ -149,7 +152,8 @@ fn stopped_shards(job: &ApplicationRoot<'_>, found: &mut Vec<Symptom>) {
     found.extend(symptom);
 }
 
-/// An upper bound for the seconds between two runs, from the Quartz expression in `cron`. `None` for a job without one.
+/// An upper bound for the seconds between two runs, from the Quartz expression in `cron`. `None`
+/// for a job without one.
 fn longest_pause(config: &Znode) -> Option<u64> {
     const DAY: u64 = 86_400;
 

@@ -69,8 +69,9 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
     ..KnownApplication::DEFAULT
 };
 
-/// Observed with 2.3.0: after the leader's latch znode was deleted, both JobManagers led and kept replacing each other's address.
-/// When only the old leader was stopped, it took the job's address with it, and no checkpoint completed in four minutes.
+/// Observed with 2.3.0: after the leader's latch znode was deleted, both JobManagers led and kept
+/// replacing each other's address. When only the old leader was stopped, it took the job's address
+/// with it, and no checkpoint completed in four minutes.
 const PUBLISHED_ADDRESS: Publication = Publication {
     role: "JobManager",
     evidence: Evidence::Run,
@@ -82,8 +83,9 @@ const PUBLISHED_ADDRESS: Publication = Publication {
     ),
 };
 
-/// `ZooKeeperLeaderElectionDriver`, 1.5 to 1.17: a Curator `LeaderLatch` at `<root>/<cluster>/…/latch` or, before 1.15, below `leaderlatch`. The
-/// leader writes its address into `connection_info`.
+/// `ZooKeeperLeaderElectionDriver`, 1.5 to 1.17: a Curator `LeaderLatch` at
+/// `<root>/<cluster>/…/latch` or, before 1.15, below `leaderlatch`. The leader writes its address
+/// into `connection_info`.
 const FLINK_LEADER: Recipe = Recipe {
     names: &["flink.LeaderElection", "curator.LeaderLatch"],
     evidence: Evidence::Run,

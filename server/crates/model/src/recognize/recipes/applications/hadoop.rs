@@ -1,4 +1,5 @@
-//! The automatic failover of HDFS and YARN. The root is the directory of one name service. Standby nodes create no znodes.
+//! The automatic failover of HDFS and YARN. The root is the directory of one name service. Standby
+//! nodes create no znodes.
 
 use zooscope_protocol::fact::Guidance;
 
@@ -17,7 +18,8 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
          To change the active name node, use `hdfs haadmin -failover`.",
     ),
     recipes: &[("ActiveStandbyElectorLock", &ACTIVE_STANDBY_ELECTOR)],
-    // Observed with 3.4.2: while fencing fails, the standby takes the lock with a new session every two seconds.
+    // Observed with 3.4.2: while fencing fails, the standby takes the lock with a new session every
+    // two seconds.
     publications: &[Publication {
         role: "active node",
         evidence: Evidence::Run,
@@ -31,9 +33,10 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
     ..KnownApplication::DEFAULT
 };
 
-/// `ActiveStandbyElector` of HDFS' failover controllers and of YARN's resource managers. The client that creates the lock fences the node
-/// in `ActiveBreadCrumb`, copies the lock's data there, and becomes active. The others watch the lock. With automatic failover, YARN 3.4.2
-/// refuses `rmadmin -transitionToStandby`.
+/// `ActiveStandbyElector` of HDFS' failover controllers and of YARN's resource managers. The client
+/// that creates the lock fences the node in `ActiveBreadCrumb`, copies the lock's data there, and
+/// becomes active. The others watch the lock. With automatic failover, YARN 3.4.2 refuses
+/// `rmadmin -transitionToStandby`.
 const ACTIVE_STANDBY_ELECTOR: Recipe = Recipe {
     names: &["hadoop.ActiveStandbyElector"],
     evidence: Evidence::Run,

@@ -66,7 +66,8 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
     ..KnownApplication::DEFAULT
 };
 
-/// The `TableLockManager` of HBase 1.x. It releases a lock with the znode's version, so any write to the znode makes the release fail.
+/// The `TableLockManager` of HBase 1.x. It releases a lock with the znode's version, so any write
+/// to the znode makes the release fail.
 const HBASE_TABLE_LOCK: Recipe = Recipe {
     names: &["hbase.TableLockManager"],
     structure: Structure::read_write(MemberKind::SharedLock),
@@ -79,7 +80,9 @@ const HBASE_TABLE_LOCK: Recipe = Recipe {
     ..Recipe::DEFAULT
 };
 
-/// HBase's `ActiveMasterManager`. Masters on standby are in `backup-masters`. Observed with 2.6.4 on a local file system: 78 s after this znode was deleted, both masters ran their procedure workers.
+/// HBase's `ActiveMasterManager`. Masters on standby are in `backup-masters`. Observed with 2.6.4
+/// on a local file system: 78 s after this znode was deleted, both masters ran their procedure
+/// workers.
 const HBASE_MASTER: Recipe = Recipe {
     names: &["hbase.ActiveMasterManager"],
     evidence: Evidence::Run,
@@ -123,11 +126,13 @@ const REPLICATION_BACKLOG: Fault = Fault {
     },
 };
 
-/// Finds the backlogs of replication. A region server lists the logs that it has not yet shipped to a peer, and the log that it is writing is always among them.
+/// Finds the backlogs of replication. A region server lists the logs that it has not yet shipped to
+/// a peer, and the log that it is writing is always among them.
 fn replication_backlogs(root: &ApplicationRoot<'_>, found: &mut Vec<Symptom>) {
     let mut waiting = Vec::new();
     for (path, queue) in root.find("replication/rs/*/*") {
-        // Each group of logs has its own current log. The name of a log consists of its group and a time.
+        // Each group of logs has its own current log. The name of a log consists of its group and a
+        // time.
         let mut logs = pattern::find(&path, queue, "*").into_iter().peekable();
         let group = |log: &ZnodePath| {
             log.name()

@@ -28,9 +28,10 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
     ..KnownApplication::DEFAULT
 };
 
-/// Hive's `ZooKeeperHiveLockManager`. The znodes are persistent if configured to be kept alive, and then outlive their HiveServer. A client
-/// that wants a lock creates its znode, looks at the others, and deletes it again if they conflict, to retry later. So all members hold,
-/// except for an instant, and clients do not queue.
+/// Hive's `ZooKeeperHiveLockManager`. The znodes are persistent if configured to be kept alive, and
+/// then outlive their HiveServer. A client that wants a lock creates its znode, looks at the
+/// others, and deletes it again if they conflict, to retry later. So all members hold, except for
+/// an instant, and clients do not queue.
 const HIVE_LOCK: Recipe = Recipe {
     names: &["hive.ZooKeeperHiveLockManager"],
     evidence: Evidence::Run,

@@ -1,4 +1,5 @@
-//! Apache Kafka with ZooKeeper, and in its [migration] to KRaft. The root is the chroot of `zookeeper.connect`, often `/`.
+//! Apache Kafka with ZooKeeper, and in its [migration] to KRaft. The root is the chroot of
+//! `zookeeper.connect`, often `/`.
 
 use std::collections::BTreeMap;
 
@@ -89,7 +90,8 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
     ..KnownApplication::DEFAULT
 };
 
-/// Kafka with ZooKeeper (`KafkaController`). The broker that creates `/controller` is the controller; the others watch it.
+/// Kafka with ZooKeeper (`KafkaController`). The broker that creates `/controller` is the
+/// controller; the others watch it.
 const KAFKA_CONTROLLER: Recipe = Recipe {
     names: &["kafka.Controller"],
     evidence: Evidence::Run,
@@ -101,7 +103,8 @@ const KAFKA_CONTROLLER: Recipe = Recipe {
     ..LEADER_ZNODE
 };
 
-/// The registry of Kafka's brokers. There is no recipe for the persistent `/config/changes/config_change_<seq>`, because it is a log that every broker reads, not a queue.
+/// The registry of Kafka's brokers. There is no recipe for the persistent
+/// `/config/changes/config_change_<seq>`, because it is a log that every broker reads, not a queue.
 const KAFKA_BROKERS: Recipe = Recipe {
     names: &["kafka.Brokers"],
     evidence: Evidence::Run,
@@ -163,12 +166,14 @@ const STALLED_REASSIGNMENTS: Fault = Fault {
     ),
 };
 
-/// A reassignment ends when all brokers of its target are in sync. With live brokers it may take any time (3.9.1).
+/// A reassignment ends when all brokers of its target are in sync. With live brokers it may take
+/// any time (3.9.1).
 fn stalled_reassignments(root: &ApplicationRoot<'_>, found: &mut Vec<Symptom>) {
     let Some((path, topics)) = root.find("brokers/topics").pop() else {
         return;
     };
-    // The check is skipped if no broker is registered, because the cluster was then stopped. It is also skipped during a migration, because a broker in KRaft mode has no znode.
+    // The check is skipped if no broker is registered, because the cluster was then stopped. It is
+    // also skipped during a migration, because a broker in KRaft mode has no znode.
     if pattern::is_absent(root.znode, "brokers/ids/*") || migration::has_begun(root.znode) {
         return;
     }
@@ -221,7 +226,8 @@ fn stalled_reassignments(root: &ApplicationRoot<'_>, found: &mut Vec<Symptom>) {
     });
 }
 
-/// Returns the brokers to which the partitions of a topic are being moved. Until the move ends, `partitions` lists both the old and the new brokers.
+/// Returns the brokers to which the partitions of a topic are being moved. Until the move ends,
+/// `partitions` lists both the old and the new brokers.
 fn reassignment_targets(topic: &Znode) -> Option<Vec<i64>> {
     // This text occurs only if `adding_replicas` or `removing_replicas` is not empty.
     if !topic.data_contains("_replicas\":{\"") {
@@ -244,7 +250,8 @@ fn is_missing(root: &ApplicationRoot<'_>, broker: i64) -> bool {
     pattern::is_absent(root.znode, &format!("brokers/ids/{broker}"))
 }
 
-/// Identifies a broker's process. The root is included because other clusters have brokers with the same id.
+/// Identifies a broker's process. The root is included because other clusters have brokers with the
+/// same id.
 fn process(root: &ApplicationRoot<'_>, broker: i64) -> String {
     format!("{} {broker}", root.path)
 }
@@ -328,7 +335,8 @@ fn offline_partitions(root: &ApplicationRoot<'_>, found: &mut Vec<Symptom>) {
     });
 }
 
-/// Whether a partition's state has the leader -1. Kafka writes no space after the colon, but a tool that has edited the state may.
+/// Whether a partition's state has the leader -1. Kafka writes no space after the colon, but a tool
+/// that has edited the state may.
 fn has_no_leader(state: &Znode) -> bool {
     state.data_contains("\"leader\":-1") || state.data_contains("\"leader\": -1")
 }

@@ -26,7 +26,8 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
     ..KnownApplication::DEFAULT
 };
 
-/// The election of Mesos masters (`group.cpp`, `contender.cpp`). The data is the master's address, as a protocol buffer or as JSON. The sibling `log_replicas` is only a list of members.
+/// The election of Mesos masters (`group.cpp`, `contender.cpp`). The data is the master's address,
+/// as a protocol buffer or as JSON. The sibling `log_replicas` is only a list of members.
 const MESOS_MASTER: Recipe = Recipe {
     names: &["mesos.MasterContender"],
     structure: Structure::election(MemberKind::MesosMaster),
@@ -46,7 +47,8 @@ pub(in crate::recognize::recipes) const MESOS_MASTER_BY_NAMES: Recipe = Recipe {
     ..MESOS_MASTER
 };
 
-/// Whether the data contains the `UPID` of a master, which looks the same in JSON and in a protocol buffer.
+/// Whether the data contains the `UPID` of a master, which looks the same in JSON and in a protocol
+/// buffer.
 fn is_master(_: &str, znode: &Znode) -> bool {
     znode.data_contains("master@")
 }

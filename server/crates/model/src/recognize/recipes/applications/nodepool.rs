@@ -1,4 +1,5 @@
-//! Nodepool, which provides the machines for Zuul's jobs (`nodepool/zk`). Its root is `/nodepool`, which a chroot can move.
+//! Nodepool, which provides the machines for Zuul's jobs (`nodepool/zk`). Its root is `/nodepool`,
+//! which a chroot can move.
 
 use zooscope_protocol::QueueKind;
 use zooscope_protocol::fact::Guidance;
@@ -45,7 +46,8 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
     ..KnownApplication::DEFAULT
 };
 
-/// The lock of a Nodepool node, for which normally nobody waits. `DeletedNodeWorker` deletes a node that is in use and has no lock.
+/// The lock of a Nodepool node, for which normally nobody waits. `DeletedNodeWorker` deletes a node
+/// that is in use and has no lock.
 const NODE_LOCK: Recipe = Recipe {
     names: &["nodepool.NodeLock", "kazoo.Lock"],
     evidence: Evidence::Run,
@@ -60,7 +62,8 @@ const NODE_LOCK: Recipe = Recipe {
     ..Recipe::DEFAULT
 };
 
-/// Zuul's requests are persistent, Nodepool's own are ephemeral. A fulfilled request stays until its requestor deletes it.
+/// Zuul's requests are persistent, Nodepool's own are ephemeral. A fulfilled request stays until
+/// its requestor deletes it.
 const REQUESTS: Recipe = Recipe {
     names: &["nodepool.NodeRequests"],
     evidence: Evidence::Run,

@@ -1,4 +1,5 @@
-//! Apache Oozie. The root is `oozie.zookeeper.namespace`. Its servers register with Curator's service discovery.
+//! Apache Oozie. The root is `oozie.zookeeper.namespace`. Its servers register with Curator's
+//! service discovery.
 
 use zooscope_protocol::fact::Guidance;
 

@@ -65,7 +65,8 @@ const STANDBY_CLUSTER: Guidance = Guidance::UnknownMode {
     check: "the cluster with `patronictl list`",
 };
 
-/// `/service/<scope>/leader`. Observed with 4.1.5: when it is gone, a replica first asks the primary's Patroni whether it is alive.
+/// `/service/<scope>/leader`. Observed with 4.1.5: when it is gone, a replica first asks the
+/// primary's Patroni whether it is alive.
 const PATRONI_LEADER: Recipe = Recipe {
     names: &["patroni.Leader"],
     evidence: Evidence::Run,
@@ -96,7 +97,8 @@ fn is_paused(cluster: &ApplicationRoot<'_>) -> bool {
 
 /// After a clean stop, the znode of a member stays until its session expires (4.1.5).
 fn is_shut_down(cluster: &ApplicationRoot<'_>) -> bool {
-    /// The longest time for which the session of a stopped member may last: twice Patroni's default `ttl`. A member whose znode stays longer is alive.
+    /// The longest time for which the session of a stopped member may last: twice Patroni's default
+    /// `ttl`. A member whose znode stays longer is alive.
     const MAX_EXPIRY_MS: u64 = 60_000;
 
     cluster.find("members/*").iter().all(|(_, member)| {
@@ -152,7 +154,8 @@ fn failed_members(cluster: &ApplicationRoot<'_>, found: &mut Vec<Symptom>) {
         let is_leader = matches!(role, "primary" | "master" | "standby_leader")
             && leader.is_none_or(|leader| leader.data() == member.as_bytes());
 
-        // A server is also `stopped` during a rewind, and a replica of a paused cluster may be stopped for maintenance.
+        // A server is also `stopped` during a rewind, and a replica of a paused cluster may be
+        // stopped for maintenance.
         let fault = match state {
             "start failed" if !is_leader && !is_paused(cluster) => &REPLICA_CANNOT_START,
             "stopped" if is_leader && is_paused(cluster) => &PRIMARY_STOPPED,

@@ -1,4 +1,6 @@
-//! Patterns for the znodes of an application. A pattern is a relative path, in which a segment that ends with `*` matches all longer names with that prefix. The empty pattern matches the starting znode itself.
+//! Patterns for the znodes of an application. A pattern is a relative path, in which a segment that
+//! ends with `*` matches all longer names with that prefix. The empty pattern matches the starting
+//! znode itself.
 
 use zooscope_protocol::{ZnodePath, Zxid};
 
@@ -30,7 +32,8 @@ pub(super) fn leads_to(pattern: &str, path: &str) -> bool {
     })
 }
 
-/// Whether a matching znode below `znode` passes a test. Each wildcard tries at most `limit` children.
+/// Whether a matching znode below `znode` passes a test. Each wildcard tries at most `limit`
+/// children.
 pub(super) fn any(
     znode: &Znode,
     pattern: &str,
@@ -46,7 +49,8 @@ pub(super) fn any(
         })
 }
 
-/// The top of a left-out subtree below `znode` in which a znode may match. Each wildcard tries at most `limit` children.
+/// The top of a left-out subtree below `znode` in which a znode may match. Each wildcard tries at
+/// most `limit` children.
 pub(super) fn left_out(
     path: &ZnodePath,
     znode: &Znode,
@@ -67,7 +71,8 @@ pub(super) fn left_out(
         })
 }
 
-/// Whether no znode matches, and none can be hidden in a directory that the console may not read or leaves out.
+/// Whether no znode matches, and none can be hidden in a directory that the console may not read or
+/// leaves out.
 pub(super) fn is_absent(znode: &Znode, pattern: &str) -> bool {
     let (segment, rest) = pattern.split_once('/').unwrap_or((pattern, ""));
     znode.shows_children()
@@ -102,7 +107,8 @@ pub(super) fn find<'a>(
     found
 }
 
-/// The last transaction that may have created, written or deleted a znode that matches one of the patterns. `None` if a stat is missing.
+/// The last transaction that may have created, written or deleted a znode that matches one of the
+/// patterns. `None` if a stat is missing.
 pub(super) fn last_change(znode: &Znode, patterns: &[&str]) -> Option<Zxid> {
     patterns.iter().try_fold(Zxid(0), |mut last, pattern| {
         if pattern.is_empty() {

@@ -10,7 +10,8 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
     signatures: &[
         &[Mark::at("loadbalance/brokers")],
         &[Mark::at("loadbalance/leader")],
-        // The directory of the brokers is a container, which ZooKeeper deletes after the last broker (4.0.7).
+        // The directory of the brokers is a container, which ZooKeeper deletes after the last
+        // broker (4.0.7).
         &[Mark::at("managed-ledgers"), Mark::at("admin/clusters")],
     ],
     children: &[

@@ -1,8 +1,11 @@
 //! An index of the roots of known applications, which tells which application owns a path.
 //!
-//! - A *mark* is a znode that is typical of an application. A *root* is a znode that has all the marks of one signature below it.
-//! - The *owner* of a path is the application at the nearest root that claims the path. A few applications also own siblings of their root.
-//! - A *possible root* lacks some marks, but they may be in a subtree that the mirror leaves out. Its application is a *possible owner*.
+//! - A *mark* is a znode that is typical of an application. A *root* is a znode that has all the
+//!   marks of one signature below it.
+//! - The *owner* of a path is the application at the nearest root that claims the path. A few
+//!   applications also own siblings of their root.
+//! - A *possible root* lacks some marks, but they may be in a subtree that the mirror leaves out.
+//!   Its application is a *possible owner*.
 //! - A *neighbour* is an application whose root is `/`, seen from a path that it does not own.
 //!
 //! For a znode that is not a mark, an update only compares the names in its path.
@@ -21,7 +24,8 @@ use crate::recognize::recipes::{Recipe, Structure};
 use crate::set_entry;
 use crate::tree::{Difference, LeaveOut, Tree, Znode};
 
-/// The first segment of a mark's pattern. A name is compared with it to rule out most marks cheaply.
+/// The first segment of a mark's pattern. A name is compared with it to rule out most marks
+/// cheaply.
 struct Anchor {
     /// The first segment of `pattern`.
     segment: &'static str,
@@ -36,7 +40,8 @@ struct Anchors(Vec<Vec<Anchor>>);
 /// The anchors of all marks. An update needs all of them, because any mark may appear or disappear.
 static ALL_MARKS: LazyLock<Anchors> =
     LazyLock::new(|| Anchors::of_marks(|application| signatures(application).flatten().collect()));
-/// The anchors of the first mark of each signature. These are enough for the first scan, which sees every znode.
+/// The anchors of the first mark of each signature. These are enough for the first scan, which sees
+/// every znode.
 static FIRST_MARKS: LazyLock<Anchors> = LazyLock::new(|| {
     Anchors::of_marks(|application| {
         signatures(application)
@@ -92,20 +97,25 @@ fn first_byte(name: &str) -> usize {
     name.bytes().next().map_or(0, usize::from)
 }
 
-/// The roots of the known applications in one tree. Each application is stored as its index in `APPLICATIONS`. A clone costs a few pointers.
+/// The roots of the known applications in one tree. Each application is stored as its index in
+/// `APPLICATIONS`. A clone costs a few pointers.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct ApplicationRoots {
     /// The roots whose marks are all present, each with its applications.
     recognized: OrdMap<ZnodePath, BTreeSet<usize>>,
-    /// The roots of the applications that keep secrets. They have a set of their own because every request needs them.
+    /// The roots of the applications that keep secrets. They have a set of their own because every
+    /// request needs them.
     with_secrets: OrdSet<(ZnodePath, usize)>,
-    /// The possible roots. Each maps its applications to the left-out subtree that may contain the missing marks.
+    /// The possible roots. Each maps its applications to the left-out subtree that may contain the
+    /// missing marks.
     possible: OrdMap<ZnodePath, BTreeMap<usize, ZnodePath>>,
 }
 
-/// An application that may own a path, but cannot be recognised because a subtree is left out. The path is protected as if the application were recognised, but no verdict relies on this guess.
+/// An application that may own a path, but cannot be recognised because a subtree is left out. The
+/// path is protected as if the application were recognised, but no verdict relies on this guess.
 pub(crate) struct PossibleOwner {
-    /// The application, or `None` if the root itself is left out and so may belong to any application.
+    /// The application, or `None` if the root itself is left out and so may belong to any
+    /// application.
     application: Option<&'static KnownApplication>,
     /// The top of the subtree that the application would own.
     pub(crate) top: ZnodePath,
@@ -114,7 +124,8 @@ pub(crate) struct PossibleOwner {
 }
 
 impl PossibleOwner {
-    /// Returns an unknown owner for a path in a left-out subtree, because such a subtree may contain the root of any application.
+    /// Returns an unknown owner for a path in a left-out subtree, because such a subtree may
+    /// contain the root of any application.
     fn of_left_out_path(tree: &Tree, path: &ZnodePath) -> Option<Self> {
         let top = tree.left_out_at(path).filter(LeftOut::may_have_children)?;
         Some(Self {
@@ -133,27 +144,31 @@ impl PossibleOwner {
 }
 
 impl ApplicationRoots {
-    /// Adds to `candidates` each application that has a mark beginning with this name. The first scan calls this for every znode.
+    /// Adds to `candidates` each application that has a mark beginning with this name. The first
+    /// scan calls this for every znode.
     pub(crate) fn add_candidates(name: &str, candidates: &mut BTreeSet<usize>) {
         for anchor in FIRST_MARKS.matching(name) {
             candidates.insert(anchor.application);
         }
     }
 
-    /// Checks whether a znode is the root of any of the candidate applications, and adds it to the index if so.
+    /// Checks whether a znode is the root of any of the candidate applications, and adds it to the
+    /// index if so.
     pub(crate) fn add(&mut self, path: &ZnodePath, znode: &Znode, candidates: BTreeSet<usize>) {
         for application in candidates {
             self.examine(path, Some(znode), application);
         }
     }
 
-    /// Updates the index after a change of the tree. Returns the tops of the subtrees in which an application has appeared or disappeared.
+    /// Updates the index after a change of the tree. Returns the tops of the subtrees in which an
+    /// application has appeared or disappeared.
     pub(crate) fn update(
         &mut self,
         tree: &Tree,
         differences: &[Difference],
     ) -> BTreeSet<ZnodePath> {
-        // A changed znode matters only if it is a mark, or lies on the way to one. Each of its ancestors may be the root of that mark.
+        // A changed znode matters only if it is a mark, or lies on the way to one. Each of its
+        // ancestors may be the root of that mark.
         let mut candidates = BTreeSet::new();
         for Difference { path, .. } in differences {
             for (root, below) in ancestors_with_rest(path) {
@@ -170,7 +185,8 @@ impl ApplicationRoots {
             if let Ok(root) = ZnodePath::parse(root)
                 && self.examine(&root, tree.get(&root), application)
             {
-                // If the application also owns siblings of its root, the change affects the whole parent.
+                // If the application also owns siblings of its root, the change affects the whole
+                // parent.
                 let has_siblings = !APPLICATIONS[application].owned_siblings.is_empty();
                 changed.insert(match root.parent() {
                     Some(parent) if has_siblings => parent,
@@ -181,7 +197,8 @@ impl ApplicationRoots {
         changed
     }
 
-    /// Decides whether a znode is a root or a possible root of an application, and stores the result. `znode` is `None` if it was deleted. Returns whether either answer has changed.
+    /// Decides whether a znode is a root or a possible root of an application, and stores the
+    /// result. `znode` is `None` if it was deleted. Returns whether either answer has changed.
     fn examine(&mut self, path: &ZnodePath, znode: Option<&Znode>, application: usize) -> bool {
         let description = APPLICATIONS[application];
 
@@ -226,7 +243,9 @@ impl ApplicationRoots {
         true
     }
 
-    /// Stores whether a path is a possible root of an application. `left_out` is the subtree that may contain the missing marks, or `None` if the path is not a possible root. Returns whether the index has changed.
+    /// Stores whether a path is a possible root of an application. `left_out` is the subtree that
+    /// may contain the missing marks, or `None` if the path is not a possible root. Returns whether
+    /// the index has changed.
     fn set_possible(
         &mut self,
         root: &ZnodePath,
@@ -261,12 +280,14 @@ impl ApplicationRoots {
         })
     }
 
-    /// Whether a path belongs to a known application, or may belong to one whose marks are left out.
+    /// Whether a path belongs to a known application, or may belong to one whose marks are left
+    /// out.
     pub(crate) fn may_own(&self, tree: &Tree, path: &ZnodePath) -> bool {
         self.owner(path).is_some() || self.possible_owner(tree, path).is_some()
     }
 
-    /// Returns the roots that are not part of another root, parents first. For example, it omits the locks inside an instance of Accumulo.
+    /// Returns the roots that are not part of another root, parents first. For example, it omits
+    /// the locks inside an instance of Accumulo.
     pub(crate) fn outermost(&self) -> Vec<(ZnodePath, &'static KnownApplication)> {
         let top = ZnodePath::root();
         let mut outermost = Vec::new();
@@ -278,7 +299,8 @@ impl ApplicationRoots {
         outermost
     }
 
-    /// Whether a root lies within another root of the same application, or of an application that embeds it.
+    /// Whether a root lies within another root of the same application, or of an application that
+    /// embeds it.
     fn is_inner_root(&self, root: &ZnodePath, application: &KnownApplication) -> bool {
         self.enclosing_roots(root).any(|(outer, below, other)| {
             let is_related =
@@ -287,20 +309,24 @@ impl ApplicationRoots {
         })
     }
 
-    /// Returns patterns for the znodes in which the applications keep keys or passwords. These znodes need not exist yet.
+    /// Returns patterns for the znodes in which the applications keep keys or passwords. These
+    /// znodes need not exist yet.
     pub(crate) fn secrets(&self) -> impl Iterator<Item = PathPattern> {
         let roots = self.with_secrets.iter();
         roots.flat_map(|(root, application)| secrets_at(root, APPLICATIONS[*application]))
     }
 
-    /// Returns patterns for the secrets of any application whose root may be in a left-out subtree. The audit log and the recording may still have data from the time when that subtree was mirrored.
+    /// Returns patterns for the secrets of any application whose root may be in a left-out subtree.
+    /// The audit log and the recording may still have data from the time when that subtree was
+    /// mirrored.
     pub(crate) fn left_out_secrets(leave_out: &LeaveOut) -> impl Iterator<Item = PathPattern> {
         leave_out.tops().iter().flat_map(|top| {
             let top = top.to_string();
             let top = top.trim_end_matches("/**");
             let (parent, _) = top.rsplit_once('/').unwrap_or_default();
 
-            // If the top is itself a root, its application may also keep secrets in siblings of the top.
+            // If the top is itself a root, its application may also keep secrets in siblings of the
+            // top.
             let secrets = APPLICATIONS.iter().flat_map(|known| known.secrets);
             let in_siblings = secrets.filter_map(|secret| secret.strip_prefix("../"));
             let patterns = in_siblings.map(|secret| format!("{parent}/{secret}"));
@@ -320,7 +346,8 @@ impl ApplicationRoots {
         self.recognized.contains_key(root)
     }
 
-    /// Adds to `found` the directories in which the applications at or below `top` have locks or queues, including empty directories.
+    /// Adds to `found` the directories in which the applications at or below `top` have locks or
+    /// queues, including empty directories.
     pub(crate) fn add_directories(
         &self,
         tree: &Tree,
@@ -338,13 +365,16 @@ impl ApplicationRoots {
         }
     }
 
-    /// Returns the application that owns a path. The nearest root decides, and the path need not exist.
+    /// Returns the application that owns a path. The nearest root decides, and the path need not
+    /// exist.
     pub(crate) fn owner(&self, path: &ZnodePath) -> Option<&'static KnownApplication> {
         self.owner_with_top(path)
             .map(|(application, _)| application)
     }
 
-    /// Returns the registration znodes of an application's members, if only the application's leader consumes this queue. The list is empty while the application is stopped. Returns `None` for other queues, and if the console cannot list the members.
+    /// Returns the registration znodes of an application's members, if only the application's
+    /// leader consumes this queue. The list is empty while the application is stopped. Returns
+    /// `None` for other queues, and if the console cannot list the members.
     pub(crate) fn possible_consumers<'a>(
         &self,
         tree: &'a Tree,
@@ -367,7 +397,8 @@ impl ApplicationRoots {
         registry.shows_children().then(|| members.collect())
     }
 
-    /// Returns the reason why a path is protected. It comes from the path's [owner](Self::owner) in its present mode, or else from its [possible owner](Self::possible_owner).
+    /// Returns the reason why a path is protected. It comes from the path's [owner](Self::owner) in
+    /// its present mode, or else from its [possible owner](Self::possible_owner).
     pub(crate) fn protection(
         &self,
         tree: &Tree,
@@ -382,7 +413,8 @@ impl ApplicationRoots {
         let root = roots.find(|(root, below, other)| other.owns(root, below));
         let mode = root.and_then(|(root, ..)| application.mode(tree, &root, at));
 
-        // A leader's znode should be ephemeral. If it is persistent and no known mode explains that, the usual advice may be wrong.
+        // A leader's znode should be ephemeral. If it is persistent and no known mode explains
+        // that, the usual advice may be wrong.
         let is_persistent = tree.get(path).is_some_and(Znode::is_persistent);
         if mode.is_none() && is_persistent && self.is_leader_znode(path) {
             let known = "It names the leader of its application, but it is persistent instead of ephemeral.";
@@ -392,7 +424,8 @@ impl ApplicationRoots {
         Some(application.protection(mode))
     }
 
-    /// Whether an application holds an election at this path in which the leader creates a single znode.
+    /// Whether an application holds an election at this path in which the leader creates a single
+    /// znode.
     fn is_leader_znode(&self, path: &ZnodePath) -> bool {
         self.recipes_at(path).any(|(_, recipe)| {
             matches!(
@@ -402,7 +435,9 @@ impl ApplicationRoots {
         })
     }
 
-    /// Returns the [owner](Self::owner) of a path and the top of the owned subtree. That top is usually the application's root. If the root is `/`, it is the child that leads to the path. For a path in an owned sibling of the root, it is that sibling.
+    /// Returns the [owner](Self::owner) of a path and the top of the owned subtree. That top is
+    /// usually the application's root. If the root is `/`, it is the child that leads to the path.
+    /// For a path in an owned sibling of the root, it is that sibling.
     pub(crate) fn owner_with_top(
         &self,
         path: &ZnodePath,
@@ -417,7 +452,8 @@ impl ApplicationRoots {
         Some((application, owned_top(root, below)))
     }
 
-    /// Returns the application that may own a path although it is not recognised, because its marks may be in a left-out subtree. The path need not exist.
+    /// Returns the application that may own a path although it is not recognised, because its marks
+    /// may be in a left-out subtree. The path need not exist.
     pub(crate) fn possible_owner(&self, tree: &Tree, path: &ZnodePath) -> Option<PossibleOwner> {
         if !tree.root().is_partial() {
             return None;
@@ -445,7 +481,8 @@ impl ApplicationRoots {
         })
     }
 
-    /// Like [`Self::owner_by_sibling`], but the sibling only needs to be a possible root, or to be left out.
+    /// Like [`Self::owner_by_sibling`], but the sibling only needs to be a possible root, or to be
+    /// left out.
     fn possible_owner_by_sibling(&self, tree: &Tree, path: &ZnodePath) -> Option<PossibleOwner> {
         ancestors_with_rest(path).find_map(|(parent, below)| {
             // Look for a name in the path that an application uses for a sibling of its root.
@@ -474,7 +511,8 @@ impl ApplicationRoots {
         })
     }
 
-    /// Finds the application that owns a path because the path is at or below one of its `owned_siblings`. Also returns the path of that sibling.
+    /// Finds the application that owns a path because the path is at or below one of its
+    /// `owned_siblings`. Also returns the path of that sibling.
     fn owner_by_sibling(&self, path: &ZnodePath) -> Option<(&'static KnownApplication, ZnodePath)> {
         let mut named = ancestors_with_rest(path).filter_map(|(parent, below)| {
             let name = pattern::segments(below).next()?;
@@ -493,7 +531,9 @@ impl ApplicationRoots {
         })
     }
 
-    /// Returns the application whose root is `/`, if the path has no owner. At `/` an application owns only the children that its description lists. That list may be incomplete, so the path may belong to the application after all.
+    /// Returns the application whose root is `/`, if the path has no owner. At `/` an application
+    /// owns only the children that its description lists. That list may be incomplete, so the path
+    /// may belong to the application after all.
     pub(crate) fn neighbour(&self, path: &ZnodePath) -> Option<&'static KnownApplication> {
         let at_top = self.recognized.get(&ZnodePath::root())?.iter();
         let mut applications = at_top.map(|application| APPLICATIONS[*application]);
@@ -514,7 +554,8 @@ impl ApplicationRoots {
             })
     }
 
-    /// Returns the roots at or above a path, the nearest first. Each comes with the rest of the path below it, and with its application.
+    /// Returns the roots at or above a path, the nearest first. Each comes with the rest of the
+    /// path below it, and with its application.
     fn enclosing_roots<'a>(
         &'a self,
         path: &'a ZnodePath,
@@ -528,18 +569,21 @@ impl ApplicationRoots {
     }
 }
 
-/// Returns the top of the subtree that an application owns: its root, or if the root is `/`, the first segment of `below`.
+/// Returns the top of the subtree that an application owns: its root, or if the root is `/`, the
+/// first segment of `below`.
 fn owned_top(root: ZnodePath, below: &str) -> ZnodePath {
     let first = pattern::segments(below).next().filter(|_| root.is_root());
     first.and_then(|name| root.child(name).ok()).unwrap_or(root)
 }
 
-/// Whether a znode at this path may be a mark of an application that keeps secrets. Only the names are compared.
+/// Whether a znode at this path may be a mark of an application that keeps secrets. Only the names
+/// are compared.
 pub fn may_mark_secrets(path: &ZnodePath) -> bool {
     marked_roots(path).next().is_some()
 }
 
-/// Returns the secrets of the applications for which this znode is a mark. Once the znode is deleted, the console may no longer recognise these secrets.
+/// Returns the secrets of the applications for which this znode is a mark. Once the znode is
+/// deleted, the console may no longer recognise these secrets.
 pub fn secrets_marked_by(tree: &Tree, path: &ZnodePath) -> Vec<PathPattern> {
     let secrets = marked_roots(path).filter_map(|(root, application)| {
         let root = ZnodePath::parse(root).ok()?;
@@ -550,7 +594,8 @@ pub fn secrets_marked_by(tree: &Tree, path: &ZnodePath) -> Vec<PathPattern> {
     secrets.flatten().collect()
 }
 
-/// Returns each ancestor for which this path is a mark of secrets, together with the application. The other marks are not checked.
+/// Returns each ancestor for which this path is a mark of secrets, together with the application.
+/// The other marks are not checked.
 fn marked_roots(path: &ZnodePath) -> impl Iterator<Item = (&str, &'static KnownApplication)> {
     ancestors_with_rest(path).flat_map(|(root, below)| {
         let name = pattern::segments(below).next().unwrap_or_default();
@@ -565,14 +610,16 @@ fn secrets_at(
     root: &ZnodePath,
     application: &'static KnownApplication,
 ) -> impl Iterator<Item = PathPattern> + use<> {
-    // A `*` in a name would be read as a wildcard, so such a name is replaced by a wildcard for the whole segment.
+    // A `*` in a name would be read as a wildcard, so such a name is replaced by a wildcard for the
+    // whole segment.
     let names = root
         .segments()
         .map(|name| if name.contains('*') { "*" } else { name });
     secrets_below(names.flat_map(|name| ["/", name]).collect(), application)
 }
 
-/// Returns the patterns for an application's secrets below `root`, which is itself a pattern. The empty string stands for `/`.
+/// Returns the patterns for an application's secrets below `root`, which is itself a pattern. The
+/// empty string stands for `/`.
 fn secrets_below(
     root: String,
     application: &'static KnownApplication,
@@ -599,7 +646,8 @@ pub(crate) fn within<'a, T>(
     map: &'a OrdMap<ZnodePath, T>,
     top: &'a ZnodePath,
 ) -> impl Iterator<Item = (&'a ZnodePath, &'a T)> {
-    // No valid name sorts before a space, so the range of descendants starts at the child with that name.
+    // No valid name sorts before a space, so the range of descendants starts at the child with that
+    // name.
     let later = top
         .child(" ")
         .into_iter()

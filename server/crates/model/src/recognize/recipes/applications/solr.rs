@@ -1,4 +1,5 @@
-//! SolrCloud. The root is the chroot of `zkHost`. The first candidate of an election leads only after it has created `leader`.
+//! SolrCloud. The root is the chroot of `zkHost`. The first candidate of an election leads only
+//! after it has created `leader`.
 
 use zooscope_protocol::QueueKind;
 use zooscope_protocol::fact::Guidance;
@@ -82,7 +83,8 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
             ..Leadership::DEFAULT
         },
     ],
-    // A published leader that is not the first candidate was observed with 9.10.1, after the leader's candidate znode was deleted.
+    // A published leader that is not the first candidate was observed with 9.10.1, after the
+    // leader's candidate znode was deleted.
     publications: &[
         Publication {
             role: "overseer",
@@ -111,9 +113,10 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
     ..KnownApplication::DEFAULT
 };
 
-/// Solr's elections of the overseer and of each shard (`LeaderElector`): `/overseer_elect/election` and
-/// `/collections/<collection>/leader_elect/<shard>/election`. Each candidate watches its predecessor. A candidate that joins at the head gets
-/// the number of the second, so two can be equal: those are sorted by name.
+/// Solr's elections of the overseer and of each shard (`LeaderElector`): `/overseer_elect/election`
+/// and `/collections/<collection>/leader_elect/<shard>/election`. Each candidate watches its
+/// predecessor. A candidate that joins at the head gets the number of the second, so two can be
+/// equal: those are sorted by name.
 const SOLR_ELECTION: Recipe = Recipe {
     names: &["solr.LeaderElector"],
     evidence: Evidence::Run,
@@ -231,7 +234,8 @@ fn shards_without_candidates(root: &ApplicationRoot<'_>, found: &mut Vec<Symptom
     });
 }
 
-/// Whether a shard may still exist. It is known not to only if the collection's state is mirrored completely and lacks the shard.
+/// Whether a shard may still exist. It is known not to only if the collection's state is mirrored
+/// completely and lacks the shard.
 fn may_exist(collection: &Znode, shard: &str) -> bool {
     collection.child("state.json").is_some_and(|state| {
         let is_complete = usize::try_from(state.stat().data_length) == Ok(state.data().len());

@@ -1,4 +1,5 @@
-//! Finds the *symptoms* of applications: faults that are visible in a single tree. A symptom becomes a finding if it lasts.
+//! Finds the *symptoms* of applications: faults that are visible in a single tree. A symptom
+//! becomes a finding if it lasts.
 
 use std::sync::Arc;
 
@@ -18,21 +19,29 @@ pub(crate) struct Symptom {
     /// The znode that shows the fault.
     pub(crate) evidence: ZnodePath,
     pub(crate) kind: SymptomKind,
-    /// The number of znodes that show the same fault as `evidence`. If this number changes, it is still the same symptom.
+    /// The number of znodes that show the same fault as `evidence`. If this number changes, it is
+    /// still the same symptom.
     pub(crate) count: u32,
-    /// A name to show with the symptom. Usually it is the application's name for the evidence, if that differs from the name of the znode. For a backlog or a service, it is the party that should do the work. For another leader it is the leader's address, and for a failed member it is the member's state.
+    /// A name to show with the symptom. Usually it is the application's name for the evidence, if
+    /// that differs from the name of the znode. For a backlog or a service, it is the party that
+    /// should do the work. For another leader it is the leader's address, and for a failed member
+    /// it is the member's state.
     pub(crate) name: Option<String>,
     /// The advice on what to do about the fault.
     pub(crate) fix: Guidance,
-    /// The znodes that make up a backlog, the oldest first. The list may be incomplete for a long backlog.
+    /// The znodes that make up a backlog, the oldest first. The list may be incomplete for a long
+    /// backlog.
     pub(crate) work: Arc<[ZnodePath]>,
     /// The subtrees whose queues are stalled by this fault.
     pub(crate) stalled: Vec<ZnodePath>,
-    /// A key for the process that causes the fault. It is never shown, and serves to merge the symptoms of one process into one problem.
+    /// A key for the process that causes the fault. It is never shown, and serves to merge the
+    /// symptoms of one process into one problem.
     pub(crate) process: Option<String>,
-    /// The last write of a process that seems to be silent. Any later write restarts the symptom, because the silence may only be due to the console's clock being ahead.
+    /// The last write of a process that seems to be silent. Any later write restarts the symptom,
+    /// because the silence may only be due to the console's clock being ahead.
     pub(crate) heartbeat: Option<Zxid>,
-    /// The last transaction that may have caused the fault, so the fault has lasted at least since then. It is `None` if the tree does not tell.
+    /// The last transaction that may have caused the fault, so the fault has lasted at least since
+    /// then. It is `None` if the tree does not tell.
     pub(crate) unchanged_since: Option<Zxid>,
 }
 
@@ -43,16 +52,20 @@ pub(crate) enum SymptomKind {
         role: &'static str,
         grace_seconds: u64,
     },
-    /// The evidence is a znode in which this session has published itself as the leader, although it is not the first candidate.
+    /// The evidence is a znode in which this session has published itself as the leader, although
+    /// it is not the first candidate.
     OtherLeader {
         role: &'static str,
         session: SessionId,
     },
-    /// The holder of the election is not the only leader. The evidence is a znode that the other one has written since.
+    /// The holder of the election is not the only leader. The evidence is a znode that the other
+    /// one has written since.
     SecondLeader { role: &'static str },
-    /// The evidence is the persistent znode in which the previous leader has published itself, in the transaction `published`.
+    /// The evidence is the persistent znode in which the previous leader has published itself, in
+    /// the transaction `published`.
     FailedTakeover { role: &'static str, published: Zxid },
-    /// The evidence is the znode in which the member reports its failure. Its data contains `retrying` during each attempt to recover.
+    /// The evidence is the znode in which the member reports its failure. Its data contains
+    /// `retrying` during each attempt to recover.
     FailedMember {
         member: String,
         is_leader: bool,
@@ -69,23 +82,27 @@ pub(crate) enum SymptomKind {
     PersistentMembers,
     /// A member is registered, but its ephemeral znode is missing.
     InactiveMember,
-    /// Work has piled up, and the evidence is the oldest piece of it. If the backlog `is_ordered`, other pieces may leave while the oldest is stuck, so only the oldest shows progress.
+    /// Work has piled up, and the evidence is the oldest piece of it. If the backlog `is_ordered`,
+    /// other pieces may leave while the oldest is stuck, so only the oldest shows progress.
     Backlog {
         unit: &'static str,
         is_ordered: bool,
     },
     /// Work is assigned to a member that is gone. The evidence is one of its shards.
     DeadMemberHasWork { member: String },
-    /// A running shard blocks the next run of a job, which is due within `period_seconds`. The evidence is that shard.
+    /// A running shard blocks the next run of a job, which is due within `period_seconds`. The
+    /// evidence is that shard.
     JobBlocked { member: String, period_seconds: u64 },
     /// A service has no provider. The evidence is one of its consumers.
     NoProvider,
-    /// Some parts of an application, such as partitions, have no leader. The evidence is the first of them.
+    /// Some parts of an application, such as partitions, have no leader. The evidence is the first
+    /// of them.
     PartWithoutLeader { unit: &'static str },
 }
 
 impl Symptom {
-    /// Whether the first candidate of the election does not lead, because another process is still published.
+    /// Whether the first candidate of the election does not lead, because another process is still
+    /// published.
     pub(crate) fn blocks_takeover(&self, tree: &Tree) -> bool {
         match self.kind {
             SymptomKind::OtherLeader { .. } => true,
@@ -96,11 +113,14 @@ impl Symptom {
         }
     }
 
-    /// Whether the fault may still be going on, although no tick has found the symptom for `pause_ms`.
+    /// Whether the fault may still be going on, although no tick has found the symptom for
+    /// `pause_ms`.
     pub(crate) fn may_return(&self, tree: &Tree, pause_ms: u64) -> bool {
-        /// How long the symptom of a blocked takeover may vanish. Two leaders keep replacing each other's znodes, and a candidate that cannot take over leaves between its attempts.
+        /// How long the symptom of a blocked takeover may vanish. Two leaders keep replacing each
+        /// other's znodes, and a candidate that cannot take over leaves between its attempts.
         const MAX_TAKEOVER_PAUSE_MS: u64 = 10_000;
-        /// How long a member's attempt to recover may hide its failure. Patroni notices a failed attempt in its next loop, by default after 10 seconds.
+        /// How long a member's attempt to recover may hide its failure. Patroni notices a failed
+        /// attempt in its next loop, by default after 10 seconds.
         const MAX_RETRY_MS: u64 = 60_000;
 
         if let SymptomKind::FailedMember { retrying, .. } = self.kind {
@@ -129,7 +149,8 @@ pub(super) struct ApplicationRoot<'a> {
     application: &'static KnownApplication,
 }
 
-/// Finds the symptoms of all applications, in time linear in the number of roots and their elections. `leader_session` returns the session of the first candidate of an election.
+/// Finds the symptoms of all applications, in time linear in the number of roots and their
+/// elections. `leader_session` returns the session of the first candidate of an election.
 pub(crate) fn symptoms(
     tree: &Tree,
     applications: &ApplicationRoots,
@@ -180,7 +201,8 @@ impl<'a> ApplicationRoot<'a> {
         pattern::find(self.path, self.znode, pattern)
     }
 
-    /// Whether a znode that matches one of these patterns could be in a left-out subtree. A check must not treat such a znode as absent.
+    /// Whether a znode that matches one of these patterns could be in a left-out subtree. A check
+    /// must not treat such a znode as absent.
     pub(super) fn leaves_out(&self, patterns: &[&str]) -> bool {
         let is_left_out = |pattern: &&str| pattern::is_left_out(self.znode, pattern);
         patterns.iter().any(is_left_out)
@@ -224,7 +246,8 @@ impl<'a> ApplicationRoot<'a> {
         }
     }
 
-    /// The symptom of the work below `directory`, with the oldest piece as its evidence. `None` without work.
+    /// The symptom of the work below `directory`, with the oldest piece as its evidence. `None`
+    /// without work.
     pub(super) fn backlog(
         &self,
         directory: ZnodePath,
@@ -343,7 +366,8 @@ impl<'a> ApplicationRoot<'a> {
         }
     }
 
-    /// Reports that the winner of an election has not replaced the published leader. `winner` is the election's single znode.
+    /// Reports that the winner of an election has not replaced the published leader. `winner` is
+    /// the election's single znode.
     fn failed_takeover(
         &self,
         publication: &Publication,
@@ -390,7 +414,8 @@ impl<'a> ApplicationRoot<'a> {
         found: &mut Vec<Symptom>,
     ) {
         for (path, directory) in self.find(registry) {
-            // If the member index shows that all children are ephemeral, the registry is healthy and need not be scanned.
+            // If the member index shows that all children are ephemeral, the registry is healthy
+            // and need not be scanned.
             let ephemeral = indexes
                 .get(&path)
                 .and_then(|index| index.members(MemberKind::Ephemeral));

@@ -1,4 +1,5 @@
-//! HashiCorp Vault with `storage "zookeeper"`. The root is the `path` of that storage. Each value is a znode whose name begins with `_`.
+//! HashiCorp Vault with `storage "zookeeper"`. The root is the `path` of that storage. Each value
+//! is a znode whose name begins with `_`.
 
 use zooscope_protocol::fact::Guidance;
 
@@ -31,7 +32,8 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
     ..KnownApplication::DEFAULT
 };
 
-/// go-zookeeper's lock. The active server watches the directory, into which it has written its id (1.21.4).
+/// go-zookeeper's lock. The active server watches the directory, into which it has written its id
+/// (1.21.4).
 const VAULT_ELECTION: Recipe = Recipe {
     names: &["vault.HALock", "go-zookeeper.Lock"],
     evidence: Evidence::Run,

@@ -33,7 +33,8 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
     ..KnownApplication::DEFAULT
 };
 
-/// The locks in Vitess' topology (`zk2topo`). A lock without Vitess' JSON belongs to another application that uses the same rule.
+/// The locks in Vitess' topology (`zk2topo`). A lock without Vitess' JSON belongs to another
+/// application that uses the same rule.
 const VITESS_LOCK: Recipe = Recipe {
     names: &["vitess.Lock"],
     evidence: Evidence::Run,

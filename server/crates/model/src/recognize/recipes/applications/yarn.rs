@@ -1,4 +1,5 @@
-//! YARN's resource manager. One root is `yarn.resourcemanager.zk-state-store.parent-path`, another the parent of its elections.
+//! YARN's resource manager. One root is `yarn.resourcemanager.zk-state-store.parent-path`, another
+//! the parent of its elections.
 
 use zooscope_protocol::fact::Guidance;
 use zooscope_protocol::{LockKind, LockMode};
@@ -55,8 +56,9 @@ const YARN_FENCING_LOCK: Recipe = Recipe {
     ..Recipe::DEFAULT
 };
 
-/// The elector of `yarn.resourcemanager.ha.curator-leader-elector.enabled`. The default elector is Hadoop's. Observed with 3.4.2: after
-/// the leader's znode was deleted, both resource managers were active.
+/// The elector of `yarn.resourcemanager.ha.curator-leader-elector.enabled`. The default elector is
+/// Hadoop's. Observed with 3.4.2: after the leader's znode was deleted, both resource managers were
+/// active.
 const YARN_LATCH: Recipe = Recipe {
     names: &["yarn.CuratorBasedElectorService", "curator.LeaderLatch"],
     evidence: Evidence::Run,

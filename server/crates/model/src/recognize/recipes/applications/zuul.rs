@@ -1,4 +1,5 @@
-//! Zuul, the CI system (`zuul/zk`). Its root is `/zuul`, which a chroot can move. Its classes were run in tests, but a whole scheduler was not.
+//! Zuul, the CI system (`zuul/zk`). Its root is `/zuul`, which a chroot can move. Its classes were
+//! run in tests, but a whole scheduler was not.
 
 use zooscope_protocol::fact::Guidance;
 use zooscope_protocol::{LockKind, QueueKind};
@@ -58,7 +59,8 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
         "system",
         "tenant",
     ],
-    // Zuul keeps the private keys of projects in `keystorage`, those of tenants in `keystorage2`, and those for OpenID in `keystorage-oidc` (`zuul/lib/keystorage.py`).
+    // Zuul keeps the private keys of projects in `keystorage`, those of tenants in `keystorage2`,
+    // and those for OpenID in `keystorage-oidc` (`zuul/lib/keystorage.py`).
     secrets: &["../keystorage*/**"],
     fix: Guidance::Untried {
         known: "It belongs to Zuul, whose processes do not notice that a lock is deleted.",
@@ -99,7 +101,8 @@ const JOB_REQUESTS: Recipe = Recipe {
     ..Recipe::DEFAULT
 };
 
-/// The lock of a running job request. If it is deleted, `JobRequestQueue.lostRequests` reports the request as lost, while the executor's lock object stays valid.
+/// The lock of a running job request. If it is deleted, `JobRequestQueue.lostRequests` reports the
+/// request as lost, while the executor's lock object stays valid.
 const JOB_REQUEST_LOCK: Recipe = Recipe {
     names: &["zuul.JobRequestLock", "kazoo.Lock"],
     evidence: Evidence::Run,
@@ -114,7 +117,8 @@ const JOB_REQUEST_LOCK: Recipe = Recipe {
     ..Recipe::DEFAULT
 };
 
-/// `ZooKeeperEventQueue`. An event stays until Zuul acknowledges it, and nothing marks the one in progress.
+/// `ZooKeeperEventQueue`. An event stays until Zuul acknowledges it, and nothing marks the one in
+/// progress.
 const EVENTS: Recipe = Recipe {
     names: &["zuul.EventQueue"],
     evidence: Evidence::Run,

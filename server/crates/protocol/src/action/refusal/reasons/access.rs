@@ -7,7 +7,8 @@ use crate::{Permission, Role, Timestamp};
 
 reasons! {
     #[code(AccessRefusalKind)]
-    /// Why the role of the user, the policy or a freeze does not allow a request. A `rule` is the path pattern of a `[[policy]]`.
+    /// Why the role of the user, the policy or a freeze does not allow a request. A `rule` is the
+    /// path pattern of a `[[policy]]`.
     pub enum AccessRefusal {
         #[refusal(Forbidden, "you need the {needed} role to {}, but your role is {role}", activity(*permission))]
         RoleTooLow { permission: Permission, role: Role, needed: Role },
@@ -31,7 +32,8 @@ reasons! {
         #[refusal(Forbidden, "the item is now at a path with different rules; start the action again")]
         RulesDiffer,
 
-        /// The plan changes znodes of another application. That is allowed only by a policy rule that explicitly names the permission.
+        /// The plan changes znodes of another application. That is allowed only by a policy rule
+        /// that explicitly names the permission.
         #[refusal(NotAllowed, "{} {}", protection.sentence(), MissingRules::advice(&rules, *role, *has_config_file, *needs_edit_clusters))]
         NotAllowedByName { protection: Protection, rules: Vec<MissingRules>, role: Role, has_config_file: bool, needs_edit_clusters: bool },
 

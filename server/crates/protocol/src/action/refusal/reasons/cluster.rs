@@ -4,7 +4,8 @@ use crate::fact::Verbatim;
 
 reasons! {
     #[code(ClusterRefusalKind)]
-    /// Why a cluster cannot be added, changed, removed or tested, or why its settings refuse an action.
+    /// Why a cluster cannot be added, changed, removed or tested, or why its settings refuse an
+    /// action.
     pub enum ClusterRefusal {
         #[refusal(NotAllowed, "editing clusters is turned off; to turn it on, set `edit_clusters = true` in the configuration")]
         EditingSwitchedOff,
@@ -28,7 +29,8 @@ reasons! {
         #[refusal(ClusterExists, "a cluster with this name already exists; choose another name")]
         ClusterNameTaken,
 
-        /// The address leads to the same ensemble as `cluster`, and one of the two chroots contains the other.
+        /// The address leads to the same ensemble as `cluster`, and one of the two chroots contains
+        /// the other.
         #[refusal(
             ClusterExists,
             "this address reaches znodes of the cluster `{cluster}`, and would bypass its protection; use that cluster instead"
@@ -41,7 +43,8 @@ reasons! {
         )]
         HiddenByFlag,
 
-        /// `cluster` is hidden, and is marked as production or read-only. The console has no session with it, so it cannot check whether the new cluster is the same one.
+        /// `cluster` is hidden, and is marked as production or read-only. The console has no
+        /// session with it, so it cannot check whether the new cluster is the same one.
         #[refusal(
             NotAllowed,
             "this could be the protected cluster `{cluster}` under another name; restart the console without `--zookeeper`, which hides \

@@ -104,7 +104,8 @@ reasons! {
         #[refusal(Unreachable, "the connection was lost before anything was changed; start the action again")]
         NotCommitted,
 
-        /// The server closed the connection after a request that exceeded ZooKeeper's default size limit.
+        /// The server closed the connection after a request that exceeded ZooKeeper's default size
+        /// limit.
         #[refusal(
             DataTooLarge,
             "ZooKeeper closed the connection and changed nothing, probably because the data exceeds its `jute.maxbuffer`"

@@ -166,7 +166,8 @@ reasons! {
 pub struct RefusedZnode {
     pub path: FactPath,
     pub code: RefusalCode,
-    /// The reason for the refusal. `null` if the znode is hidden from the reader, because the reason would describe the znode.
+    /// The reason for the refusal. `null` if the znode is hidden from the reader, because the
+    /// reason would describe the znode.
     pub refusal: Option<Refusal>,
 }
 

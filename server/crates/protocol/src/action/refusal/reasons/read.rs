@@ -7,7 +7,8 @@ reasons! {
     #[code(ReadRefusalKind)]
     /// Why the requested data is missing or cannot be read.
     ///
-    /// A `path` field repeats the path in the request. It is never redacted, because redaction would let the caller tell a hidden znode from a missing one.
+    /// A `path` field repeats the path in the request. It is never redacted, because redaction
+    /// would let the caller tell a hidden znode from a missing one.
     pub enum ReadRefusal {
         #[refusal(UnknownCluster, "there is no cluster named `{cluster}`")]
         NoSuchCluster { cluster: Verbatim },
@@ -15,7 +16,8 @@ reasons! {
         #[refusal(NoNode, "there is no znode at `{path}`")]
         NoSuchZnode { path: Verbatim },
 
-        /// `path` is the top of the left-out subtree. It is the requested path or one of its ancestors.
+        /// `path` is the top of the left-out subtree. It is the requested path or one of its
+        /// ancestors.
         #[refusal(LeftOut, "the znodes below `{path}` are left out, so the console cannot show them; to see them, change `leave_out` for this cluster")]
         LeftOut { path: Verbatim },
 

@@ -90,7 +90,8 @@ reasons! {
         #[refusal(BadRequest, "`outcome` must be done, refused, unknown, denied or open")]
         InvalidAuditOutcome,
 
-        /// `key` is the invalid field. The sentence calls the field by the name that it has in the form.
+        /// `key` is the invalid field. The sentence calls the field by the name that it has in the
+        /// form.
         #[refusal(BadRecipe, "{error}")]
         InvalidRecipe { key: Verbatim, error: Verbatim },
 

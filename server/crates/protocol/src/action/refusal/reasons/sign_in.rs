@@ -64,7 +64,8 @@ reasons! {
         #[refusal(BadRequest, "`back` must be a page of this console, for example /c/prod/locks")]
         ForeignReturnPath,
 
-        /// This reason appears only in the audit log. The browser is redirected to the sign-in page instead.
+        /// This reason appears only in the audit log. The browser is redirected to the sign-in page
+        /// instead.
         #[refusal(BadLogin, "{error}")]
         ProviderLoginFailed { error: Verbatim },
 

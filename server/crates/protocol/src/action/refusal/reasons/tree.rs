@@ -43,7 +43,8 @@ reasons! {
         #[refusal(DataTooLarge, "the paths of these znodes are too long for one job; choose a smaller subtree or a shorter target")]
         PathsTooLong,
 
-        /// The target already has every znode of the source. It keeps `different` znodes that differ from the source, and `surplus` znodes that the source lacks.
+        /// The target already has every znode of the source. It keeps `different` znodes that
+        /// differ from the source, and `surplus` znodes that the source lacks.
         #[refusal(SameData, "{}", nothing_to_write(*different, *surplus))]
         NothingToWrite { different: u64, surplus: u64 },
 
@@ -125,14 +126,16 @@ reasons! {
         #[refusal(NoNode, "its source `{path}` no longer exists")]
         SourceDeleted { path: FactPath },
 
-        /// Another console has announced that it is deleting znodes at `path`, which is where this job writes its copies.
+        /// Another console has announced that it is deleting znodes at `path`, which is where this
+        /// job writes its copies.
         #[refusal(
             Overlaps,
             "another console is moving `{path}` out of the target, and running both moves could lose znodes; wait until it finishes"
         )]
         OppositeMove { path: FactPath },
 
-        /// The console cannot create the znode in `cluster` that announces a move between clusters to other consoles.
+        /// The console cannot create the znode in `cluster` that announces a move between clusters
+        /// to other consoles.
         #[refusal(
             NoAuth,
             "an ACL or a quota in the cluster `{cluster}` prevents the console from creating a znode below /zooscope/moves, which \

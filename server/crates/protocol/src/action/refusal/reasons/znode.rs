@@ -52,7 +52,8 @@ reasons! {
         #[refusal(NotAllowed, "{}", protection.sentence())]
         ActionsOff { protection: Protection },
 
-        /// The znode is a member of a lock or queue, so the actions for locks and queues must be used instead.
+        /// The znode is a member of a lock or queue, so the actions for locks and queues must be
+        /// used instead.
         #[refusal(NotAllowed, "{}", member_of_recipe(&path, &owner))]
         MemberOfRecipe { path: FactPath, owner: RecipeDirectory },
 
@@ -85,7 +86,8 @@ reasons! {
         )]
         ContainsLeftOut { top: FactPath },
 
-        /// The subtree `top` is left out, and its name suggests that it is part of a recipe, such as the claims directory of a queue.
+        /// The subtree `top` is left out, and its name suggests that it is part of a recipe, such
+        /// as the claims directory of a queue.
         #[refusal(
             LeftOut,
             "`{path}` may belong to a lock or queue that the console sees only in part, because the znodes below `{top}` are left out; \

@@ -1,5 +1,6 @@
-//! Kafka's migration to KRaft (3.9.1). The KRaft controller makes `controller` persistent and copies each change to ZooKeeper. It has no
-//! ephemeral znode, so its writes to `migration` are its only sign of life. They also end when the migration is finished.
+//! Kafka's migration to KRaft (3.9.1). The KRaft controller makes `controller` persistent and
+//! copies each change to ZooKeeper. It has no ephemeral znode, so its writes to `migration` are its
+//! only sign of life. They also end when the migration is finished.
 
 use zooscope_protocol::Timestamp;
 use zooscope_protocol::fact::Guidance;
@@ -58,7 +59,8 @@ pub(super) const MODES: &[Mode] = &[
 struct Progress<'a> {
     znode: &'a Znode,
     controller: i64,
-    /// Whether the metadata has been copied. The controller creates the znode earlier, while it is still waiting for the brokers.
+    /// Whether the metadata has been copied. The controller creates the znode earlier, while it is
+    /// still waiting for the brokers.
     has_copied: bool,
 }
 
@@ -74,7 +76,8 @@ impl<'a> Progress<'a> {
         })
     }
 
-    /// Reads the progress if a KRaft controller owns the znode `controller`. A ZooKeeper broker writes the KRaft epoch -1 there.
+    /// Reads the progress if a KRaft controller owns the znode `controller`. A ZooKeeper broker
+    /// writes the KRaft epoch -1 there.
     fn under_kraft(root: &'a Znode) -> Option<Self> {
         let controller = root
             .child("controller")
@@ -141,7 +144,8 @@ pub(super) const SECOND_CONTROLLER: Fault = Fault {
     ),
 };
 
-/// To revert a migration, the KRaft controller is stopped first. So it writes nothing after a broker's election.
+/// To revert a migration, the KRaft controller is stopped first. So it writes nothing after a
+/// broker's election.
 pub(super) fn second_controller(root: &ApplicationRoot<'_>, found: &mut Vec<Symptom>) {
     let Some(progress) = Progress::of(root.znode).filter(|progress| progress.has_copied) else {
         return;
