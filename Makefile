@@ -136,11 +136,12 @@ build-windows:
 	cargo bundle --quick
 	cargo build --locked $(CROSS) --target x86_64-pc-windows-gnu
 
-## check: check the formatting, and run Clippy
+## check: check the formatting and the width of comments, and run Clippy
 # The frontend is also linted for the WebAssembly target. There, the profile of `cargo bundle` saves building the macros again.
 check:
 	.ci/install check
 	cargo fmt --all --check
+	.ci/wrap-comments --check
 	cargo clippy --locked --workspace --all-targets -- --deny warnings
 	cargo clippy --locked --package zooscope-frontend --target wasm32-unknown-unknown --profile browser -- --deny warnings
 
