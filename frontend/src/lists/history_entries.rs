@@ -18,7 +18,7 @@ pub const ACTION_VERBS: [(AuditKind, &str); 20] = [
     (AuditKind::Evict, "evicted a client"),
     (AuditKind::Fix, "removed the blocking znode"),
     (AuditKind::Requeue, "requeued"),
-    (AuditKind::GiveBack, "returned"),
+    (AuditKind::GiveBack, "requeued"),
     (AuditKind::DeadLetter, "dead-lettered"),
     (AuditKind::Replay, "replayed"),
     (AuditKind::Delete, "deleted"),

@@ -1,5 +1,5 @@
 //! Findings that depend only on one directory. They are updated when the directory changes.
-//! Findings that depend on the time or on the servers are in `findings`.
+//! Findings that depend on the time or on the servers are in `judge/findings`.
 
 use zooscope_protocol::finding::directories::{
     Creator, ForeignChild, ForeignChildEffect, SequenceEnd,
