@@ -1,4 +1,6 @@
-//! The lines of the list of locks: its groups, their rows, and the keys of the open family.
+//! Lays out the list of locks as lines: the headings of its groups, and the rows below them.
+//!
+//! A *family* is a set of locks with a common name pattern, such as `/locks/order-*`, and is shown as one row. Its single locks are called *keys* or *members*. The user can open one family at a time, which lists its most contended keys below its row.
 
 use std::collections::{HashMap, HashSet};
 
@@ -24,13 +26,12 @@ pub enum LockGroup {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum LockLine {
     Heading(LockGroup),
-    /// The row of a lock. It does not include the lock's group, so that a change of group is a
-    /// reordering like any other.
+    /// The row of a lock. The value does not name the lock's group. A lock that changes its group therefore remains the same line, and only moves to another position.
     Lock(ZnodePath),
     Family(ZnodePath),
-    /// A hot or contended key of the open family.
+    /// One lock of the open family, shown below the family's row.
     Member(ZnodePath),
-    /// The row that stands for the remaining members of the open family.
+    /// The row that stands for all locks of the open family that have no row of their own.
     OtherMembers(ZnodePath),
 }
 
@@ -39,6 +40,7 @@ pub struct LockLayout {
     pub lines: Vec<LockLine>,
     /// The number of locks in each group, including those that are not loaded.
     sizes: [u32; 4],
+    /// The group of each row that the stream has delivered.
     groups: HashMap<LockLine, LockGroup>,
 }
 
@@ -47,14 +49,13 @@ pub struct LockLayout {
 pub struct ListParts {
     pub open_groups: Vec<LockGroup>,
     pub open_family: Option<ZnodePath>,
-    /// The hottest keys of the open family.
+    /// The locks of the open family that had the most contention, according to the recording.
     pub keys: Vec<ZnodePath>,
-    /// The first rows of [`LockGroup::Ranked`]. They need not be among the live rows.
+    /// The ranking by recorded waiting time, which supplies the first rows of [`LockGroup::Ranked`]. A ranked lock may be missing from the live rows.
     pub ranked: Vec<LockLine>,
     /// Locks that are in use, and may be missing from the live rows.
     pub in_use: Vec<ZnodePath>,
-    /// The time at which to judge whether a lock is in use. It is set only if locks in use belong
-    /// to [`LockGroup::Ranked`].
+    /// The time to pass to [`is_in_use`]. If it is set, the locks and families that are in use move from [`LockGroup::Other`] to [`LockGroup::Ranked`]. With `None` they stay where they are.
     pub in_use_at: Option<Timestamp>,
 }
 
@@ -91,8 +92,11 @@ fn is_family_in_use(family: &LockFamily) -> bool {
 }
 
 impl LockLayout {
-    /// Lays out the list. A row that is in the earlier layout `pinned` stays in its old group, so
-    /// that it does not move away from under the pointer.
+    /// Lays out the list.
+    ///
+    /// It first assigns a group to each live row, which is a row of `list`. It then adds the ranked and used locks that `list` lacks, and counts the locks of each group. Finally it writes the heading of each group, and the rows of the open groups.
+    ///
+    /// A row that is in the earlier layout `pinned` stays in its old group, so that it does not move away from under the pointer.
     pub fn of(list: &LockList, parts: &ListParts, pinned: Option<&Self>) -> Self {
         let ranked: HashSet<&LockLine> = parts.ranked.iter().collect();
         let families = list.families.iter().map(|family| {
@@ -135,6 +139,7 @@ impl LockLayout {
                 LockGroup::Ranked => by_rank.clone(),
                 _ => live.iter().collect(),
             };
+            // A row that the stream has not delivered has no group, and belongs to the ranking.
             rows.retain(|line| layout.groups.get(line).unwrap_or(&LockGroup::Ranked) == &group);
 
             // The ranking needs no heading at the top of the list.
@@ -178,8 +183,9 @@ impl LockLayout {
         self.groups.contains_key(line)
     }
 
-    /// Adds the locks that are not loaded to the sizes of their groups. A ranked lock that is
-    /// missing from the list is assumed to be one of the unloaded locks.
+    /// Adds the locks that the server has counted but not sent to the sizes of their groups.
+    ///
+    /// A row of `ranked` that the server has not sent is shown in [`LockGroup::Ranked`] anyway. It is assumed to be one of the unsent locks of [`LockGroup::Other`], so that group's size is reduced by one.
     fn add_unloaded(&mut self, list: &LockList, ranked: &[&LockLine]) {
         for group in LockGroup::ALL {
             self.sizes[group as usize] += unloaded(list, group);
@@ -189,6 +195,7 @@ impl LockLayout {
         self.sizes[LockGroup::Other as usize] -= missing.min(unloaded(list, LockGroup::Other));
     }
 
+    /// Appends a row. The row of the open family is followed by the rows of its keys.
     fn add_row(&mut self, line: &LockLine, list: &LockList, parts: &ListParts) {
         self.lines.push(line.clone());
         let LockLine::Family(pattern) = line else {
@@ -198,8 +205,7 @@ impl LockLayout {
             return;
         }
 
-        // The hottest keys are preferred. Keys that are contended only for a moment would keep
-        // shifting the rows below them.
+        // The most contended keys of the recording are preferred. The keys that have waiters right now are only a fallback, because they change all the time and would keep shifting the rows below them.
         let mut keys = parts.keys.clone();
         if keys.is_empty() {
             let family = list.families.iter().filter(|it| it.pattern == *pattern);
@@ -215,11 +221,12 @@ impl LockLayout {
     }
 }
 
-/// Whether an open group has more rows than the list contains.
+/// Whether the server has more rows for one of the open groups than it has sent in `list`.
 pub fn has_unloaded_rows(list: &LockList, open_groups: &[LockGroup]) -> bool {
     open_groups.iter().any(|group| unloaded(list, *group) > 0)
 }
 
+/// Returns how many rows of a group the server has counted, but not sent in `list`.
 fn unloaded(list: &LockList, group: LockGroup) -> u32 {
     let counts = list.counts;
     let (all, families) = match group {

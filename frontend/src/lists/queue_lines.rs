@@ -36,6 +36,7 @@ impl QueueGroup {
 
     /// Returns the number of rows in this group, or `None` if some of them may not be loaded.
     pub fn size(self, list: &QueueList) -> Option<usize> {
+        // The groups are loaded in their order, so this one is complete if the last loaded row belongs to a later group.
         let is_complete =
             list.rows.len() >= list.total as usize || list.rows.last().map(Self::of) > Some(self);
         let members = queues_with_own_row(&list.rows).filter(|queue| Self::of(queue) == self);
@@ -71,9 +72,9 @@ pub fn dead_letter_count(queues: &[Queue], path: &ZnodePath) -> u32 {
     letters.map_or(0, |letters| letters.depth)
 }
 
-/// Returns the lines of the list, which has groups only in the default order. A queue that is in
-/// the earlier lines `pinned` stays in its old group, so that it does not move away from under the
-/// pointer.
+/// Returns the lines of the list. Only the default sort order has groups with headings.
+///
+/// `pinned` holds the lines that were shown before. A queue that is among them stays in its old group, so that it does not move away from under the pointer.
 pub fn queue_lines(list: &QueueList, pinned: &[QueueLine]) -> Vec<QueueLine> {
     let line = |queue: &Queue| QueueLine::Queue(queue.path.clone());
     if list.sort != QueueSort::Worst {
@@ -103,6 +104,7 @@ pub fn queue_lines(list: &QueueList, pinned: &[QueueLine]) -> Vec<QueueLine> {
     lines
 }
 
+/// Returns the group of each queue in `lines`, which is that of the nearest heading above it.
 fn groups_by_path(lines: &[QueueLine]) -> HashMap<&ZnodePath, QueueGroup> {
     let mut groups = HashMap::new();
     let mut current = None;

@@ -1,8 +1,10 @@
-//! Keeps the order of list rows stable while they are read.
+//! Keeps the rows of a live list from jumping around while the user reads them.
 //!
-//! Rows are not reordered while the pointer is over the list, otherwise at most once a second and a
-//! few rows per frame, because new rows are slow to draw. A reordering that replaces many rows is
-//! followed by a longer pause.
+//! Rows are added and removed at once, but changes of their order are delayed:
+//!
+//! - Nothing is reordered while the pointer or the focus is in the list.
+//! - A reordering happens at most once a second, and less often after one that has replaced many visible rows.
+//! - A reordering is spread over several animation frames. Each step brings only a few rows into view, because new rows are slow to draw.
 
 use std::collections::{HashMap, HashSet};
 use std::hash::Hash;
@@ -11,8 +13,7 @@ use std::ops::Range;
 const REORDER_INTERVAL_MS: i64 = 1_000;
 /// The pause after a reordering, for each row that it brought into the visible part.
 const PAUSE_PER_ENTERING_ROW_MS: i64 = 125;
-/// The pause between the steps of a reordering on a busy page. Steps in every frame would keep a
-/// slow browser from reading its updates.
+/// The pause between the steps of a reordering on a page that receives many updates. With a step in every frame, a slow browser would have no time left to process those updates.
 const BUSY_STEP_PAUSE_MS: i64 = 400;
 
 /// Rows that may enter the visible part per frame.
@@ -20,32 +21,36 @@ const MAX_ENTERING_ROWS: usize = 4;
 
 #[derive(Clone, Debug)]
 pub struct OrderInput<'a, K, S> {
+    /// The keys of all rows, in the order that they should have.
     pub keys: &'a [K],
     /// Identifies where the rows come from. If it changes, the rows are reordered immediately.
     pub source: S,
+    /// Whether the rows must keep their order, because the pointer or the focus is in the list.
     pub paused: bool,
     /// Whether some keys are headings. A new row then belongs below its own heading, not at the end
     /// of the list.
     pub has_groups: bool,
     pub is_page_busy: bool,
+    /// The indexes of the rows on the screen.
     pub visible: Range<usize>,
     pub now: i64,
-    /// A number that changes with each scheduled update. Updates between two ticks bring no new
-    /// rows into view.
+    /// A counter that the caller increases each time it runs the update that [`StableOrder::next_update_ms`] has asked for. A reordering takes at most one step for each value, however often new keys arrive in between.
     pub tick: u32,
 }
 
+/// The order in which the rows are shown, which may lag behind the order that they should have.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StableOrder<K, S> {
     pub keys: Vec<K>,
     /// When to update again, in milliseconds; 0 means with the next frame.
     pub next_update_ms: Option<i64>,
     source: S,
-    /// The final order, if it is reached in several steps.
+    /// The order that the running reordering is heading for, or `None` if no reordering is in progress.
     target: Option<Vec<K>>,
     last_change: Reordering,
 }
 
+/// The time and the tick of the last step of a reordering, and the pause before the next reordering may begin.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Reordering {
     at: i64,
@@ -62,6 +67,9 @@ impl Reordering {
 }
 
 impl<K: Clone + Eq + Hash, S: PartialEq> StableOrder<K, S> {
+    /// Computes the order to show from the previous one, `before`.
+    ///
+    /// It first adds and removes rows without reordering the others. If the result is not the wanted order, it either waits for the current pause to end, or takes one step towards that order. In both cases, `next_update_ms` says when to call it again.
     pub fn next(before: Option<&Self>, input: OrderInput<'_, K, S>) -> Self {
         let before = before.filter(|before| before.source == input.source);
         let OrderInput {
@@ -113,7 +121,7 @@ impl<K: Clone + Eq + Hash, S: PartialEq> StableOrder<K, S> {
             None => last.remaining_ms(last.pause_ms, now),
         };
 
-        // Content that arrives between two ticks brings no new rows.
+        // New keys can arrive several times within one tick. If this tick has already had its step, the next step waits for the next frame.
         let wait = wait.or((target.is_some() && tick == last.tick).then_some(0));
         if wait.is_some() {
             return Self {
@@ -137,7 +145,7 @@ impl<K: Clone + Eq + Hash, S: PartialEq> StableOrder<K, S> {
         let keys = step_towards(&keys, &target, visible);
 
         if keys == target {
-            // Newer changes wait for the next reordering.
+            // The target is reached. If the order has changed again since this reordering began, another one is scheduled for after the pause.
             let next_update = (keys != new_keys).then_some(pause_ms);
             return Self {
                 next_update_ms: next_update,
@@ -202,8 +210,9 @@ fn merge_in_place<K: Clone + Eq + Hash>(old_keys: &[K], new_keys: &[K]) -> Vec<K
         .collect()
 }
 
-/// Returns the target order, but lets at most [`MAX_ENTERING_ROWS`] rows enter the visible part.
-/// The others swap places with rows that should leave it.
+/// Returns the next step on the way from `shown` to `target`.
+///
+/// The result is the target order, except that at most [`MAX_ENTERING_ROWS`] rows enter the visible part. Each further row that should enter swaps places with a row that should leave, so that the leaving row stays visible for now.
 fn step_towards<K: Clone + Eq + Hash>(shown: &[K], target: &[K], visible: Range<usize>) -> Vec<K> {
     let length = shown.len().min(target.len());
     let visible = visible.start.min(length)..visible.end.min(length);

@@ -43,7 +43,7 @@ struct GraphView {
     /// Whether the diagram shows the cycle of one deadlock. Such a diagram never grows, so it may
     /// be enlarged to fill the panel.
     is_cycle: bool,
-    /// The selected session and everything that waits for it.
+    /// The selected session, and all nodes that wait for it directly or indirectly.
     highlighted: Memo<Option<BTreeSet<Node>>>,
     selected: Memo<Option<SessionId>>,
     expanded: RwSignal<BTreeSet<Node>>,

@@ -1,5 +1,4 @@
-//! Loads the contention profile of all locks, of one lock or family, or of one client, and keeps it
-//! up to date.
+//! Loads a *contention profile* and keeps it up to date. The profile comes from the recording, and says how much clients waited in a period, at which locks, and why. It covers all locks, one lock or family, or one client.
 
 use std::time::Duration;
 

@@ -955,7 +955,7 @@ pub(crate) fn expected_item(item: &Item) -> ExpectedZnode {
         version: item.version,
         session: None,
         created: item.created,
-        // Items have no owner. Their version identifies the data.
+        // An item has no owning client to name. Its version is enough to detect a change of its data.
         identity: None,
         name_sources: NameSources::default(),
     }

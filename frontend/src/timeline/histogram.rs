@@ -20,7 +20,7 @@ const LABELS: [(u64, &str); 9] = [
     (86_400_000, "1d"),
 ];
 
-/// The buckets that a histogram shows.
+/// The horizontal scale of a histogram. It is the range of buckets to show, from `first` up to but not including `end`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct HistogramScale {
     first: usize,
@@ -28,8 +28,9 @@ pub struct HistogramScale {
 }
 
 impl HistogramScale {
-    /// Creates a scale from 0.1 s to one minute. It is extended to include all buckets that are not
-    /// empty, and the longest mark.
+    /// Creates a scale from 0.1 s to one minute, plus three buckets of margin on each side.
+    ///
+    /// The scale is extended to include all buckets that are not empty in `counts`. It also includes `longest_mark_ms`, the longest duration that is marked on the histogram, such as a hold that is still in progress.
     pub fn new(counts: &[u32], longest_mark_ms: u64) -> Self {
         const MARGIN: usize = 3;
 
@@ -50,6 +51,7 @@ impl HistogramScale {
             .clamp(0.0, CHART_WIDTH)
     }
 
+    /// Converts a bucket number, which may have a fraction, to a horizontal position.
     fn place(self, bucket: f64) -> f64 {
         (bucket - self.first as f64) / (self.end - self.first) as f64 * CHART_WIDTH
     }
@@ -59,6 +61,7 @@ impl HistogramScale {
         let labels = LABELS
             .iter()
             .map(|(millis, text)| (self.position(*millis), *text));
+        // Labels within 40 units of an edge of the chart are left out. If too many remain, only every nth is kept.
         let fitting: Vec<_> = labels
             .filter(|(at, _)| (40.0..CHART_WIDTH - 40.0).contains(at))
             .collect();
@@ -92,6 +95,7 @@ impl HistogramScale {
         let mut path = String::new();
 
         for (bucket, count) in counts.iter().enumerate().filter(|(_, count)| **count > 0) {
+            // A bar leaves 12% of its bucket free on each side, to separate it from its neighbours.
             let left = self.place(bucket as f64 + 0.12);
             let right = self.place(bucket as f64 + 0.88);
             let top = HEIGHT - (HEIGHT * f64::from(*count) / highest).max(MIN_HEIGHT);

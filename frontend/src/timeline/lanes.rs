@@ -1,5 +1,6 @@
-//! Builds one lane for each client of a lock. The current holders and waiters come from the stream,
-//! and everything before them from the recording.
+//! Builds the lanes of a lock's timeline. A *lane* is the row of one client, with a bar for each of its waits and holds.
+//!
+//! The lanes have two sources. The stream delivers the lock's *line*: its current holders and waiters, each of which is a *member*. The recording delivers the *contenders*: the znodes that were in the lock during the time range.
 
 use std::collections::HashMap;
 
@@ -50,8 +51,7 @@ pub struct Place {
     /// The start of the hold or the wait. If the acquisition was not seen, it is the creation of
     /// the znode.
     pub since: Timestamp,
-    /// Whether `since` is from the recording. The lock itself only knows when its first holder
-    /// acquired it.
+    /// Whether `since` is an acquisition time from the recording. The live data has that time only for the first holder, so the recording must supply it for any further holders.
     pub is_acquisition_recorded: bool,
     /// The lane of the member that this client waits for.
     pub waits_for: Option<LaneKey>,
@@ -66,7 +66,7 @@ impl Place {
     }
 }
 
-/// Returns the holders, followed by the waiters in their order.
+/// Returns the holders, followed by the waiters in their order. Each member comes with its index among the holders or the waiters, and with the start of its hold or wait.
 fn places(line: &LockDetail) -> impl Iterator<Item = (&Member, usize, Timestamp)> {
     let lock = line.lock.as_deref();
     let held_since = lock.and_then(|lock| lock.held_since);
@@ -94,8 +94,7 @@ pub fn auto_range(
     range_since(oldest, recorded_since, now)
 }
 
-/// Returns the last five minutes, or a longer range if that is needed to show `oldest` and some
-/// time before it.
+/// Returns a range that ends now. It covers the last five minutes, or more if that is needed to show `oldest` and some time before it. The time before `recorded_since` is cut off, because it would be empty.
 pub fn range_since(
     oldest: Option<Timestamp>,
     recorded_since: Option<Timestamp>,
@@ -107,7 +106,7 @@ pub fn range_since(
     let start = recorded_since.map_or(now, |since| since.min(now));
     let recorded = TimeRange::ending_at(now, with_context).fitted(Some(start));
 
-    // Holds and waits that began before the recording are still shown in full.
+    // The cut must not hide the start of a hold or wait that began before the recording. In that case the range goes back to that start, with a margin of a tenth.
     let span = match recorded.span_ms() >= age {
         true => recorded.span_ms(),
         false => age + age / 10,
@@ -115,11 +114,12 @@ pub fn range_since(
     TimeRange::ending_at(now, span.max(recorded.span_ms()))
 }
 
-/// Returns a short range after a recent action, so that the time since the action fills half of the
-/// chart. Returns `None` if there is no such action, or once the usual range shows as much.
+/// Returns a range that zooms in on the effect of an action, such as a forced release, at `acted_at`. The range is twice as long as the time since the action, but at least 20 seconds.
+///
+/// Returns `None` if there was no action, or once this range has grown to the usual five minutes.
 pub fn range_after_action(acted_at: Option<Timestamp>, now: Timestamp) -> Option<TimeRange> {
     const MIN_SPAN_MS: i64 = 20_000;
-    /// How far a new mark may be ahead of the page's clock, which ticks only once a second.
+    /// How far the time of a new action may be ahead of the page's clock, which ticks only once a second.
     const MAX_LEAD_MS: i64 = 2_000;
 
     let age = now.0 - acted_at?.0;
@@ -131,7 +131,7 @@ pub fn range_after_action(acted_at: Option<Timestamp>, now: Timestamp) -> Option
 /// The data from which the lanes are built.
 #[derive(Clone, Copy, Debug)]
 pub struct LaneSources<'a> {
-    /// The lock at `now`. `None` if the range ends earlier.
+    /// The holders and waiters at `now`, or `None` if the time range ends before `now`.
     pub line: Option<&'a LockDetail>,
     pub timeline: Option<&'a LockTimeline>,
     /// The lock, from which its kind and its usual hold time are taken.
@@ -139,9 +139,7 @@ pub struct LaneSources<'a> {
     pub now: Timestamp,
 }
 
-/// Builds the lanes. The current holders and waiters come first, in their order. They are followed
-/// by former blockers, then by the clients that those blocked, and then by the rest, sorted by
-/// name.
+/// Builds the lanes. The current holders and waiters come first, in their order. They are followed by the clients that had a long hold, then by those that had a long wait, and then by the rest, sorted by name.
 pub fn lanes(sources: LaneSources<'_>) -> Vec<Lane> {
     let mut lanes = sources.line.map(present_lanes).unwrap_or_default();
     let present = lanes.len();
@@ -165,6 +163,7 @@ pub fn lanes(sources: LaneSources<'_>) -> Vec<Lane> {
     lanes
 }
 
+/// Builds one lane for each current holder and waiter. Members with the same name are numbered, so that each gets its own lane.
 fn present_lanes(line: &LockDetail) -> Vec<Lane> {
     let mut namesakes: HashMap<String, usize> = HashMap::new();
     let mut key_of = |member: &Member| {
@@ -199,7 +198,7 @@ fn present_lanes(line: &LockDetail) -> Vec<Lane> {
     places(line).zip(&keys).map(lane).collect()
 }
 
-/// Finds the lane of a recorded contender.
+/// Finds the lane that a recorded contender belongs to. All values are indexes into the list of lanes.
 #[derive(Default)]
 struct LaneIndex {
     by_znode: HashMap<String, usize>,
@@ -208,6 +207,7 @@ struct LaneIndex {
 }
 
 impl LaneIndex {
+    /// Indexes the lanes of the current holders and waiters. If several have the same name or session, the first one wins.
     fn of_present(lanes: &[Lane]) -> Self {
         let mut index = Self::default();
 
@@ -249,15 +249,20 @@ impl LaneIndex {
     }
 }
 
+/// Adds the recorded waits and holds to the lanes, and adds lanes for the clients that have left the lock.
+///
+/// For each contender it finds the lane, decides where its bars end, and adds its wait and then its hold. A contender that left without acquiring the lock may get a mark for a failed attempt instead of a hold. The current hold or wait of a client is not added, because the page draws it from [`Lane::place`].
 fn add_recording(lanes: &mut Vec<Lane>, timeline: &LockTimeline, sources: LaneSources<'_>) {
     let mut index = LaneIndex::of_present(lanes);
     let limits = Limits::new(timeline, sources);
     let recorded = |span| without_gaps(span, &timeline.gaps);
+    // In a group or a barrier nothing is acquired, so the whole time of a contender is drawn like a hold.
     let is_membership = sources.lock.is_some_and(|lock| !has_holds(lock.kind));
     let kind = sources.lock.map_or(LockKind::Mutex, |lock| lock.kind);
 
     for contender in &timeline.contenders {
         let is_open = contender.ended.is_none_or(|ended| ended > sources.now);
+        // `present_row` is set if the contender is one of the current holders or waiters.
         let present_row = index
             .by_znode
             .get(&contender.name)
@@ -266,6 +271,7 @@ fn add_recording(lanes: &mut Vec<Lane>, timeline: &LockTimeline, sources: LaneSo
         let row = present_row.unwrap_or_else(|| index.row_of(contender, lanes));
         let lane = &mut lanes[row];
 
+        // The stream has no acquisition time for a holder after the first, so it is taken from the recording.
         if present_row.is_some()
             && let Some(place) = &mut lane.place
             && let Some(acquired) = contender
@@ -290,6 +296,7 @@ fn add_recording(lanes: &mut Vec<Lane>, timeline: &LockTimeline, sources: LaneSo
         let acquired = contender
             .acquired
             .or(is_membership.then_some(contender.joined));
+        // If the lock was acquired during a gap of the recording, the wait is known to have lasted only until that gap began.
         let gap_start = contender.acquired_between.map(|bounds| bounds.after);
         let wait = (contender.joined, gap_start.or(acquired).unwrap_or(end));
         if limits.is_long_wait(wait) {
@@ -299,7 +306,7 @@ fn add_recording(lanes: &mut Vec<Lane>, timeline: &LockTimeline, sources: LaneSo
         }
 
         match acquired.map(|acquired| (acquired, end.max(acquired))) {
-            // One of several holders may have acquired the lock before it became the first holder.
+            // An empty span means that the bar of the current hold already covers the whole hold. A span remains only if the client acquired the lock earlier, as one of several holders, before it became the first holder.
             Some((start, end)) if is_present && start == end => {}
             Some(hold) if limits.is_long_hold(hold) => lane.long_holds.extend(recorded(hold)),
             Some(hold) => lane.holds.extend(recorded(hold)),
@@ -355,7 +362,7 @@ struct Limits {
     /// The time after which nothing is known about a contender, unless it is a current holder or
     /// waiter.
     known_until: Timestamp,
-    /// The time at which the current holder acquired the lock, if that holder excludes all others.
+    /// The time at which the current holder acquired the lock, if that holder excludes all others. A contender whose end is not recorded yet is drawn only up to this time.
     taken_over: Option<Timestamp>,
     /// The duration from which a wait counts as long, or `None` if the waiters may be standbys.
     long_wait_ms: Option<u64>,
@@ -387,6 +394,7 @@ impl Limits {
         limits
     }
 
+    /// Returns the time at which the last bar of a recorded contender ends.
     fn end(&self, contender: &RecordedContender) -> Timestamp {
         let latest = self
             .taken_over
@@ -401,6 +409,7 @@ impl Limits {
             .is_some_and(|threshold| start.millis_until(end) >= threshold)
     }
 
+    /// Whether a hold made another client wait for too long. The hold must last at least twice as long as usual, and its overlap with one wait must by itself reach the threshold for a long wait.
     fn is_long_hold(&self, (start, end): Span) -> bool {
         let has_caused =
             |(joined, left): &Span| self.is_long_wait((start.max(*joined), end.min(*left)));
@@ -427,9 +436,9 @@ fn has_waiters(lock: &Lock) -> bool {
     takes_turns && lock.kind_evidence != KindEvidence::Missing
 }
 
-/// Whether the lock changes hands so quickly that its lanes would jump around if they were sorted
-/// by the current line. It returns `false` for a long list, which must follow the line anyway to
-/// keep the holder in view.
+/// Whether the lock changes hands so quickly that its lanes would jump around if they were sorted by the current holder and waiters. That is the case for a mutex without a problem whose usual hold and current hold are both short.
+///
+/// The result is `false` if there are more lanes than fit on the screen. Those must be sorted anyway, to keep the holder in view.
 pub fn is_line_fleeting(lock: &Lock, lane_count: usize, now: Timestamp) -> bool {
     const SHORT_HOLD_MS: u64 = 3_000;
     const VISIBLE_LANES: usize = 8;
@@ -452,6 +461,7 @@ pub fn is_line_fleeting(lock: &Lock, lane_count: usize, now: Timestamp) -> bool 
 /// Returns the lane that best matches a client. Several lanes can match, because clients can share
 /// a session or a name.
 pub fn lane_of_client(lanes: &[Lane], name: &str, session: Option<SessionId>) -> Option<LaneKey> {
+    // A matching name counts more than a matching session. Among equal matches, the first lane wins.
     let likeness = |lane: &&Lane| {
         (
             lane.key.0 == name,

@@ -1,4 +1,6 @@
-//! The lanes of a queue's consumers, and the dots of the items that have left.
+//! Computes the two charts of a queue's timeline.
+//!
+//! The first has one lane for each consumer, with a bar for each *claim*: a period in which that consumer had taken an item. The second has one dot for each item that has left the queue, at the height of its waiting time.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
@@ -23,7 +25,7 @@ pub struct ConsumerLane {
     pub item: Option<(String, Timestamp)>,
     pub is_stuck: bool,
     pub claims: Vec<Span>,
-    /// Past claims that were an incident.
+    /// The past claims that became an incident. They are not in `claims`.
     pub long_claims: Vec<Span>,
     /// When and how the consumer's last claim ended, if the cause is known.
     pub last_end: Option<(Timestamp, ContenderEnd)>,
@@ -56,6 +58,7 @@ pub fn consumer_lanes(sources: ConsumerSources<'_>) -> Vec<ConsumerLane> {
         add_recorded_claims(&mut lanes, timeline, sources);
     }
 
+    // The oldest claim is processed last, so that it ends up as the lane's `item`.
     for claim in sources.claims.iter().rev() {
         let consumer = &claim.consumer;
         let lane = lane_of(&mut lanes, consumer.session, member_name(consumer));
@@ -76,6 +79,7 @@ pub fn consumer_lanes(sources: ConsumerSources<'_>) -> Vec<ConsumerLane> {
     lanes
 }
 
+/// Returns the lane of a consumer, and creates it if necessary. A lane is identified by its session, or by its name if the session is unknown.
 fn lane_of(
     lanes: &mut HashMap<String, ConsumerLane>,
     session: Option<SessionId>,
@@ -92,6 +96,7 @@ fn lane_of(
     lane
 }
 
+/// Adds the recorded claims to the lanes, and computes each consumer's rate. The recording stores a claim like the hold of a lock, so the claims are the timeline's contenders.
 fn add_recorded_claims(
     lanes: &mut HashMap<String, ConsumerLane>,
     timeline: &LockTimeline,
@@ -124,6 +129,7 @@ fn add_recorded_claims(
             }
         }
 
+        // A claim that is still open is drawn from the live data instead.
         if claim.ended.is_none() && present.contains(claim.name.as_str()) {
             continue;
         }
@@ -163,7 +169,7 @@ const WAIT_LABELS: [(u64, &str); 8] = [
     (86_400_000, "1 day"),
 ];
 
-/// A logarithmic scale that has room for all dots.
+/// The vertical scale of the dots, which shows how long each item waited. The scale is logarithmic: `bottom` and `top` are base-10 logarithms of milliseconds.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct WaitScale {
     bottom: f64,
@@ -198,8 +204,9 @@ impl WaitScale {
             .collect()
     }
 
-    /// Returns the SVG shapes of the dots. Each dot is a very short line with round ends, so that
-    /// it stays round in a stretched chart.
+    /// Returns the SVG shapes of the dots. The dots of an item that came back to the queue have the same `chain` number, and are joined by a line.
+    ///
+    /// Each dot is drawn as a very short line with round ends, so that it stays round in a stretched chart.
     pub fn shapes(self, range: TimeRange, dots: &[ItemDot]) -> Vec<Shape> {
         let mut plain = String::new();
         let mut chains: BTreeMap<u64, Vec<String>> = BTreeMap::new();
@@ -225,12 +232,14 @@ impl WaitScale {
     }
 }
 
+/// Returns the base-10 logarithm of a duration, so that ten times the duration gives 1 more.
 fn decades(millis: u64) -> f64 {
     (millis.max(1) as f64).log10()
 }
 
-/// Returns the chain of returns that a poison item continues. That is the chain with a znode that
-/// left at about the time when the item was `added`. Returns `None` unless exactly one chain fits.
+/// Finds the earlier dots of a poison item, which is an item that keeps coming back to the queue as a new znode. The dots of such an item share a `chain` number.
+///
+/// Returns the number of the chain in which a znode left at about the time when the current znode was `added`. Returns `None` unless exactly one chain fits.
 pub fn continued_chain(dots: &[ItemDot], added: Timestamp) -> Option<u64> {
     const MAX_DISTANCE_MS: u64 = 2_000;
 

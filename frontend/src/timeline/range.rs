@@ -10,6 +10,7 @@ pub const CHART_WIDTH: f64 = 1_000.0;
 pub const HOUR_MS: i64 = 3_600_000;
 pub const DAY_MS: i64 = 24 * HOUR_MS;
 const MIN_SPAN_MS: i64 = 2_000;
+/// The shortest range to which [`TimeRange::fitted`] cuts a longer one.
 const MIN_FITTED_SPAN_MS: i64 = 5_000;
 const MAX_SPAN_MS: i64 = 31 * DAY_MS;
 const MINUTE_MS: i64 = 60_000;
@@ -147,9 +148,10 @@ impl TimeRange {
             .find(is_wide)
             .unwrap_or(LONGEST_INTERVAL_MS);
         let offset = offset_minutes * MINUTE_MS;
+        // The first tick is the next multiple of the interval in local time, converted back to UTC.
         let first = ((self.from.0 + offset).div_euclid(interval) + 1) * interval - offset;
 
-        // Depending on the interval, a label shows the date, the time, or the time with seconds.
+        // A label is a part of a text such as `2026-03-04 05:06:07.089`. Depending on the interval, it is the month and day, the time, or the time with seconds.
         let part = match interval {
             DAY_MS.. => 5..10,
             MINUTE_MS.. => 11..16,

@@ -113,6 +113,7 @@ impl Steps {
 /// Returns the upper end of a scale that has room for `highest`. Half of it is a whole number, so
 /// that the label in the middle is round too.
 pub fn scale_top(highest: f64) -> f64 {
+    // The result is 2, 4, 6 or 10 times a power of ten, whichever is the lowest that has room.
     let power = 10_f64.powi(highest.max(1.0).log10() as i32);
     let mut tops = [2.0, 4.0, 6.0, 10.0]
         .into_iter()

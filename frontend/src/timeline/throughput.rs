@@ -32,6 +32,7 @@ impl Throughput {
         const MAX_COLUMNS: u64 = 1_000;
 
         let column_ms = counts.column_ms.max(1);
+        // `window` is the number of columns that each rate is averaged over.
         let window = (RATE_WINDOW_MS / column_ms).max(1) as usize;
         let column_count = counts
             .from
@@ -39,6 +40,7 @@ impl Throughput {
             .div_ceil(column_ms)
             .min(MAX_COLUMNS);
 
+        // The recorded parts of a column are those within `known` and outside the gaps.
         let recorded = |column: u64| {
             let start = counts.from.0 + (column * column_ms) as i64;
             let end = Timestamp(start + column_ms as i64).min(known.1);
@@ -48,6 +50,7 @@ impl Throughput {
         };
         let recorded: Vec<Vec<Span>> = (0..column_count).map(recorded).collect();
 
+        // A column is clear of a gap if it ends before the gap begins, or begins after the console has caught up.
         let is_clear_of_gaps = |column: usize| {
             let start = Timestamp(counts.from.0 + column as i64 * column_ms as i64);
             gaps.iter().all(|gap| {
@@ -57,7 +60,7 @@ impl Throughput {
                         .is_some_and(|until| until.millis_until(start) >= CATCH_UP_MS)
             })
         };
-        // A long column is hardly affected by a gap, if enough of it is recorded.
+        // A sample is the number of acquisitions in a column, with its recorded milliseconds. A column in a gap or just after one has no sample, because its count is unreliable. The exception is a column with at least a whole window of recorded time, which a gap hardly affects.
         let sample = |(column, parts): (usize, &Vec<Span>)| {
             let millis: u64 = parts
                 .iter()
@@ -72,8 +75,7 @@ impl Throughput {
         let column = |(last, parts): (usize, &Vec<Span>)| {
             let span = (parts.first()?.0, parts.last()?.1);
 
-            // At the beginning of the chart, the window extends forwards instead, because an
-            // average over a few seconds would only show noise.
+            // The window normally ends with this column. The first columns have too few before them, and an average over a few seconds would only show noise. Their window therefore reaches forwards until it has a third of its usual length.
             let first = (last + 1).saturating_sub(window);
             let length = (last + 1 - first).max(window / 3);
             let averaged = samples.iter().skip(first).take(length).flatten();

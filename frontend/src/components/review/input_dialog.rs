@@ -48,7 +48,7 @@ pub(crate) fn review_form(
         input.submit(dialog);
     };
 
-    // Most refusals are about half-typed input, and need no alert.
+    // A refused plan gets no banner, because most refusals are only about half-typed input.
     let no_replacement = Callback::new(|()| None);
     let banner = move || {
         let is_refused = matches!(*dialog.stage.read(), Stage::Refused(_));

@@ -75,7 +75,7 @@ fn comparison(
         }
     });
 
-    // The identity is left out of the comparison, because the version already identifies the data.
+    // The name of the znode's client is left out of the comparison, because the version already shows whether the data has changed.
     let before = ExpectedZnode {
         identity: None,
         name_sources: NameSources::default(),

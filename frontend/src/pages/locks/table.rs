@@ -33,8 +33,7 @@ pub(super) const SORTS: [UrlOption<LockSort>; 4] = [
 
 #[derive(Clone, Copy)]
 pub(super) enum TableScope {
-    /// The table lists all locks. The overview supplies the held locks that are beyond the first
-    /// rows of the list.
+    /// The table lists all locks. It loads only the first rows of the list, so it takes further locks that are in use from this subscription to the overview.
     All(ViewHandle<Box<Overview>>),
     /// The table lists the keys of one family.
     Family,
@@ -150,8 +149,7 @@ impl LockTable {
         shown
     }
 
-    /// Whether some long-held locks are missing from the list, because the overview cannot supply
-    /// all of them.
+    /// Whether the table may be missing locks that are in use. Beyond its loaded rows, the table knows only the overview's top ten locks. More may exist if all ten are in use, and the overview counts more held locks than the list has.
     fn lacks_held_locks(self, list: &LockList) -> bool {
         const MAX_TOP_LOCKS: usize = 10;
 
@@ -224,8 +222,7 @@ fn follow_parts(
             Vec::from_iter(used.map(|lock| lock.path.clone()))
         });
 
-        // A lock that may be an election is not ranked, but it has had waiters, so it counts as in
-        // use.
+        // The ranking leaves out locks that may be elections. The profile lists those that have had waiters, and they count as in use.
         let elections = profile.with(|it| {
             Some(Vec::from_iter(
                 it.possible_elections.iter().map(|it| it.path.clone()),

@@ -102,7 +102,7 @@ pub(super) fn line_figures(state: LockState, throughput: Memo<Throughput>) -> An
     let rewind = expect_context::<Rewind>();
 
     let rate = memo(move |_| {
-        // In a lock that may be shared, turns that end out of order are not counted.
+        // No rate is shown if the lock may have several holders at once. The count would be too low, because it misses clients that leave before those ahead of them.
         if state.may_be_shared() {
             return None;
         }

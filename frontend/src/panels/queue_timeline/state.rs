@@ -109,6 +109,7 @@ impl SampledQueue {
     }
 }
 
+/// Everything that the page and the timeline of a queue show: its current state, its recorded past and its problem.
 #[derive(Clone, Copy)]
 pub(crate) struct QueuePicture {
     pub(crate) sampled: SampledQueue,

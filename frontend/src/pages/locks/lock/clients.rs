@@ -24,8 +24,7 @@ use crate::timeline::{Layer, bar_axis, value_bars};
 const MAX_CLIENTS: usize = 12;
 const BLAMED_CLASS: &str = "series-blamed";
 
-/// Returns the figures of the clients and the sum of their waiting. They cover the time since the
-/// profile's change, or else the whole range.
+/// Returns the figures of the clients and the sum of their waiting. If the profile has found a change in the amount of waiting, they cover only the time since that change. Otherwise they cover the whole range.
 fn clients(profile: &ContentionProfile) -> (&[ClientFigures], Option<u64>) {
     match profile
         .explanation
@@ -42,7 +41,7 @@ struct Holders {
     profile: Profile,
     ranking: Memo<Ranking>,
     blamed: Memo<Option<String>>,
-    /// The longest typical hold in any bar.
+    /// The highest hold time among the bars of all clients.
     longest_ms: Memo<u64>,
 }
 
