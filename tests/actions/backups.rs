@@ -64,7 +64,7 @@ async fn incomplete_result_has_its_own_exit_code() {
     )
     .await;
 
-    // No watch reports this znode.
+    // The console may not read this znode, so ZooKeeper sends it no event about it. Each command must still report the znode as left out.
     let private = ExactZnode::new("2").with_acl([digest_entry(OWNER, ALL)]);
     trees
         .write("/x/private", &exact_tree([("", private)]))
@@ -165,7 +165,7 @@ async fn incomplete_result_has_its_own_exit_code() {
     )
     .await;
 
-    // A drained queue differs from a new one only in its counter.
+    // An emptied queue differs from a new one only in its sequence counter.
     trees
         .write(
             "/drained",

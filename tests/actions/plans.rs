@@ -185,7 +185,7 @@ async fn action_limit_covers_all_sessions_of_user() {
     let mut codes = Vec::new();
 
     for (number, item) in items.iter().enumerate().take(5) {
-        // Every action uses a new session.
+        // Sign in again for each action, to show that a new session does not reset the limit.
         let ann = console.sign_in("ann").await;
         let plan = ann.plan(&dead_letter_action(item)).await.unwrap();
         let reply = ann

@@ -57,7 +57,7 @@ pub(super) async fn rows() -> Result<Vec<Row>, Box<dyn Error>> {
     let listed = measure(log(&["--data"]), &output, transactions)?;
     let replayed = measure(log(&["--deletion", DELETED]), &output, 1)?;
 
-    // This step comes last, because it adds a snapshot to the directory.
+    // ZooKeeper's own start is measured last, because it adds a snapshot to the directory.
     let start = Instant::now();
     zookeeper.restart().await?;
     let started = start.elapsed();
