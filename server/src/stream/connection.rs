@@ -46,6 +46,7 @@ const SEND_TIMEOUT: Duration = Duration::from_secs(30);
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 /// The read buffer is small, because browsers send only short messages.
 const READ_BUFFER_BYTES: usize = 4 * 1024;
+/// The size limit for one WebSocket frame. A longer message is split, see [`send_in_frames`].
 const MAX_FRAME_BYTES: usize = 8 * 1024;
 /// The limit on messages that are handled in a row, so that a browser that never stops sending
 /// cannot delay the heartbeats.
@@ -245,9 +246,7 @@ impl<'a> Connection<'a> {
         }
     }
 
-    /// Applies the messages that have already arrived, and then sends the first content of new
-    /// subscriptions. No view is computed earlier, because a later message may cancel its
-    /// subscription.
+    /// Applies all messages that have already arrived, and then sends the first content of new subscriptions. That content is computed only after the last message, because a later message may cancel a subscription that an earlier one has made.
     async fn on_messages(&mut self, first: tungstenite::Message) -> Result<(), Disconnect> {
         self.apply(first).await?;
 
@@ -287,7 +286,7 @@ impl<'a> Connection<'a> {
             Ok(ClientMessage::Subscribe) => self.has_new_subscription = true,
             Ok(ClientMessage::Unsubscribe) => {}
             Ok(ClientMessage::Drawn { frames }) => self.flow.acknowledge(frames),
-            // Some views change without a notification, so each pong leads to an update.
+            // The browser answers each heartbeat with a pong. Treating the pong as a change rechecks all views about once a second, which catches content that changes without a new revision, such as the health of the servers.
             Ok(ClientMessage::Pong) => {
                 self.changed_at.get_or_insert(self.last_received);
             }
@@ -312,9 +311,7 @@ impl<'a> Connection<'a> {
         Ok(())
     }
 
-    /// Computes the updates of all subscriptions, schedules the next update, and sends them. The
-    /// schedule depends on the time that the computation took, which must not include the time for
-    /// sending.
+    /// Computes the updates of all subscriptions, schedules the next round, and then sends the updates. The pause until the next round grows with the time that the computation took. It is scheduled before sending, so that a slow network does not count as computation.
     async fn on_update_due(&mut self) -> Result<(), Disconnect> {
         let started = Instant::now();
         let newest = revision_sum(self.app);
@@ -338,8 +335,7 @@ impl<'a> Connection<'a> {
         }
 
         if time_since(self.changed_at) > HEARTBEAT_INTERVAL {
-            // The last heartbeat has told the browser that its data is behind. Send the next one
-            // right after this update to correct that.
+            // This change has waited so long that a heartbeat has reported the browser's data as stale. Send the next heartbeat right after this update, so that the browser learns at once that it has caught up.
             self.heartbeats.reset_immediately();
         }
 
@@ -522,8 +518,7 @@ async fn open_socket(upgrade: OnUpgrade) -> Result<Socket, hyper::Error> {
     Ok(WebSocketStream::from_raw_socket(upgraded, Role::Server, Some(config)).await)
 }
 
-/// Sends a message in frames of at most [`MAX_FRAME_BYTES`], because a socket keeps a buffer as
-/// large as its longest frame. The socket is unusable if this future is cancelled.
+/// Sends one message, split into WebSocket frames of at most [`MAX_FRAME_BYTES`]. The split saves memory, because a socket keeps a buffer as large as its longest WebSocket frame. The socket is unusable if this future is cancelled.
 async fn send_in_frames(
     socket: &mut Socket,
     codec: Codec,
@@ -585,7 +580,7 @@ fn request_session_details(app: &App, subscriptions: &Subscriptions) {
     }
 }
 
-/// Waits for a change in any cluster.
+/// Waits for a new revision in any cluster. With `includes_events`, a new event in a cluster's journal also ends the wait.
 async fn changed(clusters: &mut [ChangeReceiver], includes_events: bool) {
     let changes = clusters
         .iter_mut()
@@ -622,7 +617,7 @@ fn heartbeat(app: &App, clusters: &[MirroredCluster], held_back: Duration) -> Se
         ClusterHeartbeat { revision, stale_ms }
     });
 
-    // Each count only grows, so the sum changes whenever one of them does.
+    // `notice` tells the browser that the user's permissions may have changed, through a freeze or a new policy. Both counts only grow, so their sum changes whenever one of them does.
     let notice = app
         .authorizer
         .freeze

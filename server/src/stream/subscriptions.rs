@@ -21,6 +21,7 @@ use zooscope_protocol::{
 use crate::access::Visibility;
 use crate::app::EventCursor;
 
+/// Provides the content of views to the subscriptions of one browser.
 pub(super) trait ViewSource {
     /// Returns the newest content of a view. Returns `None` if there is no such cluster, or if the
     /// view is the journal and is unchanged since the last call with this `cursor`.
@@ -36,8 +37,7 @@ pub(super) trait ViewSource {
         status.is_some()
     }
 
-    /// Returns a number that changes whenever the content of an uncached view may have changed, or
-    /// `None` if the view has no such number.
+    /// Returns a number that changes whenever the content of the view may have changed. This avoids needless work for a view that the [`ViewCache`] does not hold, such as the list of operations. Returns `None` if the view has no such number.
     fn version(&self, _: &View) -> Option<u64> {
         None
     }
@@ -64,7 +64,7 @@ pub(super) enum Update {
     },
 }
 
-/// A view of the past. It never changes, so it is sent once.
+/// A subscription to a view as it was at the past moment `at`. That content never changes, so it is sent once, without deltas.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct PastView {
     pub(super) id: SubscriptionId,
@@ -92,6 +92,7 @@ pub(super) struct Subscriptions {
 struct Subscription {
     cluster: String,
     view: View,
+    /// The past moment that the browser has asked for, or `None` for a live view.
     at: Option<Timestamp>,
     /// Whether a view of the past still has to be sent. Live views ignore this flag.
     is_due: bool,
@@ -302,14 +303,13 @@ impl Update {
     }
 }
 
-/// The newest content of the views that are shown. Users with the same visibility share them.
+/// The newest content of the views that browsers have subscribed to. Users for whom the same znodes are hidden and masked share one entry.
 #[derive(Debug, Default)]
 pub(super) struct ViewCache {
     views: Mutex<HashMap<ViewKey, CachedView>>,
 }
 
-/// The key of a cached view: the instance number of its cluster, the visibility of its users, and
-/// the view.
+/// The key of a cached view. It consists of the cluster's instance number, which changes when the cluster is restarted, the rules by which the content was redacted, and the view itself.
 pub(super) type ViewKey = (u64, Arc<Visibility>, View);
 
 #[derive(Debug)]
@@ -353,8 +353,7 @@ impl ViewCache {
             Some(cached) if cached.revision > id => {
                 return (id, SharedView::new(content, None));
             }
-            // The content is unchanged. Keep the same allocation, because `delta_since` compares
-            // pointers first.
+            // The content is unchanged. Keep the cached `Arc`, so that `delta_since` sees the same pointer and does not have to compare the contents for each browser.
             Some(cached) if cached.view.content.value == content => {
                 cached.revision = id;
                 cached.created_at = now;
@@ -449,7 +448,7 @@ impl<T: Serialize> EncodedValue<T> {
 
 const MAX_QUERY_BYTES: usize = 1_000;
 
-/// Checks the limits on paths, rows and queries, and that a view of the past was recorded.
+/// Checks that a subscription stays within the limits on paths, rows and queries. If it asks for the past moment `at`, this also checks that the cluster keeps a history of this kind of view.
 fn validate(view: &View, at: Option<Timestamp>, capabilities: Capabilities) -> Result<(), Refusal> {
     let is_recorded = match view {
         View::Children(_)
