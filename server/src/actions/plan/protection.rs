@@ -1,5 +1,4 @@
-//! Refuses to change protected znodes unless the policy allows the action by name, and finds the
-//! rules that would allow it.
+//! Guards protected znodes, such as those of a known application. They may be changed only if a rule of the policy names the action explicitly, not through `*`. Otherwise the refusal suggests the rules that would allow the change.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::iter::successors;
@@ -102,7 +101,7 @@ fn missing_rules(caller: &Caller, mut refused: RefusedZnodes<'_>, needs: &[Need]
 
     let mut paths = Vec::new();
     for (group, mut members) in groups {
-        // A job plans each item of a queue separately, but one rule must cover all of them.
+        // If the only znode is an item of a queue, widen the rule to the whole queue. A job plans each item separately, and the suggested rule must cover all of them.
         if let [item] = members.as_slice() {
             members.extend(queue_directory(&revision, item));
         }

@@ -52,8 +52,7 @@ pub(super) fn create_marker(id: &str) -> Write {
     }
 }
 
-/// Deletes some expired markers. Each call checks only the markers whose names follow `id`, so that
-/// different calls check different markers.
+/// Deletes some expired markers. Each call checks only the [`MAX_PRUNED`] markers that follow `id` in alphabetical order, wrapping around at the end. IDs are hashes, so different calls check different markers.
 pub(super) async fn prune(session: &SessionHandle, id: &str) {
     let Ok(mut names) = session.children(&marker_directory()).await else {
         return;
@@ -72,9 +71,7 @@ pub(super) async fn prune(session: &SessionHandle, id: &str) {
         }
     }
 
-    // The creation time of the newest marker shows the leader's clock. The earlier of that time and
-    // the console's time counts, so that one wrong clock cannot expire the markers of actions whose
-    // outcome is still unknown.
+    // The newest of these markers, usually the one just created, shows the current time on the leader's clock. Ages are measured against the earlier of that time and the console's time, so that one clock that runs ahead cannot expire the markers of actions whose outcome is still unknown.
     let now = markers
         .iter()
         .map(|(_, stat)| stat.ctime)
@@ -100,8 +97,7 @@ pub(super) fn path(id: &str) -> ZnodePath {
 /// `false`, the transaction can never be committed.
 pub(super) async fn was_committed(session: &SessionHandle, id: &str) -> Result<bool, Error> {
     if !create_parent(session).await? {
-        // The parent was deleted after the transaction, together with its markers. The caller
-        // retries until an administrator has created the parent again.
+        // The transaction needed the parent of the markers, so that parent was deleted since, and the console may not create it again. The caller retries until an administrator has created it.
         return Err(Error::NoAuth);
     }
 

@@ -1,13 +1,8 @@
-//! Removal markers let consoles see each other's deletions.
+//! Removal markers let several consoles on one ensemble see each other's deletions.
 //!
-//! A transaction also creates a marker for each znode that it removes by force. The name depends
-//! only on the znode's czxid, so of two consoles that delete the same znode only one succeeds.
-//! Otherwise the slower one could hit a successor with the same path and version. Each mirror also
-//! learns from the marker that the hold did not end by itself.
+//! A transaction that removes a znode by force, such as the holder of a lock, also creates a marker znode for it. The marker's name is derived from the czxid of the removed znode, so if two consoles delete the same znode, only one transaction succeeds. Otherwise the slower console could delete the next holder, which may have the same path and version. The mirror of each console also learns from the marker that the holder did not release the lock by itself.
 //!
-//! A name may be taken although the znode still exists: one transaction can create several znodes,
-//! and any client can write markers. The next name is tried then. After several attempts, the
-//! transaction is committed without removal markers.
+//! A marker's name may be taken although its znode still exists: all znodes that one transaction has created share a czxid, and any client can write markers. The console then derives another name and tries again. After several attempts, it commits the transaction without removal markers.
 
 use std::collections::BTreeMap;
 
@@ -48,7 +43,7 @@ impl RemovalMarkers {
         let has_target = plan.work.action.target().is_some();
         let target = plan.work.identities.first().filter(|_| has_target);
         let znodes = plan.work.deleted_znodes().filter(|znode| {
-            // All private znodes have the czxid 0.
+            // The czxid 0 stands for a znode whose stat the console may not read. Such znodes would all get the same marker.
             znode.czxid != Zxid(0)
                 && (znode.session.is_some()
                     || target == Some(*znode)
@@ -88,7 +83,7 @@ impl RemovalMarkers {
         payloads: &Payloads,
     ) -> Result<Result<Vec<ZnodePath>, CommitError>, Failure> {
         for _ in 0..MAX_RETRIES {
-            // The mirrors rely on the markers coming before the deletions.
+            // The removal markers come first and the commit marker last. A mirror takes the deletions between these two events as proof of what the transaction has removed.
             let markers = self.markers.iter().map(Marker::write);
             let writes: Vec<Write> = markers.chain(transaction.writes.clone()).collect();
             let count = self.markers.len();
@@ -125,8 +120,7 @@ impl RemovalMarkers {
         Ok(session.commit(&transaction.writes).await)
     }
 
-    /// Fails if the znode of a marker is gone, which means that another console or an earlier
-    /// request has removed it.
+    /// Fails if the znode that a marker stands for is gone, which means that another console or an earlier request has removed it.
     async fn check_still_there(
         &self,
         session: &SessionHandle,
@@ -138,7 +132,7 @@ impl RemovalMarkers {
             return Ok(());
         }
 
-        // An earlier request with the same key may have reached ZooKeeper after all.
+        // If this execution's commit marker exists, an earlier request with the same idempotency key may have removed the znode.
         if session.exists(&commit_marker::path(&self.audit_id)).await? {
             return Err(Failure::Unknown { has_marker: true });
         }

@@ -1,5 +1,6 @@
-//! Reads the znodes that a batch depends on. Before its transaction, these are the sources and the
-//! copies of moved znodes. After a refusal, they are the znodes that the batch changes.
+//! Reads the current state of the znodes that a batch depends on, to decide which of its changes must be skipped.
+//!
+//! Before the transaction, this checks that the originals to be copied are unchanged, and that each znode which a move deletes has its copy. After ZooKeeper has refused the transaction, it reads the batch's own znodes to find the changes at fault.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -16,9 +17,9 @@ use crate::actions::session::{ZnodeRead, read_in_chunks};
 /// The current state of the znodes that a batch depends on, mainly those on the other side of a
 /// copy or a move.
 pub(super) struct Evidence {
-    /// The sources of new data, and the copies of moved znodes.
+    /// The znodes on the other side: the originals that the batch copies, and the copies of the znodes that it deletes as part of a move.
     others: HashMap<ZnodePath, ZnodeRead>,
-    /// The moved znodes whose copies were read, and the directories that must be unused.
+    /// The znodes that the batch deletes and that need an extra check: moved znodes, which are compared with their copies, and lock directories that must have stayed unused.
     own: HashMap<ZnodePath, ZnodeRead>,
     is_within_cluster: bool,
 }
@@ -27,8 +28,7 @@ pub(super) struct Evidence {
 pub(super) type Skipped = Vec<(usize, Refusal)>;
 
 impl Evidence {
-    /// Reads the evidence for a batch. `own` is the session for the batch's cluster. A copy that
-    /// the batch itself writes is not read.
+    /// Reads the evidence for a batch. `own` is the session for the cluster that the batch writes to, and `other` the session for the other side of the copy or move. `is_within_cluster` means that both sides are in the same cluster. A copy that the batch itself writes is not read.
     pub(super) async fn read(
         batch: &[&Change],
         own: &SessionHandle,
@@ -81,6 +81,7 @@ impl Evidence {
             .collect()
     }
 
+    /// Refuses to copy an original that was changed or deleted since the plan.
     fn check_source(&self, source: &Source) -> Option<Refusal> {
         match self.others.get(&source.path) {
             Some(Ok((_, stat))) if source.is_unchanged(stat) => None,
@@ -102,11 +103,11 @@ impl Evidence {
         is_used.then(|| TreeRefusal::DirectoryUsed { path }.into())
     }
 
+    /// Refuses to delete a moved znode if it has changed since the plan, or if it has no proper copy. The copy must exist, must not be ephemeral and, if the plan requires that, must have the same data.
     fn check_copy(&self, deletion: &Change, copy: &MovedTo) -> Option<Refusal> {
         let read = self.own.get(&deletion.path)?;
 
-        // The children of the znode are not checked here, because the transaction fails if there
-        // are others than those it deletes.
+        // The znode's children are not checked here, because ZooKeeper itself refuses the transaction if the znode has a child that the batch does not delete.
         let stat = read.as_ref().map(|(_, stat)| stat);
         if let Some(refusal) = conflict(deletion, stat) {
             return Some(refusal);
@@ -170,8 +171,9 @@ async fn read_current(
     Ok(reads)
 }
 
-/// Finds all changes of a refused batch that cannot succeed, so that the batch does not have to be
-/// retried once for each of them.
+/// Finds all changes of a refused batch that cannot succeed. ZooKeeper reports only the first, so the batch would otherwise be retried once for each of them.
+///
+/// `cause` is the znode that ZooKeeper has refused. If it is unknown, the whole batch is skipped.
 pub(super) async fn refused_changes(
     session: &SessionHandle,
     batch: &[&Change],
@@ -209,6 +211,7 @@ pub(super) async fn refused_changes(
     // If this read fails, only the change that caused the refusal is skipped.
     read_in_chunks(session, &paths, check).await.ok();
 
+    // If reading has found no conflict, skip the change that the refused znode belongs to. That znode may be the change's own, the temporary child that raises a counter, a consumer's claim, or the copy of a moved znode.
     let is_cause = |change: &&Change| match &change.kind {
         ChangeKind::RaiseCounter { .. } => change.path.child(COUNTER_CHILD).as_ref() == Ok(&cause),
         ChangeKind::Create {

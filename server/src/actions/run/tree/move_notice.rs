@@ -34,7 +34,7 @@ pub(super) struct CrossMove {
 #[derive(Debug, Serialize, Deserialize)]
 struct Notice {
     console: String,
-    /// The top of the znodes that will be deleted, including the chroot.
+    /// The root of the subtree in which znodes will be deleted, as a path that includes the chroot.
     path: ZnodePath,
 }
 
@@ -63,8 +63,7 @@ impl CrossMove {
             }
         }
 
-        // Each notice names its console, which ignores its own notices. After a crash they stay
-        // until their sessions expire, and must not delay an undo.
+        // A notice carries a hash that identifies its console, so that a console can ignore its own notices. After a crash, they stay until their sessions expire, and would otherwise block the undo of the move, which goes in the opposite direction.
         let console = format!("{} {}", app.digest_key.expose(), app.public_url);
         let (source, target) = clusters?;
         Some(Self {
@@ -152,8 +151,7 @@ impl PostedNotice {
     }
 }
 
-/// Reads the notices in a directory. Unreadable znodes are skipped, because consoles let everyone
-/// read their notices.
+/// Reads the notices in a directory. A znode that the console may not read is skipped. It cannot be a notice, because consoles make their notices readable for everyone.
 async fn read_notices(
     session: &SessionHandle,
     directory: &ZnodePath,
@@ -176,11 +174,13 @@ async fn read_notices(
     Ok(notices)
 }
 
+/// Returns the directory in which a console with this chroot posts its notices.
 fn directory_below(chroot: &ZnodePath) -> ZnodePath {
     let directory = chroot.child("zooscope").and_then(|own| own.child("moves"));
     directory.unwrap_or_else(|_| chroot.clone())
 }
 
+/// Returns a path with the chroot of the session in front of it.
 fn absolute(path: &ZnodePath, session: &SessionHandle) -> ZnodePath {
     let chroot = session.chroot();
     path.rebased(&ZnodePath::root(), chroot)
