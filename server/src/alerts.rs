@@ -149,7 +149,7 @@ impl Alerts {
         Ok(())
     }
 
-    /// Whether a new alert would be delivered, or a working receiver would report the failure.
+    /// Whether the console could still reach an operator. Problems must be detected without delay, and either no receiver is failing, or a working receiver would get the alert about that failure.
     fn can_alert(&self, detection_stall: Duration, now: Timestamp) -> bool {
         if detection_stall >= MAX_DELAY {
             return false;

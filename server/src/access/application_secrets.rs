@@ -76,10 +76,7 @@ impl ClusterSecrets {
             return self.remembered.clone();
         };
 
-        // All possible secrets are masked while the applications are unknown. A znode can be read
-        // from ZooKeeper before the scan has found its application, and from files before they are
-        // all replayed. In a tree that is too large the applications stay unknown, although the
-        // audit log has data from that tree.
+        // While the applications are unknown, every path at which one could keep secrets is masked. That is needed in three cases: during the first scan, when a znode can be read from ZooKeeper before its application is found; while the files of a data directory are still being replayed; and for a tree that is too large to mirror, whose data may be in the audit log.
         let info = &mirror.current().info;
         let is_unknown = matches!(
             info.status,

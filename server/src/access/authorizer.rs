@@ -48,7 +48,7 @@ pub struct ClusterRules {
     pub read_only: bool,
 }
 
-/// Permissions that an operation needs at some paths of one cluster.
+/// A need: the permissions that an operation requires at some paths of one cluster.
 #[derive(Debug, Clone)]
 pub struct Need {
     pub cluster: String,
@@ -411,8 +411,7 @@ impl Authorizer {
         })
     }
 
-    /// Returns whether a rule of `policy` explicitly allows the permission at this path, which
-    /// lifts the protection of the znode.
+    /// Returns whether a rule of `policy` explicitly allows the permission at this path. Protected znodes, such as those of a known application, may be changed only with such a rule.
     pub fn allows_by_name(
         &self,
         policy: &Policy,
@@ -538,7 +537,7 @@ impl Authorizer {
         Ok(permits)
     }
 
-    /// Returns a permit for the new path of a requeued item, if the same rules apply there.
+    /// Returns a permit for `paths` in place of one that was given for other paths. This is needed when an item has a new path since it was authorized, because it was requeued. Fails unless the user has the same permissions, with the same requirements, at the new paths.
     pub fn transfer_permit(
         &self,
         principal: &Principal,

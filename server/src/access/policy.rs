@@ -146,12 +146,9 @@ impl Policy {
         requirements.any(|required| required.approvals > 0)
     }
 
-    /// Returns whether reclassifying a znode at or below `top` could change whether its removal
-    /// needs a second person. That is possible because permissions depend on the kind of znode: a
-    /// holder is released, but a plain znode is deleted.
+    /// Returns whether declaring a recipe at or below `top` could change whether removing a znode there needs a second person's approval. That is possible because the permission depends on the kind of znode: a lock's holder needs `release`, but the same znode without the recipe needs `delete`, and a rule may require approval for only one of them.
     ///
-    /// Also returns true if a rule requires a second person for changes of settings, because such
-    /// changes cannot be approved.
+    /// Also returns true if a rule requires approval for declaring recipes, because the console has no way to approve a change of settings.
     pub fn kind_decides_approval(&self, cluster: Option<&str>, top: &ZnodePath) -> bool {
         use Permission::{DeadLetter, Delete, Evict, Fix, GiveBack, Release, Replay, Requeue};
         let removals = BTreeSet::from([
@@ -227,13 +224,9 @@ impl Policy {
             .unwrap_or_default())
     }
 
-    /// Returns whether a rule for this path allows the permission explicitly. `*` allows all
-    /// permissions, but does not count as explicit.
+    /// Returns whether a rule for this path allows the permission explicitly. `*` allows all permissions, but does not count as explicit.
     ///
-    /// A rule that was evidently written for other znodes does not count either. If the path
-    /// belongs to a known application, whose root is `application_top`, that is any rule that also
-    /// covers the parent of this root. Elsewhere, it is any rule that a more specific one
-    /// overrides.
+    /// A rule that is too broad does not count either, because it was evidently written for other znodes. If the path belongs to a known application, `application_top` is the root of that application, and a rule is too broad if it also covers the parent of this root. For any other path, a rule is too broad if a more specific rule with `allow` matches too.
     pub fn allows_by_name(
         &self,
         role: Role,
@@ -273,13 +266,14 @@ impl Policy {
         rules.max_by_key(|rule| rule.specificity())
     }
 
-    /// Returns sample paths for a family pattern such as `/locks/order-*`. There is one path for
-    /// each set of rules that may apply to a member of the family, including members that don't
-    /// exist yet.
+    /// Returns sample paths for checking permissions on a whole family of locks, such as `/locks/order-*`, including locks that don't exist yet.
+    ///
+    /// Rules may treat some locks of the family differently. So the result has the pattern itself, and one sibling path for each segment of a rule's path that could match a lock of the family.
     pub fn examples_of(&self, family: &ZnodePath) -> Vec<ZnodePath> {
         fn ends(glob: &str) -> Option<(&str, &str)> {
             Some((glob.split_once('*')?.0, glob.rsplit_once('*')?.1))
         }
+        // Two patterns can match the same name only if their texts before the first `*` are compatible, and also their texts after the last `*`.
         let may_overlap = |glob: &&str| match (ends(family.name()), ends(glob)) {
             (None, _) => false,
             (_, None) => glob_matches(family.name(), glob),

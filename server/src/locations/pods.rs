@@ -257,8 +257,7 @@ impl PodList {
 }
 
 impl Owner {
-    /// Combines two answers about the same moment. If the first answer named a pod that has ended
-    /// since, that pod remains the owner.
+    /// Combines two answers about who had the address at the same moment. If they name different pods, the owner is ambiguous. Otherwise a pod from the first answer remains the owner, even if it has ended and the later answer no longer lists it.
     pub(super) fn and(self, later: Self) -> Self {
         match (self, later) {
             (Self::Pod(first, _), Self::Pod(second, _))

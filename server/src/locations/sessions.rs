@@ -51,7 +51,9 @@ pub(super) struct Sessions {
 
 #[derive(Debug, Default)]
 struct TrackedSession {
+    /// The address that the client has written into one of its znodes.
     written: Option<Sighting>,
+    /// The address from which the session is connected to ZooKeeper.
     connection: Option<Sighting>,
     idle_since: Option<Instant>,
     published: Option<Location>,
@@ -221,8 +223,7 @@ impl Sessions {
         let session = self.all.entry(id).or_default();
         let is_known = session.at(address).is_some();
 
-        // Answers go only to the first sighting of an address, and `at` tries `written` first. So
-        // if a znode names the known address, the sighting that has the answers moves to `written`.
+        // The session was already seen at this address, so no new look-up is needed. The results are stored in the first sighting that `at` finds, and `at` tries `written` first. So if the address now comes from a znode, the existing sighting moves to `written` with its results, and the new, empty one takes its place.
         if is_known {
             if source == AddressSource::Znode
                 && let Some(mut first) = session.connection.take()
@@ -423,6 +424,7 @@ impl Sighting {
     fn creation(&self, list: &PodList, asked: Instant) -> Option<RangeInclusive<i64>> {
         let millis = |duration: Duration| i64::try_from(duration.as_millis()).ok();
 
+        // The znode was created before the console first saw it, and after the mirror last lacked it. Both moments are converted to the API server's clock by counting back from the time of its answer, always so that the range gets wider.
         let latest = list.date.0 + ROUNDING_MS - millis(asked.duration_since(self.seen))?;
         let earliest = self.absent.and_then(|absent| {
             let age = list.received.duration_since(absent) + MAX_MIRROR_LAG;

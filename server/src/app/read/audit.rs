@@ -77,8 +77,7 @@ pub fn redact_entry(app: &App, principal: &Principal, entry: &mut AuditEntry) {
         return;
     }
 
-    // The automatic masks for application secrets were not chosen by the administrator, so they
-    // remove the plan only if it concerns the masked znodes.
+    // A user whom the configured rules restrict never gets the plan. If only the automatic masks for application secrets restrict the user, the plan is kept as long as the entry's path lies apart from the masked subtrees.
     let path = entry
         .path
         .as_deref()

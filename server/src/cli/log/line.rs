@@ -91,8 +91,7 @@ impl Kind {
     }
 }
 
-/// Colours a line for the terminal, and wraps it if it is too long. The kind is the first word that
-/// is not a number, and the text after it then moves to the next line.
+/// Colours a line for the terminal. A line consists of numbers, the name of its `kind`, and the details. If it is wider than `columns`, the details move to the following lines.
 fn fit(line: &str, kind: Kind, columns: usize) -> String {
     let name: &str = kind.into();
     let (numbers, rest) = line.split_once(name).unwrap_or((line, ""));
