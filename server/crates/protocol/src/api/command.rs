@@ -120,7 +120,7 @@ commands! {
     MuteIncident { id: u64 }:
         Post("/clusters/{cluster}/incidents/{id}/mute"), MuteRequest => Incident;
 
-    /// Makes the console forget what it has learned from an incident.
+    /// Marks an incident as a real fault. The console then does not treat its long durations as normal, and raises no time limit because of them.
     MarkAsFault { id: u64 }: Post("/clusters/{cluster}/incidents/{id}/fault"), () => Incident;
 
     /// `id` is the position of the receiver in the configuration, from 0.

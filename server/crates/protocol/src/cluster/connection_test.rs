@@ -52,7 +52,7 @@ fact!(
         SaslAccepted {
             user: Verbatim,
         },
-        /// An ACL matches the password.
+        /// The digest password is correct, because the ACL of a znode matches it. ZooKeeper itself accepts any digest password.
         DigestConfirmed {
             user: Verbatim,
         },
@@ -110,7 +110,7 @@ fact!(
         NoKdc,
         UnreadableCertificate,
         SessionFailed,
-        /// A unified port answers without TLS, and drops clients with TLS.
+        /// The server's port accepts connections both with and without TLS (`client.portUnification`), but drops TLS clients after the handshake. The server needs `authProvider.x509` in `zoo.cfg`.
         NoX509Provider,
         /// The cluster's SOCKS proxy is down or does not answer.
         ProxyUnreachable,

@@ -52,7 +52,7 @@ pub struct StartObstacle {
     /// The fix to use if the other servers have a leader. `null` for a standalone server, or if
     /// `fix` is also the best fix for an ensemble member.
     pub member_fix: Option<Statement<StartFix>>,
-    /// The fix if this is the only server.
+    /// The fix to use if this is the only server, or if `member_fix` is `null`.
     pub fix: Statement<StartFix>,
     /// The last transaction before the lost ones. `null` if this obstacle loses no transactions, or
     /// all of them.
@@ -69,7 +69,7 @@ fact!(
         StartsWithoutLogs {
             last: Zxid,
         },
-        /// The `dataLogDir` was opened too.
+        /// The server starts from its snapshot alone. Its separate `dataLogDir` was opened too, but contains no log.
         StartsWithEmptyLogFolder {
             last: Zxid,
             log_folder: Verbatim,

@@ -256,8 +256,7 @@ pub enum Demand {
     /// Other clients wait in line, or have waited and given up.
     #[default]
     Waiters,
-    /// Other clients try the lock and give up at once. Only the counters of the lock's directory
-    /// show these attempts.
+    /// Other clients try the lock and give up at once. Their znodes are too short-lived to be seen, but the stat of the lock's directory counts them.
     Attempts,
     /// The console does not know whether other clients want the lock. Either the lock is a single
     /// znode without known watchers, or its contenders may be sharing it.
@@ -276,10 +275,9 @@ pub enum HoldDoubt {
     /// Only the behaviour of the clients suggests that this is a lock. No library, name or
     /// declaration confirms it.
     Guess,
-    /// The contenders have different labels, which may stand for different resources.
+    /// The contenders' names differ in the part before the sequence number, such as `cart_lock_` and `stock_lock_`. These labels may stand for separate locks that only share a directory.
     Labels,
-    /// Contenders have repeatedly finished before the one ahead of them, so they may not be
-    /// waiting.
+    /// Contenders have repeatedly finished before the one ahead of them, so they may be sharing the lock instead of waiting for it.
     Sharing,
 }
 
@@ -325,8 +323,7 @@ impl HoldStart {
         }
     }
 
-    /// Like [`Self::new`], but for the first holder of a lock that may have many. The console
-    /// tracks only the first few holders, so it may have noticed this one late.
+    /// Like [`Self::new`], but for the first holder of a lock that may have many holders. The console tracks only the first few of them, so this holder may have acquired the lock long before the console began to track it.
     pub fn of_first(kind: LockKind, is_seen: bool, has_stat: bool) -> Self {
         match is_seen && kind.has_shared_holds() {
             true => Self::Oldest,
@@ -363,8 +360,7 @@ fact!(
         /// The median of the lock's last holds. `null` if too few were recorded and there is no
         /// estimate.
         pub usual_ms: Option<u32>,
-        /// Whether `usual_ms` is an estimate instead of a median. The estimate is an upper bound
-        /// for the mean hold, computed from the age and the counters of the directory.
+        /// Whether `usual_ms` is an estimate instead of a median. The estimate is an upper bound for the mean hold. It is computed from the age of the lock's directory and from its stat, which shows how many contenders have come and gone.
         #[serde(default)]
         pub is_usual_estimated: bool,
         /// The number of clients in line, or the number of clients that have timed out if that is
@@ -379,8 +375,7 @@ fact!(
         #[serde(default)]
         pub has_own_waiters: bool,
         pub doubt: Option<HoldDoubt>,
-        /// The ordinary hold time of the lock. It is set only while this hold has lasted less than
-        /// twice as long.
+        /// The longest hold time that the console has learned to be normal for this lock. It is set only while the current hold has lasted less than twice that time.
         pub ordinary_ms: Option<u64>,
     }
 );

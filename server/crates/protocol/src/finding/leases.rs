@@ -74,7 +74,7 @@ impl FindingType for BlockedSemaphore {
 }
 
 fact!(
-    /// A Curator semaphore grants no more leases.
+    /// A Curator semaphore grants no more leases, because two pending leases wait for each other.
     pub struct WedgedSemaphore {
         pub lease: FactPath,
         pub since: Timestamp,
@@ -246,7 +246,7 @@ impl FindingType for LeaseEnded {
 }
 
 fact!(
-    /// A lease with a fixed end is valid.
+    /// A fixed-term lease has not run out yet. It blocks other clients until its end, even if its holder has crashed.
     pub struct LeaseValid {
         pub end: Excerpt,
     }

@@ -65,8 +65,7 @@ pub enum FindingRole {
     Fault,
 }
 
-/// The data from which a finding is detected. The source determines how long the finding takes to
-/// reappear after an interruption.
+/// The data from which a finding is detected. That data determines how long the finding takes to reappear after an interruption.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Evidence {
     /// The current state of the znodes.

@@ -1,4 +1,6 @@
 //! Why locks are slow: how many clients wait on average, who causes that, and what has changed.
+//!
+//! A *turn* is one client's attempt at a lock, with its wait and its hold. A *family* consists of sibling locks whose names differ only in a number or an id, such as `/locks/order-*`. The individual locks of a family are its *keys*.
 
 use serde::{Deserialize, Serialize};
 
@@ -8,15 +10,13 @@ use crate::fact::wait_cause::{WaitCause, WaitCauseCode};
 use crate::history::{Percentiles, RecordingGap};
 use crate::{Timestamp, ZnodePath};
 
-/// The contention at all locks, one lock or one family in a time range. A turn is one client's
-/// attempt at a lock, with its wait and its hold.
+/// How much clients have waited in a time range, and why. The profile covers all locks, one lock, or one family (sibling locks whose names differ only in a number or an id).
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ContentionProfile {
     /// The lock or the pattern of the family. `None` for all locks.
     pub path: Option<ZnodePath>,
-    /// The start of the range. The range is widened to whole columns, and begins with the first
-    /// column that the console has recorded.
+    /// The start of the range. The console stores totals for fixed intervals, so the requested range is widened to whole intervals. It begins with the first interval that was recorded.
     pub from: Timestamp,
     /// The end of the range, which is never in the future.
     pub to: Timestamp,
@@ -25,16 +25,14 @@ pub struct ContentionProfile {
     /// Whether the lock at `path` may be an election. Its waiters may then be standbys, and it gets
     /// no explanation.
     pub may_be_election: bool,
-    /// Whether turns of `path` may be missing, because they were summed up with those of other
-    /// locks to save space.
+    /// Whether some holds and waits at `path` may be missing, because they were added up with those of other locks to save space.
     pub is_partial: bool,
-    /// Why clients wait. `None` if the profile covers all locks, if there are too few turns, or if
-    /// no client has waited.
+    /// Why clients wait. `None` if the profile covers all locks, if too few attempts to acquire were recorded, or if no client has waited.
     pub explanation: Option<WaitExplanation>,
     /// The locks and families at which clients have waited or given up, the most waiting first. In
     /// the profile of a family, these are the family's locks.
     pub locks: Vec<RankedLock>,
-    /// The most contended locks of each family in `locks`.
+    /// For each family in `locks`, its individual locks with the most contention.
     pub keys: Vec<RankedLock>,
     /// The waiting time at all locks that are not listed in `locks`.
     pub other_locks_ms: u64,
@@ -160,8 +158,7 @@ pub struct TurnFigures {
     /// The number of holds by duration, in the buckets of `LockDurations`.
     pub held_histogram: Vec<u32>,
     pub waited_histogram: Vec<u32>,
-    /// The other locks that the holders' sessions took during their holds, the most frequent first.
-    /// Empty for all locks.
+    /// The other locks that the holders' sessions took during their holds, the most frequent first. Empty if the profile covers all locks.
     pub nested: Vec<NestedTurns>,
 }
 
@@ -174,10 +171,12 @@ pub struct NestedTurns {
     pub lock: ZnodePath,
     /// The number of holds during which the session used the other lock.
     pub holds: u64,
+    /// The number of attempts to acquire the other lock during those holds.
     pub turns: u64,
     pub waited_ms: u64,
 }
 
+/// One lock or family in the ranking of a [`ContentionProfile`].
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct RankedLock {
@@ -185,7 +184,7 @@ pub struct RankedLock {
     pub path: ZnodePath,
     /// For a family, the number of its locks that have their own totals in the range.
     pub key_count: Option<u32>,
-    /// For one of the profile's `keys`: the pattern of its family.
+    /// If this is an individual lock in the profile's `keys`: the pattern of its family.
     pub family: Option<ZnodePath>,
     pub figures: TurnFigures,
     /// The figures of the requested `client` at this lock.
@@ -229,7 +228,7 @@ pub struct WaitExplanation {
     /// The first other lock that the causes name: a heavily contended lock of the family, or a
     /// nested lock.
     pub other_lock: Option<ZnodePath>,
-    /// Set if the main cause is a change.
+    /// Set if the main cause is that something has changed, such as holds that have become longer.
     pub change: Option<WaitChange>,
 }
 
@@ -240,11 +239,10 @@ pub struct WaitChange {
     pub since: Timestamp,
     /// The end of the period. `None` if it lasts until the end of the range.
     pub until: Option<Timestamp>,
-    /// The figures from the first turn in the range until `since`.
+    /// The figures from the first attempt to acquire in the range until `since`.
     pub before: TurnFigures,
     /// The figures from `since` to `until`.
     pub after: TurnFigures,
-    /// The clients during this period, in the same form as in the profile. Empty in the explanation
-    /// of a ranked lock.
+    /// The clients during this period, in the same form as in the profile. Empty if the explanation belongs to an entry in the profile's ranking of locks.
     pub clients: Vec<ClientFigures>,
 }

@@ -1,4 +1,6 @@
-//! Problems: findings grouped by their cause, ranked by harm, and followed over time.
+//! Problems, which are what the console reports to operators.
+//!
+//! A [`Finding`] is one detected fault, such as a long hold. A [`Cause`] groups a finding with the findings that follow from it, its *symptoms*, at one moment. A [`ProblemRow`] follows a cause over time, and each occurrence that lasts long enough is an [`Incident`].
 
 use std::cmp::{Ordering, Reverse};
 use std::fmt;
@@ -178,8 +180,7 @@ impl Fix {
     }
 }
 
-/// Body of `POST /clusters/C/problems/dismiss`. It ends the finding `released_holder_alive` for all
-/// released holders of a lock.
+/// Body of `POST /clusters/C/problems/dismiss`. It dismisses the warning that a force-released holder may still be running (`released_holder_alive`), for all such holders of a lock.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
@@ -196,8 +197,7 @@ pub struct DismissRequest {
 #[strum(serialize_all = "snake_case")]
 pub enum ProblemState {
     Open,
-    /// The problem is not detected now, but may not be over: it has only just ended, the next hold
-    /// may be overdue too, or the console has just started.
+    /// The problem is not detected now, but may not be over. Either it has only just ended, or the lock's next hold may turn out to be too long as well, or the console has just started.
     Unconfirmed,
     /// The console can no longer observe the problem, so it may still exist.
     Unwatched,
@@ -264,15 +264,13 @@ pub struct ProblemRow {
     pub count: u32,
     /// The start of its oldest incident. `None` if it has none yet.
     pub first_since: Option<Timestamp>,
-    /// The earliest evidence of the newest occurrence, such as the start of a hold. It is not after
-    /// `since`.
+    /// When the fault of the newest occurrence began, judging by the evidence, such as the start of a hold. It is never later than `since`.
     pub began: Option<Timestamp>,
-    /// The start of the newest occurrence. `None` until the occurrence has become an incident.
+    /// When the console detected the newest occurrence. `None` until the occurrence has lasted long enough to become an incident.
     pub since: Option<Timestamp>,
     /// The end of the newest occurrence. `None` unless it is resolved.
     pub until: Option<Timestamp>,
-    /// Set if the end came while the console had no live data. The end then lies between this time
-    /// and `until`.
+    /// Set if the problem ended while the console had no live data. The true end then lies between this time and `until`.
     pub ended_after: Option<Timestamp>,
     /// The number of the problem's newest incident. Muting that incident mutes the problem.
     pub incident: Option<u64>,
@@ -282,8 +280,7 @@ pub struct ProblemRow {
     pub muted_until: Option<Timestamp>,
     /// When a user last acted on the znodes of its newest incident.
     pub acted_at: Option<Timestamp>,
-    /// The limit that the console has raised after learning from the newest incident. `None` while
-    /// the problem is open.
+    /// Set if the console has concluded from the newest incident that such long durations are normal here, and raises the time limit for a warning. `None` while the problem is open.
     pub lesson: Option<Lesson>,
 }
 
@@ -309,10 +306,9 @@ pub struct ProblemList {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Caveats {
-    /// Whether the last query for watches has failed. Until the first such query, this is true if a
-    /// server refuses other queries.
+    /// Whether the console has failed to get the servers' lists of watches. Before the first attempt, this is true if a server refuses other queries, because it is then likely to refuse this one too.
     pub watches_unknown: bool,
-    /// Whether the console has watched for less than the second value of `thresholds.held_s`.
+    /// Whether the console has watched the cluster too briefly to detect slow problems, that is, for less than the second value of `thresholds.held_s`.
     pub just_started: bool,
 }
 
@@ -521,14 +517,15 @@ impl Finding {
         self.code() == FindingCode::ReleasedHolderAlive
     }
 
-    /// Returns whether the finding is about a lock whose holders are known.
+    /// Returns whether the finding is about a lock whose holders can be named. That is not so if the finding itself says that the apparent holders may not be the real ones.
     pub fn has_holders(&self) -> bool {
         let is_doubted = self.profile().role == FindingRole::DoubtsHolders;
         matches!(self.about, FindingScope::Lock(_)) && !is_doubted
     }
 
-    /// Returns the symptom that explains the severity of the problem: a critical symptom, or one
-    /// that says what a lost server means for the quorum.
+    /// Returns the symptom that explains why the problem is as severe as it is. That is the first symptom that is critical, or that states the effect of a lost server, for example on the quorum.
+    ///
+    /// A critical symptom is skipped if both it and this finding are about clients that wait for a lock, because it would only repeat the finding.
     pub fn severity_reason<'a>(&self, symptoms: &'a [Self]) -> Option<&'a Self> {
         let tells_of_waits = |finding: &Self| {
             matches!(
@@ -584,7 +581,7 @@ impl Cause {
         std::iter::once(&self.finding).chain(&self.symptoms)
     }
 
-    /// Returns the keys that the affected locks would have if each were a separate problem.
+    /// Returns the keys of the problems that this cause replaces. A lock that is affected by this cause, such as a lock in a deadlock, is not reported as a problem of its own, although it may have been reported earlier under one of these keys.
     pub fn absorbed_keys(&self) -> Vec<ProblemKey> {
         let own = self.key();
         let locks = self.findings().flat_map(Finding::locks);
@@ -599,6 +596,7 @@ impl ProblemRow {
     pub fn order(&self, other: &Self) -> Ordering {
         let rank = |row: &Self| {
             (
+                // `min` gives resolved problems the same rank as those that a setting ended, so both are sorted together by their end.
                 row.state.min(ProblemState::EndedBySetting),
                 Reverse(row.until),
                 Reverse(row.harm),
@@ -613,11 +611,11 @@ impl ProblemRow {
         self.since.and(self.incident)
     }
 
-    /// Returns how long the problem has lasted, or `None` while its end is unconfirmed.
+    /// Returns how long the problem has lasted, or `None` if its start is unknown or its end is unconfirmed.
     ///
-    /// If the problem began with a hold, the duration is only as exact as that hold's. If a
-    /// resolved problem lasted about as long as the hold in its summary, the duration of the hold
-    /// is returned.
+    /// The duration runs from `began` to the end of the problem. If a hold began at the same time, the duration is only as exact as the duration of that hold. If the console did not see the end, the duration is not exact either.
+    ///
+    /// If the problem's summary mentions a hold that covers about the same period, the duration of that hold is returned instead, so that a page does not show two slightly different durations.
     pub fn duration(&self) -> Option<Elapsed> {
         let since = self.began?;
         let until = match self.state {
@@ -640,6 +638,7 @@ impl ProblemRow {
                 self.state,
                 ProblemState::Unwatched | ProblemState::EndedBySetting
             );
+        // If the end was not seen, the problem may have lasted longer than measured. An exact duration then becomes a lower bound, and an upper bound becomes a mere approximation.
         let bound = match hold_bound.unwrap_or(Bound::Exact) {
             bound if is_end_seen => bound,
             Bound::Exact | Bound::AtLeast => Bound::AtLeast,
@@ -704,8 +703,7 @@ impl Blocker {
         self.since.millis_until(self.until)
     }
 
-    /// Returns the duration of the hold. It is exact only if the console saw both the start and the
-    /// end.
+    /// Returns the duration of the hold. It is exact only if the console saw both the start and the end. If only the time of queueing is known, the real hold may be shorter. If the console noticed the hold late or missed its end, the real hold may be longer.
     pub fn time_held(&self) -> Elapsed {
         let is_end_seen = !matches!(self.end, None | Some(HoldEnd::NotSeen));
         let bound = match self.start {

@@ -39,7 +39,7 @@ pub enum Delta {
     },
     /// Changes of one lock.
     Lock {
-        /// The lock without its members.
+        /// The lock, without its holders and waiters.
         lock: Box<Lock>,
         holders: RowChanges<Member>,
         waiters: RowChanges<Member>,

@@ -32,9 +32,7 @@ pub enum ClientFrame {
         /// The time of the heartbeat.
         at: Timestamp,
     },
-    /// Tells the server how many frames the client has drawn, for optional flow control. Once a
-    /// client has sent this frame, the server limits the rate of updates, and holds back changes
-    /// until the client has drawn all earlier frames.
+    /// Acknowledges the frames that the client has rendered, for optional flow control. Once a client has sent this frame, the server limits the rate of updates, and holds back changes until the client has acknowledged all earlier frames.
     Drawn {
         /// The number of snapshots and deltas since the connection was opened, including those of
         /// ended subscriptions.
@@ -93,7 +91,7 @@ pub enum ServerFrame {
     Heartbeat {
         /// The time of the server.
         at: Timestamp,
-        /// The state of each cluster, in the order of Hello.
+        /// The state of each cluster, in the same order as `clusters` in the `Hello` frame.
         clusters: Vec<ClusterHeartbeat>,
         /// A number that changes whenever the answer to `GET /session` or the user's permissions
         /// may have changed.

@@ -19,7 +19,9 @@ pub struct Replica {
 struct Subscription {
     cluster: String,
     view: View,
+    /// The past moment that the subscription shows, or `None` for the present.
     at: Option<Timestamp>,
+    /// The client's copy of the view, with its revision. `None` until a snapshot arrives.
     current: Option<(RevisionId, Content)>,
 }
 

@@ -37,7 +37,7 @@ pub struct Queue {
     /// The estimated number of minutes until the queue is empty. Set only while the backlog shrinks
     /// at a steady rate.
     pub empty_in_minutes: Option<u64>,
-    /// The time from one batch to the next, while it drains in batches.
+    /// The time from one batch to the next, while the queue's `state` is `draining_in_batches`.
     pub batch_interval_ms: Option<u64>,
     /// The median duration of the recent claims. `None` while too few claims are known.
     pub usual_claim_ms: Option<u32>,
@@ -214,10 +214,11 @@ pub struct MessageCount {
 }
 
 impl MessageCount {
-    /// Counts the messages in a znode. `data` is the beginning of its data, and `size` the whole
-    /// length. Returns `None` unless there are several messages.
+    /// Counts the messages in a znode. `data` is the beginning of its data, and `size` the whole length. Returns `None` unless there are several messages.
+    ///
+    /// The function hops from one message header to the next. The count is exact if the hops reach the end marker, and a lower bound if `data` is cut off before that.
     pub fn of(data: &[u8], size: usize) -> Option<Self> {
-        // Each message begins with the byte 1 and its length. The byte 2 follows the last one.
+        // After the four bytes of `CURATOR_FRAME`, each message has a header: the byte 1, and its length in four bytes. The byte 2 follows the last message.
         const HEADER_BYTES: usize = 5;
 
         if !data.starts_with(&Item::CURATOR_FRAME) {
@@ -235,6 +236,7 @@ impl MessageCount {
         }
 
         let remaining = size.saturating_sub(offset);
+        // The byte after the last counted message shows whether more follow. If `data` ends before it, the count is exact only if the znode has room for nothing but the end marker.
         let is_exact = match data.get(offset) {
             None => remaining == 1,
             Some(1) => false,
@@ -263,7 +265,7 @@ pub struct DeadLetterOrigin {
     pub queue: ZnodePath,
     /// The former path of the item.
     pub origin: ZnodePath,
-    /// The path for replaying the item, to which ZooKeeper appends the sequence number.
+    /// The path at which the item is created when it returns to its queue. ZooKeeper appends the sequence number.
     pub prefix: ZnodePath,
     /// The transaction that created the item.
     pub czxid: Zxid,
@@ -373,15 +375,16 @@ impl Queue {
         })
     }
 
-    /// Whether a finding is more than a notice.
+    /// Returns whether any finding of the queue is serious enough to count as a problem.
     pub fn has_problem(&self) -> bool {
         self.findings
             .iter()
             .any(|finding| HarmLevel::of(finding).is_problem())
     }
 
-    /// Returns the sort rank of the queue's state. A queue that has only grown so far ranks with
-    /// the queues that fall behind, although a batch may still drain it.
+    /// Returns the position of the queue's state in a list sorted with the worst state first.
+    ///
+    /// A queue that has only grown so far has the state `NotKnownYet`, because its consumers may yet take all items in one batch. Once it has `MIN_DEPTH` items, it is nevertheless sorted among the queues that fall behind.
     fn state_rank(&self) -> i64 {
         const MIN_DEPTH: u32 = 20;
 

@@ -1,5 +1,4 @@
-//! Recipes: the built-in ones, and the settings in which users declare what a path is and how long
-//! its work may take.
+//! Recipes, which are the znode layouts of locks and queues. The console has built-in recipes. In a [`Declaration`], users can state what kind of lock or queue a path is, and which limits apply to it.
 
 use serde::{Deserialize, Serialize};
 
@@ -36,11 +35,9 @@ fact!(
     }
 );
 
-/// The setting of a path or a pattern: a `[[recipe]]` of the configuration, or the body of
-/// `POST /recipes`.
+/// What a user has declared about a path or a pattern, also called its *setting*: the kind of lock or queue, its limits, and notes for operators. It is a `[[recipe]]` of the configuration, or the body of `POST /recipes`.
 ///
-/// If several match, each field comes from the configuration file first, and then from the most
-/// specific path.
+/// If several settings match a path, they are merged field by field. A value from the configuration file wins, and after that the value with the most specific path.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
@@ -103,12 +100,10 @@ pub struct Declaration {
     /// How the identity of a member is read from its data.
     #[serde(default)]
     pub identity: IdentityDecoder,
-    /// Whether names are never used twice, for example because they contain a UUID. If not, the
-    /// directory is pinned during a release.
+    /// Whether the names of members are never used twice, for example because they contain a UUID. If they can repeat, a release must take an extra step so that it does not delete a later znode with the same name.
     #[serde(default)]
     pub unique_names: bool,
-    /// If false, actions at and below `path` are refused. Direct changes of znodes then need a rule
-    /// of the policy.
+    /// If false, the actions for locks and queues are refused at and below `path`. Editing or deleting znodes there directly then needs a policy rule that allows it.
     #[serde(default = "enabled")]
     pub actions: bool,
     /// A text for operators, at most 1,000 characters. Plans, findings and alerts at and below
@@ -247,6 +242,7 @@ impl DeclaredKind {
         matches!(self, Self::Queue | Self::PriorityQueue)
     }
 
+    /// Returns whether the limit can be set for a directory of this kind.
     pub fn has(self, limit: Limit) -> bool {
         match self {
             Self::Mutex | Self::ReadWrite | Self::Semaphore => limit.is_of_lock(),
@@ -289,15 +285,15 @@ pub enum IdentityDecoder {
     Hex,
 }
 
-/// The locks and queues that a declaration would recognise.
+/// The result of trying out a declaration before it is saved: the locks and queues that it would recognise.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct RecipeTrial {
     /// The number of directories that match the path.
     pub paths: u32,
-    /// The number of matching directories that have at least one member, or are empty.
+    /// The number of matching directories that fit the declaration: they are empty, or at least one child counts as a member.
     pub recognised: u32,
-    /// The number of matches in protected applications.
+    /// The number of matching directories on which actions are currently disabled, for example because they belong to another application.
     pub protected: u32,
     /// The first matching directories.
     pub matches: Vec<TrialMatch>,

@@ -120,8 +120,7 @@ pub fn begins_with(name: &str, prefix: &str) -> bool {
     wanted.all(|letter| letters.next() == Some(letter))
 }
 
-/// The ascending sort key of [`ChildSort::Line`], from the [rank](Child::rank) and the name of a
-/// child.
+/// Returns the ascending sort key for [`ChildSort::Line`]. Children with a [rank](Child::rank), which is their place in a lock or queue, come first. The others follow by name.
 pub fn line_key<'a>(rank: Option<&'a str>, name: &'a str) -> (bool, Option<&'a str>, &'a str) {
     (rank.is_none(), rank, name)
 }
@@ -144,8 +143,7 @@ pub enum ChildSort {
     Size,
     /// The child with the most descendants comes first.
     Descendants,
-    /// The members of a lock or queue in their order, then the other children by name. Other
-    /// directories are sorted by name.
+    /// If the directory is a lock or queue, its contenders or items come first, in their order in line, followed by the other children by name. Any other directory is sorted by name.
     Line,
 }
 

@@ -31,7 +31,7 @@ pub enum LockKind {
 }
 
 impl LockKind {
-    /// Whether several clients can hold such a lock at once, and still take turns.
+    /// Returns whether several clients can hold such a lock at once while others wait in line.
     pub fn has_shared_holds(self) -> bool {
         matches!(self, Self::ReadWrite | Self::Semaphore)
     }

@@ -23,7 +23,7 @@ pub struct AuditRequest {
     pub cluster: Option<String>,
     /// Only entries at or below this znode.
     pub path: Option<String>,
-    /// An outcome, or `open`.
+    /// An outcome, or `open` for the actions that have no outcome yet.
     pub outcome: Option<String>,
     pub from: Option<Timestamp>,
     pub to: Option<Timestamp>,

@@ -20,11 +20,10 @@ pub struct LocksRequest {
     /// Whether to omit membership groups, whose members neither hold nor wait.
     #[serde(default)]
     pub without_groups: bool,
-    /// Leave out the members of families, unless they have a problem. `locks/families` lists the
-    /// families.
+    /// Whether to omit the locks that belong to a family, unless they have a problem. `locks/families` lists the families.
     #[serde(default)]
     pub fold_families: bool,
-    /// Only the members of the family with this pattern, such as `/locks/order-*`.
+    /// Selects only the locks of the family with this pattern, such as `/locks/order-*`.
     pub family: Option<ZnodePath>,
     #[serde(default)]
     pub sort: LockSort,
@@ -41,8 +40,7 @@ impl Request for LocksRequest {
     type Answer = Page<LockBody>;
 }
 
-/// The families of locks by pattern: ten or more siblings whose names differ only in a number or an
-/// id.
+/// The families of locks, sorted by pattern. A family consists of ten or more sibling locks whose names differ only in a number or an id.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
@@ -56,7 +54,7 @@ impl Request for FamiliesRequest {
     type Answer = Vec<LockFamily>;
 }
 
-/// One lock with all its members.
+/// One lock with all its holders and waiters.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]

@@ -1,5 +1,4 @@
-//! What a change of a znode means for its lock, its queue or its value. The model finds that from
-//! the revisions around the change.
+//! What a watch event means for a lock, a queue or the data of a znode, for example that a lock has passed to the next client. The model crate derives this by comparing the mirror before and after the change.
 
 use serde::{Deserialize, Serialize};
 
@@ -59,12 +58,11 @@ fact!(
             state: Option<MemberState>,
             /// The duration of the client's hold or wait.
             duration_ms: Option<u64>,
-            /// The first of the waiters that now hold the lock.
+            /// The waiters that acquired the lock as a result. If there are many, only the first ones are listed.
             successors: Successors,
             /// Whether the successors took over directly from this client.
             is_handover: bool,
-            /// Whether the client only left the inner lock of a semaphore, because it has obtained
-            /// its lease.
+            /// Whether the client has only moved on within a semaphore. Its clients queue at an inner lock, and leave that lock once they have obtained a lease.
             #[serde(default)]
             has_lease: bool,
             remaining: Count,
@@ -113,11 +111,11 @@ pub struct Successors(pub Vec<Successor>);
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Consumer(pub Option<Client>);
 
-/// A number of members or items, right after a change.
+/// The number of a lock's contenders or of a queue's items, right after a change.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Count {
-    /// The directory that contains the counted members or items.
+    /// The directory that contains the counted znodes.
     directory: FactPath,
     /// The count. `null` if it is unknown, or if some of the counted znodes may be hidden.
     number: Option<u32>,

@@ -1,4 +1,6 @@
-//! The queries for locks, their answers, and the redaction of these.
+//! The queries for locks, their answers, and the redaction of those answers.
+//!
+//! In this file, a *member* is a holder or waiter of one lock. A *family* is a set of sibling locks whose names differ only in a number or an id, such as `/locks/order-*`; a list can show them as one row.
 
 use serde::{Deserialize, Serialize};
 
@@ -11,10 +13,13 @@ use crate::tree::lock::LockSort;
 use crate::tree::recipe::{DetectionReason, RecipeTrial};
 use crate::{Lock, LockFamily, Member, ZnodePath};
 
-/// A page of locks. The text also matches the identities and sessions of their members.
+/// Selects one page of a flat list of locks, for the HTTP API and the metrics. The answer has a cursor for the next page, and no rows for families. The stream uses [`LockListQuery`] instead.
+///
+/// The search text of `list` matches the path of a lock, and the identities and sessions of its holders and waiters.
 #[derive(Debug, Clone, Copy)]
 pub struct LocksQuery<'a> {
     pub list: ListQuery<'a, LockSort>,
+    /// Whether to omit directories that only register the members of a group ([`LockKind::Group`](crate::LockKind::Group)). They count as locks, although nobody holds them or waits for them.
     pub without_groups: bool,
     pub scope: LockScope<'a>,
     /// The maximum number of holders to include for each lock.
@@ -23,33 +28,37 @@ pub struct LocksQuery<'a> {
     pub max_waiters: usize,
 }
 
-/// Which members of families a list of locks contains.
+/// Selects the locks that a list is made from. The scopes differ mainly in how they treat the locks of a [family](LockFamily).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum LockScope<'a> {
+    /// Every lock, whether or not it belongs to a family.
     All,
-    /// The list includes a member of a family only if it has a problem.
+    /// All locks, except those that are represented by the row of their family. A lock with a problem is always included.
     Folded,
-    /// The list has only the members of the family with this pattern.
+    /// Only the locks of the family with this pattern.
     Family(&'a ZnodePath),
-    /// The list has only the locks and families at these paths and patterns.
+    /// Only the locks with these paths, and the families with these patterns.
     Chosen(&'a [ZnodePath]),
 }
 
-/// The families that lists show as one row, by pattern.
+/// Selects the families that lists show as one row, sorted by pattern.
 #[derive(Debug, Clone, Copy)]
 pub struct FamiliesQuery;
 
-/// The first locks and families that contain a text, by section. Groups of members are left out.
+/// Selects the list of locks that the stream sends to the frontend. Unlike [`LocksQuery`], it has no pages: the answer has the first locks sorted by [section](Lock::section), a row for each family, and the size of each section.
+///
+/// Directories that only register the members of a group ([`LockKind::Group`](crate::LockKind::Group)) are never included.
 #[derive(Debug, Clone, Copy)]
 pub struct LockListQuery<'a> {
+    /// Selects only the locks that have this text in their path, or in the identity or session of a holder or waiter, ignoring case. A family is matched by its pattern.
     pub text: &'a str,
     pub sort: LockSort,
-    /// The maximum number of locks, and of families.
+    /// The maximum number of locks. The same limit applies separately to the families.
     pub limit: usize,
     pub scope: LockScope<'a>,
 }
 
-/// One lock with its members and remedies.
+/// Selects one lock with its holders and waiters, and with the remedies that an operator could apply.
 #[derive(Debug, Clone, Copy)]
 pub struct LockQuery<'a> {
     pub path: &'a ZnodePath,
@@ -73,7 +82,7 @@ pub struct MemberQuery<'a> {
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
 pub struct LockList {
     pub sort: LockSort,
-    /// The number of all matching locks that have a row of their own, regardless of the limit.
+    /// The number of all matching locks, regardless of the limit. Locks that are shown only through the row of their family are not counted.
     pub total: u32,
     /// The first locks in the order of [`Lock::order_by_section`], each with at most 4 holders and
     /// 1 waiter.
@@ -83,25 +92,28 @@ pub struct LockList {
     pub counts: SectionCounts,
 }
 
-/// The number of all matching rows in each part of a [`LockList`].
+/// The number of matching rows in each section of a [`LockList`], regardless of the limit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct SectionCounts {
+    /// The number of locks and elections that have a problem.
     pub attention: u32,
     pub families: u32,
+    /// The number of locks without a problem, including those that may be elections.
     pub other: u32,
+    /// The number of known elections without a problem.
     pub elections: u32,
     /// The number of elections that have no leader. They are also counted in `elections`.
     pub without_leader: u32,
 }
 
-/// One lock with its members.
+/// One lock with its holders and waiters.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
 pub struct LockDetail {
-    /// The lock with empty `holders` and `waiters`. `None` if the path is not a lock.
+    /// The lock. Its own `holders` and `waiters` are empty, because they are in the fields of the same names here. `None` if the path is not a lock.
     pub lock: Option<Box<Lock>>,
-    /// The first holders; in a frame at most 1,000.
+    /// The first holders. The stream sends at most 1,000.
     pub holders: Vec<Member>,
-    /// The first waiters; in a frame at most 1,000.
+    /// The first waiters. The stream sends at most 1,000.
     pub waiters: Vec<Member>,
     /// Why the directory was recognised as a lock. `None` if the path is not a lock.
     pub detection_reason: Option<Statement<DetectionReason>>,

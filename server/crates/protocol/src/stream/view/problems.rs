@@ -1,5 +1,4 @@
-//! The filter for the list of problems. The cluster crate answers it, because problems outlive
-//! revisions.
+//! The filter for the list of problems. The cluster crate builds that list, and not the model, because the list includes problems that have ended, which the current revision no longer shows.
 
 use serde::{Deserialize, Serialize};
 
@@ -10,6 +9,7 @@ use crate::{FindingCode, Severity, ZnodePath};
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ProblemFilter {
+    /// If true, selects only open problems. If false, selects only problems that are not open.
     pub open: Option<bool>,
     /// Selects only the problems whose cause or one of whose symptoms has this code.
     pub code: Option<FindingCode>,

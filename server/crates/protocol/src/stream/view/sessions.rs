@@ -7,8 +7,7 @@ use crate::text::duration::Elapsed;
 use crate::tree::session::{Session, SessionSource};
 use crate::{LockKind, Member, SessionId, ZnodePath};
 
-/// The sessions with ephemeral znodes and the released holders that may still be running, the
-/// holders of stuck locks first.
+/// Selects the sessions that own ephemeral znodes, and those that may still be running after their lock was force-released. The holders of stuck locks come first.
 #[derive(Debug, Clone, Copy)]
 pub struct SessionsQuery<'a> {
     /// Selects only the rows whose id, client, identity or lock contains this text, ignoring case.
@@ -41,8 +40,7 @@ pub struct SessionList {
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct SessionDetail<S = Option<Box<Session>>> {
-    /// The session. `None` if it is unknown: it owns no ephemeral znode, is not a released holder,
-    /// and no server reports it.
+    /// The session. `None` if it is unknown: it owns no ephemeral znode, no lock was force-released from it, and no server reports it.
     pub session: S,
     /// The session's first 200 contenders that hold a lock.
     pub holds: Vec<LockMembership>,
@@ -67,14 +65,14 @@ pub struct LockMembership {
     pub time_held: Option<Elapsed>,
 }
 
-/// The restricted revision has removed hidden znodes and masked data.
+/// Only the sources need redaction. The sessions were read from a revision from which hidden znodes and masked data were already removed.
 impl Redact for SessionList {
     fn redact(&mut self, reader: &dyn Reader) {
         self.sources.redact(reader);
     }
 }
 
-/// The restricted revision has removed hidden znodes and masked data.
+/// Only the sources need redaction. The session was read from a revision from which hidden znodes and masked data were already removed.
 impl<S> Redact for SessionDetail<S> {
     fn redact(&mut self, reader: &dyn Reader) {
         self.sources.redact(reader);

@@ -1,4 +1,4 @@
-//! The queries for one znode and for its children, their answers, and the redaction of these.
+//! The queries for one znode and for its children, their answers, and the redaction of those answers.
 
 use serde::{Deserialize, Serialize};
 
@@ -11,7 +11,7 @@ use crate::{Bytes, Child, LeftOut, Node, Stat, ZnodePath};
 #[derive(Debug, Clone, Copy)]
 pub struct NodeQuery<'a>(pub &'a ZnodePath);
 
-/// Finds the left-out subtree that contains a path, if there is one.
+/// Finds the subtree that contains a path and is excluded from the mirror by `leave_out`, if there is one.
 #[derive(Debug, Clone, Copy)]
 pub struct LeftOutQuery<'a>(pub &'a ZnodePath);
 
@@ -43,7 +43,7 @@ pub struct ChildRange {
     pub sort: ChildSort,
     /// The index of the first child.
     pub start: u32,
-    /// The name of the child in the middle of the range, instead of `start`.
+    /// An alternative to `start`: the range is centred on the child with this name.
     #[serde(default)]
     pub around: Option<String>,
     /// An alternative to `start` and `around`: the range starts at the first child whose name
@@ -121,8 +121,7 @@ impl Redact for Watchers {
     }
 }
 
-/// Removes masked data. This is necessary because the znode may have been read directly from
-/// ZooKeeper, and not from a restricted revision.
+/// Removes masked data. Other answers come from a revision from which masked data was already removed, but this znode may have been read directly from ZooKeeper.
 impl Redact for Node {
     fn redact(&mut self, reader: &dyn Reader) {
         if !reader.can_see_data(&self.path) {

@@ -48,7 +48,7 @@ reasons! {
         #[refusal(SameData, "{}", nothing_to_write(*different, *surplus))]
         NothingToWrite { different: u64, surplus: u64 },
 
-        /// In this reason and the following ones, `path` is the znode's path in the target.
+        /// `path` is the znode's path in the target, not in the source.
         #[refusal(NoAuth, "the data for `{path}` is masked or unreadable in the source")]
         SourceUnreadable { path: FactPath },
 
@@ -119,7 +119,7 @@ reasons! {
         #[refusal(Changed, "`{path}` is kept, because its copy was not written")]
         NotCopied { path: FactPath },
 
-        /// In this reason and the next one, `path` is the znode's path in the source.
+        /// `path` is the znode's path in the source, not in the target.
         #[refusal(Changed, "its source `{path}` has changed since the job was planned; start the job again")]
         SourceChanged { path: FactPath },
 
