@@ -144,8 +144,7 @@ impl Cluster {
         );
         tasks.spawn_until_stop("ensemble", watching);
 
-        // The mirror starts after the summary has restored the lessons of earlier runs, so that
-        // they already apply to the first tree.
+        // The mirror starts only after the summary has restored what earlier runs learned about the usual durations of holds, claims and pauses. That way the learned limits already apply to the first tree.
         let stop_mirror = stop.child_token();
         tasks.spawn_lasting(
             "mirror",
@@ -175,8 +174,7 @@ impl Cluster {
         Ok(cluster)
     }
 
-    /// Records the deletions that actions of other consoles make. They are treated like this
-    /// console's own, except that the user is unknown.
+    /// Records the znodes that operators delete through other consoles, for example to release a lock. These deletions are treated like this console's own, except that the user is unknown.
     async fn follow_removals(self) {
         let (sender, mut removals) = mpsc::channel(MAX_QUEUED_REMOVALS);
         self.mirror.send_removals_to(sender);

@@ -14,9 +14,9 @@ use zooscope_protocol::cluster::memory::{LimitSource, MemoryLimit, MemoryUse};
 /// The percentage of the limit that may be in use during a first scan. The rest is left for the
 /// journal, the earlier values and the browsers' views, which grow later.
 const SCAN_PERCENT: u64 = 75;
+/// The percentage of the limit that may be in use once a mirror has a tree.
 const LIVE_PERCENT: u64 = 85;
-/// Above this percentage of the limit, the mirror that was chosen to give way drops its tree at
-/// once, and the other mirrors stop reading.
+/// Above this percentage of the limit, the mirror that [`State::first_to_stop`] chooses drops its tree at once, and the other large mirrors stop reading.
 const EMERGENCY_PERCENT: u64 = 92;
 /// If all mirrors together use less than this percentage of the limit, they are not the cause of a
 /// shortage.
@@ -133,12 +133,9 @@ impl State {
         self.mirrors.values().map(|mirror| mirror.bytes).sum()
     }
 
-    /// Chooses the mirror that must give way when memory is short.
+    /// Chooses the mirror that must drop its tree when memory is short.
     ///
-    /// A mirror in its first scan is chosen first, so that a new cluster does not push out a
-    /// working one. Otherwise it is the mirror that has grown most since its scan. Small mirrors
-    /// are skipped, because they would free too little. `upcoming_bytes` is added to the size of
-    /// the mirror `asking`.
+    /// A mirror in its first scan is chosen first, so that a new cluster does not push out a working one. Otherwise it is the mirror that has grown most since its scan. Mirrors with less than a tenth of the largest one's size are skipped, because they would free too little. `asking` is the id of the mirror that is about to allocate `upcoming_bytes`.
     fn first_to_stop(&self, asking: u64, upcoming_bytes: u64) -> Option<u64> {
         let sizes = self.mirrors.iter().map(|(&id, mirror)| {
             let bytes = mirror.bytes + if id == asking { upcoming_bytes } else { 0 };
@@ -166,6 +163,9 @@ impl MemoryShare {
         }
     }
 
+    /// Decides whether the mirror may go on, given that the process uses `used` bytes.
+    ///
+    /// If memory is short, only the mirror that [`State::first_to_stop`] chooses has to wait. It must drop its tree if the shortage lasts, unless another tree has just been dropped and its memory may still come back.
     fn judge(&self, need: MemoryNeed, used: u64, now: Instant) -> Verdict {
         let budget = &self.budget;
         let mut state = budget.state.lock();
@@ -180,8 +180,7 @@ impl MemoryShare {
             && state.total_bytes() + need.upcoming_bytes > negligible
             && state.first_to_stop(self.id, need.upcoming_bytes) == Some(self.id);
 
-        // In an emergency, every large mirror gives way. The chosen mirror may be disconnected, and
-        // would then never run this check.
+        // In an emergency, every large mirror stops reading, and drops its tree if the shortage lasts. Relying on the chosen mirror alone is not safe, because it may be disconnected, and would then never run this check.
         let is_emergency = used > budget.percent(EMERGENCY_PERCENT);
         let must_give_way = is_first || (is_emergency && need.bytes > negligible);
         let is_releasing = state
@@ -210,11 +209,9 @@ impl MemoryShare {
         own.scanned_bytes = bytes;
     }
 
-    /// Returns the largest estimated size of all mirrors' trees together with which a scan would
-    /// still succeed.
+    /// Returns the *capacity*: the memory that the trees of all mirrors may use together without making a scan fail. That is the ceiling for scans, minus the memory that the process uses for other things.
     ///
-    /// Call this while the mirror still holds the znodes that `own_bytes` estimates. Comparing the
-    /// estimate with the resident set then corrects most of its error.
+    /// Call this while the mirror still holds the znodes that `own_bytes` estimates. Comparing the estimate with the resident set then corrects most of its error.
     pub(crate) fn measure_capacity(&self, own_bytes: u64) -> u64 {
         let ceiling = self.budget.percent(SCAN_PERCENT);
         let used = resident_memory().unwrap_or_default();

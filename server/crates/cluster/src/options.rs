@@ -35,12 +35,12 @@ pub struct Options {
     pub leave_out: LeaveOut,
     /// The address of the AdminServer, or `None` if it must not be used.
     pub admin: Option<AdminUrl>,
-    /// Whether session details may be queried with `cons`, `dump` and, for few watches, `wchp`.
+    /// Whether session details may be queried with `cons` and `dump`, and with `wchp` if the server has only few watches.
     pub four_letter_words: bool,
     /// Whether the ensemble's servers are also queried at the addresses in `/zookeeper/config`, in
     /// addition to those in the connect string.
     pub learn_addresses: bool,
-    /// The durations of waits and holds from which they are reported as findings.
+    /// How long a wait or a hold must last before it is reported as a finding.
     pub thresholds: Thresholds,
     /// The declared recipes at the start. [`Mirror::declare`](crate::Mirror::declare) replaces
     /// them.
@@ -56,7 +56,7 @@ pub struct Options {
     pub gap_cause: GapCause,
     /// Znodes whose data is never written to disk.
     pub masks: Vec<PathPattern>,
-    /// The locks that always get counters of their own.
+    /// The patterns of the locks that always get their own counters in the metrics.
     pub metric_paths: Vec<PathPattern>,
 }
 

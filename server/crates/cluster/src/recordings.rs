@@ -1,10 +1,8 @@
 //! Keeps each recording with its ensemble, even when the names and addresses of clusters change.
 //!
-//! A cluster records in `history/NAME`. A label in that folder has the ensemble's address and the
-//! landmarks of its tree. A recording that may belong to another ensemble is renamed to
-//! `NAME~TIME`. At the start, the recording is chosen by address alone, so that the history is
-//! available even if ZooKeeper is down. Each scan then confirms that choice, or asks for another
-//! recording.
+//! A cluster records in `history/NAME`. A label in that folder has the ensemble's address and the *landmarks* of its tree, which are a few long-lived znodes by which the tree can be recognised. A recording that may belong to another ensemble is renamed to `NAME~TIME`.
+//!
+//! At the start, the recording is chosen by address alone, so that the history is available even if ZooKeeper is down. After each scan, the landmarks either confirm that choice, or show that the cluster needs another recording.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -191,12 +189,13 @@ impl Recordings {
         }
     }
 
-    /// Returns whether the cluster must not continue the recording under its name.
+    /// Returns whether the cluster must not continue the recording under its name. There are three reasons:
     ///
-    /// That is the case if the recording was made at another address, or with a login that the
-    /// cluster lacks. It is also the case if the recording was made without a login, and an unused
-    /// recording with a login fits the cluster again. A recording without a label is always
-    /// continued.
+    /// - The recording was made at another address.
+    /// - The recording was made with a login that the cluster lacks, so it may show data that the cluster may not read.
+    /// - The recording was made without a login, but the cluster has one again, and an unused recording with a login fits it.
+    ///
+    /// A recording without a label is always continued.
     pub(crate) fn must_give_way(&self, name: &str, access: &ConnectOptions) -> bool {
         let has_fuller = || {
             self.unused()

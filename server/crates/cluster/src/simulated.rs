@@ -75,8 +75,7 @@ impl SimulatedCluster {
         })
     }
 
-    /// Starts adding up contention. Time columns before `first_read` are kept only at the
-    /// resolution that a reader would get at that time.
+    /// Starts adding up how long clients wait for locks and hold them. `first_read` is the time at which the test will first read the sums. Earlier periods are kept only at the resolution that a reader would get at that time.
     pub fn add_up_turns(&mut self, first_read: Timestamp) {
         const MAX_QUEUED_REVISIONS: usize = 1_024;
 

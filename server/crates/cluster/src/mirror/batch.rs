@@ -31,7 +31,9 @@ pub(super) struct Batch {
     data_bytes: usize,
     max_reads: usize,
     target_bytes: usize,
+    /// The expected size of the reply so far, in bytes.
     answer: usize,
+    /// The size of the request so far, in bytes.
     request: usize,
     reads: usize,
 }
@@ -87,6 +89,7 @@ impl BatchSizer {
             .collect()
     }
 
+    /// Adjusts the expected size of a znode's data to the mean size in a reply.
     pub(super) fn learn(&mut self, results: &[ReadResult]) {
         let mut bytes = 0;
         let mut znodes = 0;
@@ -109,6 +112,7 @@ impl BatchSizer {
 }
 
 impl Batch {
+    /// Halves the target size of the reply this many times.
     pub(super) fn halved(mut self, times: u32) -> Self {
         self.target_bytes >>= times;
         self
@@ -129,6 +133,7 @@ impl Batch {
     /// Adds a read if there is room for its answer. The first read always fits.
     fn try_add(&mut self, answer_bytes: usize, path: &ZnodePath) -> bool {
         let answer = self.answer.saturating_add(answer_bytes);
+        // The 16 bytes allow for the header of the operation and the length of its path.
         let request = self.request + path.as_str().len() + 16;
         let full = answer > self.target_bytes
             || request > MAX_REQUEST_BYTES

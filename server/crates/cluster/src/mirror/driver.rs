@@ -52,14 +52,15 @@ pub(super) struct Driver {
     _probe: AbortOnDropHandle<()>,
 
     events: ReadyChunks<Events>,
+    /// The number of watch events that have been taken from the client so far.
     passed_events: u64,
     child_watches: FuturesUnordered<Abortable<BoxFuture<'static, ZnodePath>>>,
     watch_handles: HashMap<ZnodePath, AbortHandle>,
 
     requests: FuturesUnordered<Answer<'static, (Lane, Reply, NewWatches)>>,
-    /// The next request of the update lane. It is held back while memory is short, because an
-    /// update makes the tree grow.
+    /// The tracker's next request to read or list changed znodes. It is held back while memory is short, because its reply may make the tree grow.
     unsent_update: Option<Request>,
+    /// The replies that wait until the events that arrived before them have gone to the tracker.
     held_replies: VecDeque<HeldReply>,
 
     calls: mpsc::Receiver<Call>,

@@ -54,7 +54,7 @@ const RESCAN_PAUSES: Range<Duration> = Duration::from_secs(1)..Duration::from_se
 /// If a session has lasted this long before it is lost, the next session is opened without a pause.
 const STABLE_SESSION: Duration = Duration::from_secs(60);
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
-/// After this many failed scans in a row, the batches of further scans no longer count as progress.
+/// After this many failed scans in a row, further scans no longer advance [`Mirror::scanned_batches`](super::Mirror::scanned_batches). A scan that keeps failing and starting again must not look like progress.
 const MAX_FAILED_SCANS: u32 = 3;
 /// How often a cluster that stays disconnected is logged.
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
@@ -384,6 +384,7 @@ impl Follower {
         }
     }
 
+    /// Drops the tree because it does not fit into memory. Further sessions only measure the tree, until it may fit.
     fn stop(&mut self, cause: StopCause, NoRoom { capacity }: NoRoom) {
         let Some(limit) = self.memory.limit() else {
             return;
@@ -546,8 +547,7 @@ impl Follower {
         let from = self.last_zxid;
         let to = active.first_zxid;
 
-        // A zxid whose counter is 0 is not a transaction. After an election, only the leader
-        // reports such a zxid, so it cannot be compared with that of another server.
+        // Compare the zxids only if `from` is that of a real transaction. Its lower 32 bits are 0 right after an election, and only the leader reports such a zxid. A follower's lower zxid would then look like a rollback.
         let is_transaction = from.0 as u32 != 0;
         let went_back = std::mem::take(&mut self.has_seen_rollback)
             || has_quorum
@@ -650,6 +650,7 @@ fn rescan_pause(earlier_losses: u32, znodes: u64, now: Timestamp) -> Duration {
 /// keeps several consoles from connecting at the same moment.
 fn reconnect_pause(pauses: &Range<Duration>, attempt: u32, now: Timestamp) -> Duration {
     let doubled = pauses.start.saturating_mul(2_u32.saturating_pow(attempt));
+    // The lowest byte of the time serves as a random number, for a factor between 0.75 and 1.25.
     let jitter = 0.75 + (now.0 & 0xff) as f64 / 512.0;
     doubled.min(pauses.end).mul_f64(jitter)
 }

@@ -34,6 +34,7 @@ pub(super) async fn probe_health(session: Arc<dyn Session>, results: watch::Send
             answer
         });
         let health = match timeout(PROBE_TIMEOUT, probe).await {
+            // Don't report the first answer after a long silence. Probe again in a second.
             Ok(Ok(())) if last_answer.elapsed() >= LONG_SILENCE => {
                 last_answer = Instant::now();
                 seconds.reset();

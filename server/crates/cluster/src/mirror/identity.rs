@@ -15,12 +15,12 @@ use crate::zookeeper::{ConnectOptions, Error, SessionHandle};
 
 const MAX_OLD_LANDMARKS: usize = 4;
 const MAX_EARLIER_LANDMARKS: usize = 64;
+/// How many children of the root are considered as landmarks.
 const MAX_CANDIDATES: usize = 1_000;
 /// How often the zxids of two sessions are compared. One attempt is not enough, because a leader
 /// can apply a transaction a moment later than its followers.
 const ZXID_ATTEMPTS: usize = 3;
-/// The number of probe sessions that must confirm an ensemble. An idle copy of the ensemble can
-/// have a matching zxid once, but each new session advances its zxid.
+/// The number of new sessions that must each confirm that an address belongs to a mirror's ensemble. An idle copy of the ensemble can have a matching zxid once, but opening another session advances the copy's zxid and so reveals it.
 const PROBE_ROUNDS: usize = 2;
 /// The time limit for each step of a probe.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
@@ -78,6 +78,7 @@ impl TreeIdentity {
         true
     }
 
+    /// Compares a tree with this identity. One matching landmark proves that it is the same tree. Without a match, the result is `Unknown` if there are no landmarks, if one has become unreadable, or if they may all have been deleted.
     pub(crate) fn compare(&self, tree: &Tree) -> Likeness {
         let mut known = self.landmarks.iter().chain(&self.earlier);
         if known.any(|landmark| landmark.is_in(tree)) {
@@ -106,9 +107,7 @@ impl TreeIdentity {
             old.all(|old| new.stat.czxid > old.stat.czxid && new.stat.ctime >= old.stat.ctime)
         };
 
-        // Check that the root has counted enough deleted children. The counter has 31 bits, and
-        // starts at -1 for `/`. It proves nothing for a chroot, which gets a new counter if it is
-        // created again.
+        // If the landmarks were deleted, the root's stat must count at least that many more deleted children than before. The counter has 31 bits and starts at -1 for `/`, so the shifts turn the difference into a signed 31-bit number. The check is skipped for a chroot, which has a czxid other than 0, because a chroot gets a new counter if it is created again.
         let root = tree.root().stat();
         let deletions = (root
             .children_deleted()
@@ -194,7 +193,7 @@ impl Mirror {
             return Ok(false);
         }
 
-        // Opening a session is a transaction, unless the servers have `localSessionsEnabled`.
+        // So far nothing contradicts the match, but it also needs evidence. Opening the probe was a transaction, so the mirror's zxid has moved if the ensemble is the same. With `localSessionsEnabled` there is no such transaction, and then the probe must find one of the landmarks.
         let mut has_evidence = own.last_zxid() > before;
         for landmark in self.landmarks() {
             has_evidence =
@@ -282,6 +281,7 @@ pub async fn find_ensemble(
         .ok_or(NoAnswer)
 }
 
+/// Chooses the landmarks of a tree: the oldest children of the root, the root itself, and `/zooscope`. Ephemeral znodes and znodes without a czxid are left out.
 fn landmarks(tree: &Tree) -> Vec<Landmark> {
     let landmark = |path: ZnodePath| {
         let stat = tree.get(&path)?.stat();

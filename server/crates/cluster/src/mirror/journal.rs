@@ -1,5 +1,4 @@
-//! Keeps the newest events. Readers get the event about a znode only after the mirror has read the
-//! change, because the meaning of the event is unknown until then.
+//! Keeps the newest events. A watch event has only a kind and a path. Its *meaning*, such as "a waiter has joined the lock", is known only after the mirror has read the change. Until then the event is *pending*, and readers don't get it.
 
 mod feed;
 #[cfg(test)]
@@ -53,7 +52,7 @@ struct Events {
 struct Entry {
     event: Event,
     is_pending: bool,
-    /// If this event reports the cause of an earlier deletion, the number of the deletion's event.
+    /// If this event says why a znode was deleted earlier, this is the number of that earlier deletion event.
     completes: Option<u64>,
 }
 
@@ -168,12 +167,9 @@ impl Journal {
         });
     }
 
-    /// Adds causes to earlier deletion events. The keys of `causes` are the path and the czxid of
-    /// the deleted znodes.
+    /// Adds to earlier deletion events why each znode was deleted, for example because its session expired. The keys of `causes` are the path and the czxid of the deleted znodes.
     ///
-    /// Each cause is also recorded as a new event, for readers that cannot update an event that
-    /// they have already shown. The time taken is linear in the number of events since the oldest
-    /// of these deletions.
+    /// Each cause is also recorded as a new event, for readers that cannot update an event that they have already shown. The time taken is linear in the number of events since the oldest of these deletions.
     pub(crate) fn record_causes(&self, mut causes: HashMap<(ZnodePath, Zxid), ContenderEnd>) {
         let now = self.clock.now();
 
@@ -309,11 +305,13 @@ impl Events {
         self.queue.get_mut(self.index(seq)?)
     }
 
+    /// Returns the entries that readers may see, and whose number is higher than `seq`.
     fn listed_after(&self, seq: u64) -> impl Iterator<Item = &Entry> {
         let end = self.index_after(self.listed);
         self.queue.range(self.index_after(seq).min(end)..end)
     }
 
+    /// Returns the events about znode changes that readers may not see yet: the pending ones, and those that a pending event holds back.
     fn unlisted_changes(&self) -> Vec<Event> {
         let unlisted = self.queue.range(self.index_after(self.listed)..);
         let changes = unlisted.filter(|entry| entry.is_pending || entry.event.meaning.is_some());

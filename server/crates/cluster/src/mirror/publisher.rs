@@ -10,6 +10,7 @@ use super::Writer;
 use super::tracker::News;
 use crate::demand::Demand;
 
+/// How long the cluster keeps showing that ZooKeeper went back to an earlier state.
 const ROLLBACK_NOTICE_MS: u64 = 3_600_000;
 
 #[derive(Debug)]
@@ -17,8 +18,7 @@ pub(super) struct Publisher<'a> {
     pub(super) writer: &'a mut Writer,
     pub(super) reports: &'a mut watch::Receiver<Arc<SessionReport>>,
     demand: &'a Demand,
-    /// Whether the last session report was published without its new watches, because the mirror
-    /// was not live.
+    /// Whether the last session report was published without the clients' newest watches, because the mirror was not live. If so, the report is published again when the mirror becomes live.
     has_withheld_watches: bool,
 }
 

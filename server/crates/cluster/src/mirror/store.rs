@@ -336,17 +336,17 @@ impl Mirror {
         }
     }
 
-    /// Returns the time up to which the revisions reflect ZooKeeper's answers. Unlike
-    /// [`MirrorStats::stale_ms`], it moves with each answer, without proof that the mirror has all
-    /// earlier changes.
+    /// Returns the time of ZooKeeper's last answer, minus the time that the oldest unapplied change had waited by then. Unlike [`MirrorStats::stale_ms`], this moves with each answer, without proof that the mirror has all earlier changes.
     pub(crate) fn last_answer(&self) -> Option<Timestamp> {
         *self.state.last_answer.lock()
     }
 
+    /// Notes that the tree has all changes from before `at`, as far as they send an event or concern a known lock or queue. [`MirrorStats::stale_ms`] counts from this time.
     pub(super) fn confirm(&self, at: Instant) {
         *self.state.confirmed_at.lock() = Some(at);
     }
 
+    /// Notes that ZooKeeper has answered. `lag` is how far the tree is behind that answer.
     pub(super) fn record_answer(&self, lag: Duration) {
         *self.state.last_answer.lock() = Some(self.clock().ago(lag));
     }
@@ -479,7 +479,7 @@ impl Mirror {
         });
     }
 
-    /// Restores the lessons about usual durations that an earlier run of the console has learned.
+    /// Restores what an earlier run of the console has learned about the usual durations of holds, claims and pauses.
     pub(crate) fn restore_lessons(&self, holds: Lessons) {
         self.publish(|newest| {
             (*newest.lessons() != holds)
@@ -487,8 +487,7 @@ impl Mirror {
         });
     }
 
-    /// Adds holders whose locks were released by an action. They are reported until their sessions
-    /// end.
+    /// Adds the former holders of locks that an operator has released. Such a client may still act as the holder, so it is reported until its session ends.
     pub fn add_released_holders(&self, holders: &[ReleasedHolder]) {
         self.publish(|newest| {
             let all = [newest.released_holders.as_slice(), holders].concat();
@@ -524,8 +523,7 @@ impl Mirror {
         });
     }
 
-    /// Makes the model forget the durations of an incident that was a real fault. See
-    /// [`Input::Fault`].
+    /// Makes the model forget the long durations of an incident that an operator has marked as a fault, so that they no longer count as ordinary. See [`Input::Fault`].
     pub(crate) fn forget_examples(&self, stalls: &StallPeriod<'_>, lesson: Option<Lesson>) {
         self.publish(|newest| Some(newest.apply(Input::Fault(stalls, lesson), self.clock().now())));
     }
@@ -896,7 +894,7 @@ impl Writer {
     }
 }
 
-/// Decides when to repack a shrunken tree, which costs time but frees memory.
+/// Decides when to repack a tree that has shrunk to less than a quarter of its largest size. Repacking costs time, but frees memory.
 #[derive(Debug, Default)]
 struct PackingPolicy {
     /// The largest size of the tree since it was packed.

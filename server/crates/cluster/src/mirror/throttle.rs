@@ -95,8 +95,7 @@ impl ReadLimits {
     /// Returns the time over which these reads must be spread, so that background work stays within
     /// its share of the configured rates.
     pub(super) fn background_time(&self, requests: usize, bytes: usize) -> Duration {
-        /// The share of the configured rates that each lane of checks and each large directory may
-        /// use. The rest is left for reading changed znodes.
+        /// The share of the configured rates that one kind of background work may use, such as polling locks or listing one large directory again and again. The rest is left for reading changed znodes.
         const SHARE: f64 = 0.25;
         let seconds =
             (requests as f64 / self.requests_per_second).max(bytes as f64 / self.bytes_per_second);
@@ -267,15 +266,18 @@ impl Throttle {
             bytes_per_second,
             adaptive,
         } = self.limits();
+        // `spacing` is the time that this answer uses up at the configured rates, in seconds.
         let interval = 1.0 / requests_per_second;
         let mut spacing = (interval * requests as f64).max(bytes as f64 / bytes_per_second);
 
+        // On an idle server, the time for the answer plus a short pause is enough. The load chooses a value between that minimum and the configured spacing.
         if adaptive && let Some(idle) = self.idle_latency {
             let shortest = latency + latency.saturating_sub(idle).mul_f64(Self::PAUSE_FACTOR);
             let gain = spacing - shortest.as_secs_f64();
             spacing -= gain.max(0.0) * (1.0 - self.load);
         }
 
+        // Time that was not used counts as credit, but only for a burst of a few requests.
         let earliest = sent.checked_sub(Duration::from_secs_f64(
             interval * (Self::BURST_REQUESTS - 1.0),
         ));

@@ -1,9 +1,14 @@
-//! Makes all decisions of the mirror during one session: what to read, what to publish, and whether
-//! the mirror is live. The tracker is a state machine without I/O, clock or mutex. The mirror's
-//! README explains its rules.
+//! Makes all decisions of the mirror during one session: what to read, what to publish, and whether the mirror is live. The tracker is a state machine without I/O, clock or mutex. The mirror's README explains its rules.
 //!
-//! Each input is handled in one [`Step`], which gives all parts of the tracker the time and the
-//! tree, and collects their outputs.
+//! Each input is handled in one [`Step`], which gives all parts of the tracker the time and the tree, and collects their outputs.
+//!
+//! The parts share these terms:
+//!
+//! - A *private* znode is one that the console may not read.
+//! - A *member* is a child with a sequence number, such as a contender of a lock.
+//! - A *dirty* znode may have changed since it was last read.
+//! - An *update* reads dirty znodes and applies them to the tree.
+//! - A *check* compares a znode with the tree, and only marks it as dirty if it differs.
 
 mod age;
 mod apply;

@@ -16,11 +16,9 @@ use super::incidents::Incidents;
 
 /// How long an ended alert is kept. Prometheus repeats a resolved alert for the same time.
 const KEEP_ENDED_MS: u64 = 15 * 60_000;
-/// The extra time that an alert waits after a hold, claim or pause has reached its limit, because
-/// the finding may need a few samples to appear.
+/// An alert may stay open to see whether a running hold, claim or pause becomes overdue. It then waits this much longer than the time limit, because the finding may need a few samples to appear.
 const DETECTION_DELAY_MS: u64 = 10_000;
-/// An alert stays open for a running hold, claim or pause only if that has at most this limit. With
-/// a higher limit, it may be ordinary work that takes hours.
+/// An alert stays open to see whether a running hold, claim or pause becomes overdue, but only if that would happen within this time of its start. With a higher limit, the hold may be ordinary work that takes hours.
 const MAX_AWAITED_LIMIT_MS: u64 = 60 * 60_000;
 const MAX_FINDINGS: usize = 2 * Cause::MAX_SYMPTOMS;
 
@@ -125,7 +123,7 @@ impl Alert {
         self.incident.key() == *key || first.is_some_and(|first| ProblemKey::of(first) == *key)
     }
 
-    /// Returns whether the alert's incident ended at least the flap window before `at`.
+    /// Returns whether the alert's incident ended at least [`FLAP_WINDOW_MS`] before `at`.
     fn has_been_quiet(&self, at: Timestamp) -> bool {
         let until = self.incident.until;
         until.is_some_and(|until| until.millis_until(at) >= FLAP_WINDOW_MS)
@@ -158,9 +156,9 @@ impl Alert {
         has_changed
     }
 
-    /// Returns whether the alert should stay open for a hold, claim or pause that began soon after
-    /// the incident ended and has not reached its limit yet. That limit may be longer than the flap
-    /// window.
+    /// Returns whether the alert should stay open because the problem may be about to return. That is the case if a new hold, claim or pause began soon after the incident ended, is still running, and is not overdue yet. Waiting for [`FLAP_WINDOW_MS`] is not enough, because its time limit may be longer.
+    ///
+    /// The alert does not wait if the console has since learned that such durations are ordinary.
     fn awaits_stall(&self, state: &ClusterState, now: Timestamp) -> bool {
         let lesson = self.incident.lesson;
         let is_ordinary_now = lesson.is_some_and(|lesson| lesson.state == LessonState::Learned);
@@ -176,10 +174,11 @@ impl Alert {
 
     /// Returns the state that an open alert should have now.
     ///
-    /// An alert fires while its incident is open, and normally ends with it. The alert of a
-    /// flapping problem cools instead for as long as the problem may return: during the flap
-    /// window, while its cause is back but not an incident yet, or while a new stall has yet to
-    /// reach its limit.
+    /// An alert fires while its incident is open, and normally ends with it. If the problem keeps coming back, the alert is `Cooling` instead for as long as one of these holds:
+    ///
+    /// - The incident ended less than [`FLAP_WINDOW_MS`] ago.
+    /// - The problem is back, but has not lasted long enough to be an incident.
+    /// - A new hold, claim or pause is running, and may still become overdue.
     fn next_state(
         &self,
         incidents: &Incidents,
@@ -317,6 +316,7 @@ impl Alerts {
         });
     }
 
+    /// Gives each open alert the state that `next` returns. An alert that begins to cool counts as flapping from then on.
     fn set_states(&mut self, next: impl Fn(&Alert) -> AlertState) {
         for alert in self
             .by_id

@@ -218,9 +218,7 @@ fn absorbing_key(
     cause.map(Cause::key).or_else(|| Some(record?.key()))
 }
 
-/// Returns a sort key that puts open incidents first, and then the most recently ended ones. The id
-/// cannot be used, because an incident that began as a wait may have a lower id than an earlier
-/// incident of the same problem.
+/// Returns a sort key that puts open incidents first, and then the most recently ended ones. The id does not give that order: an incident can begin as a wait at one lock and turn into a deadlock later, and then has a lower id than a deadlock that ended in between.
 fn recency(record: &IncidentRecord) -> (bool, Reverse<Option<Timestamp>>) {
     (record.until.is_some(), Reverse(record.until))
 }
@@ -271,10 +269,9 @@ fn rows(causes: Vec<Cause>, records: &[Arc<IncidentRecord>], moment: Moment) -> 
             Some(_) if newest.is_unwatched => ProblemState::Unwatched,
             Some(_) if newest.is_ended_by_setting => ProblemState::EndedBySetting,
             Some(_) => ProblemState::Resolved,
-            // This incident is already shown as a symptom in another row.
+            // This open incident has become a symptom of another problem, whose row already shows it.
             None if absorbed.contains(&key) => continue,
-            // In the past, trust the incident even without a cause, because the recording has
-            // neither the ensemble's samples nor the servers' watches.
+            // At a past time, an incident that was open counts as open even if no cause confirms it. The recording lacks the ensemble's samples and the servers' watches, so some causes cannot be computed again.
             None if moment.is_past => ProblemState::Open,
             None => ProblemState::Unconfirmed,
         };
@@ -285,6 +282,7 @@ fn rows(causes: Vec<Cause>, records: &[Arc<IncidentRecord>], moment: Moment) -> 
     rows
 }
 
+/// Rebuilds a cause from an incident, for the row of a problem that has no current cause.
 fn recorded_cause(record: &IncidentRecord) -> Cause {
     let mut record = record.clone();
     record.restore_worst_phase();
@@ -297,6 +295,7 @@ fn recorded_cause(record: &IncidentRecord) -> Cause {
     cause
 }
 
+/// Builds the row of one problem. `records` are its incidents: the open one first, and then the most recently ended ones.
 fn row(
     cause: Cause,
     state: ProblemState,
@@ -377,8 +376,7 @@ fn sentence(finding: &Finding, state: ProblemState, blockers: &[Blocker]) -> Str
 
     match (state, blocker) {
         (ProblemState::Open, None) => finding.statement.to_string(),
-        // Name the earlier blocker first, because the clients that still wait after its hold has
-        // ended are not to blame.
+        // The clients that still wait are only left over from a long hold that has ended. Name that holder first, because it is to blame and they are not.
         (ProblemState::Open, Some(blocker)) if role == FindingRole::Wait => {
             format!("{blocker} Now: {}", finding.statement)
         }
@@ -391,8 +389,7 @@ fn sentence(finding: &Finding, state: ProblemState, blockers: &[Blocker]) -> Str
     }
 }
 
-/// Returns the short summary for a row. Waits that continue after a long hold are its aftermath, so
-/// their summary still names the blocker of that hold.
+/// Returns the short summary for a row. If clients are still waiting after a long hold has ended, the summary describes that hold, because it is the reason for their wait.
 fn summary(cause: &Cause, state: ProblemState, blockers: &[Blocker]) -> Summary {
     let finding = &cause.finding;
     let role = finding.profile().role;
@@ -410,6 +407,7 @@ fn summary(cause: &Cause, state: ProblemState, blockers: &[Blocker]) -> Summary 
     }
 }
 
+/// Describes the longest hold of a problem about a hold or a wait that is no longer open. The result is empty for all other problems.
 fn recap(finding: &Finding, state: ProblemState, blockers: &[Blocker]) -> Vec<Phrase> {
     let is_wait = matches!(
         finding.profile().role,
@@ -423,7 +421,7 @@ fn recap(finding: &Finding, state: ProblemState, blockers: &[Blocker]) -> Vec<Ph
         .unwrap_or_default()
 }
 
-/// Explains why the problem has more blocked clients than its lock has waiters.
+/// Adds a sentence to the summary if more clients are blocked than wait at the lock itself. The others wait at further locks.
 fn with_indirect_waiters(mut summary: Summary, blocked: u32) -> Summary {
     let has_more =
         |phrase: &Phrase| matches!(phrase, Phrase::WaiterCount(count) if *count < blocked);
@@ -436,6 +434,7 @@ fn with_indirect_waiters(mut summary: Summary, blocked: u32) -> Summary {
     summary
 }
 
+/// Returns whether nobody is to blame at present: the problem is no longer open, or its finding only has clients that wait.
 fn is_aftermath(finding: &Finding, state: ProblemState) -> bool {
     state != ProblemState::Open || finding.blocker().is_none()
 }

@@ -1,9 +1,11 @@
-//! An in-process proxy between `zookeeper_client` and the servers. It adds the [`Dialer`], Kerberos
-//! and `null` data. It also adds two limits that the client (0.11.2, `session/mod.rs`) lacks: the
-//! client reads replies of any length, and queues any number of watch events.
+//! An in-process proxy between `zookeeper_client` and the servers, which adds what that client (0.11.2) lacks:
 //!
-//! The client connects to the relay on a loopback port. If a server exceeds a limit, the relay
-//! closes the connection, which leads to a new session.
+//! - It connects through the [`Dialer`], which provides TLS and SOCKS, and it logs in with Kerberos.
+//! - It lets the console tell `null` data from empty data, and write `null`.
+//! - It limits the length of replies and the number of queued watch events. The client has no limit for either (`session/mod.rs`).
+//! - On a busy ensemble, it forwards watch events in bunches, to save processor time.
+//!
+//! The client connects to the relay on a loopback port. If a server exceeds a limit, the relay closes the connection, which leads to a new session.
 
 mod fields;
 mod handshake;
@@ -77,6 +79,7 @@ pub(super) struct Relay {
     _stop: DropGuard,
 }
 
+/// One ZooKeeper server, with everything that the relay needs to connect to it.
 struct Upstream {
     server: Server,
     dialer: Dialer,
@@ -216,7 +219,7 @@ impl RelayState {
         self.last_zxid.fetch_max(zxid, Ordering::Relaxed);
         self.replies.fetch_add(1, Ordering::Relaxed);
 
-        // Some replies with a reserved xid, such as that to a login, have the zxid 0.
+        // Count how often the zxid goes backwards, but only in replies to ordinary requests, which have a positive xid. Some replies with a reserved xid, such as that to a login, always have the zxid 0.
         if xid > 0 && zxid < self.reply_zxid.swap(zxid, Ordering::Relaxed) {
             self.setbacks.fetch_add(1, Ordering::Relaxed);
         }
@@ -268,6 +271,7 @@ impl Upstream {
         }
     }
 
+    /// Serves one connection of the client. This reads the `ConnectRequest`, checks the secret that proves that the client belongs to this process, and opens the session on the server. It then forwards messages in both directions.
     async fn serve(&self, mut client: TcpStream) -> Result<(), RelayError> {
         client.set_nodelay(true)?;
         let mut first = [0; 4];
@@ -366,8 +370,9 @@ impl Upstream {
         Ok(())
     }
 
-    /// Forwards replies and events to the client, and enforces the limits on them. `unanswered`
-    /// counts the requests that have no reply yet.
+    /// Forwards replies and events to the client, and enforces the limits on them. `unanswered` counts the requests that have no reply yet.
+    ///
+    /// Each message begins with its length, its xid and a zxid. These are read first, because they tell an event from a reply. An event of the recursive watch waits until the client's queue has room. A reply updates the last zxid, and has its `null` data marked if it answers a read.
     async fn forward_replies(
         &self,
         server: &mut (impl AsyncRead + Unpin),

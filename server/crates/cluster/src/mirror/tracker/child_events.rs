@@ -1,7 +1,6 @@
-//! Checks whether an event has arrived for every change of children that a directory's stat counts.
+//! Checks whether an event has arrived for every change of children that a directory's stat counts. If so, the events show exactly which children the directory has, and it need not be listed.
 //!
-//! The server sends an event before any reply that reflects the change. So a stat includes exactly
-//! those events that arrived while the last known zxid was still below the stat's `pzxid`.
+//! Events before ZooKeeper 3.9 have no zxid, so each event is dated by the last zxid that the session had seen when the event arrived. The server sends an event before any reply that reflects the change. So a stat includes exactly those events that are dated before the stat's `pzxid`.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -14,10 +13,10 @@ use crate::zookeeper::ZnodeEvent;
 #[derive(Debug, Default)]
 pub(super) struct ChildEvents(HashMap<ZnodePath, DirectoryEvents>);
 
-/// The child events of one directory. Each event is identified by the last zxid that was known
-/// before it arrived.
+/// The child events of one directory. Each event is dated by the last zxid that the session had seen when the event arrived.
 #[derive(Debug, Default)]
 struct DirectoryEvents {
+    /// The number of creations and deletions for each such zxid.
     counts: BTreeMap<Zxid, i32>,
     deleted_members: BTreeMap<ZnodePath, Zxid>,
 }

@@ -125,12 +125,19 @@ pub(in crate::mirror) enum News {
 /// The part of the tracker that sends a request. Each lane has at most one request in flight.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(in crate::mirror) enum Lane {
+    /// Reads and lists the znodes that have changed.
     Updates,
+    /// Polls the directories of locks and queues.
     PolledLocks,
+    /// Looks for new ACLs of the directories that have a child watch instead of being polled.
     WatchedLocks,
+    /// Sets child watches on quiet directories.
     NewWatches,
+    /// Sends the search's quick sweeps over all directories.
     Directories,
+    /// Sends the search's slow pass over all znodes.
     Pass,
+    /// Asks the server for its number of znodes.
     Count,
     Refresh(RefreshId),
 }

@@ -1,8 +1,8 @@
-//! Decides when and how fast the tree is searched for changes that have sent no event. Nothing is
-//! read while the zxid stays the same.
+//! Decides when and how fast the tree is searched for changes that have sent no event, such as a new ACL. Nothing is read while the zxid stays the same.
 //!
-//! New zxids and the server's count of znodes raise [doubts](Doubt). A quick *sweep* then checks
-//! the likeliest places, and a slow [`Pass`] checks the whole tree.
+//! Each new zxid raises a [`Doubt`], which says what kind of change may have been missed. So does a count of znodes from the server that does not fit the events. A transaction is *explained* if its zxid has appeared in an event or a stat, and then raises only the weakest doubt, provided that the server has a recursive watch.
+//!
+//! A doubt starts two searches. A quick *sweep* checks the likeliest places: the znodes that have changed lately, and all directories. A slow [`Pass`] checks every znode, and each of its trips through the tree is a *lap*.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
@@ -19,13 +19,12 @@ use super::step::Step;
 use super::transactions::Transactions;
 use crate::zookeeper::{Progress, ZnodeEvent};
 
-/// The rate of the pass, in znodes per second, at which a million znodes take 56 minutes. It is low
-/// because the pass never ends on a real ensemble, where each new session causes an unexplained
-/// zxid.
+/// The rate of the pass, in znodes per second, at which a million znodes take 56 minutes. It is low because the pass never ends on a real ensemble: each new session is a transaction without an event, and so raises a new doubt.
 const LEAF_RATE: f64 = 300.0;
 /// The rate of sweeps on a quiet ensemble, in znodes per second. The pass uses it too if there is
 /// no recursive watch.
 const FAST_RATE: f64 = 5_000.0;
+/// Replaces [`FAST_RATE`] on a busy ensemble.
 const SLOW_RATE: f64 = 1_250.0;
 /// Above this many transactions per second, the ensemble counts as busy and is searched at the slow
 /// rate. Some transactions of a busy ensemble are always unexplained, so a fast search would never
@@ -35,13 +34,14 @@ const MAX_QUIET_RATE: f64 = 25.0;
 /// between a transaction and the doubt that it raises.
 const HEAD_START: Duration = Duration::from_secs(3);
 
+/// How long a new zxid may wait for an event or a stat that explains it.
 const ZXID_INTERVAL: Duration = Duration::from_millis(250);
+/// How often the ensemble's activity is measured, and its znodes are counted if necessary.
 const COUNT_INTERVAL: Duration = Duration::from_secs(2);
-/// The shortest time between the starts of two laps, unless the second has a stronger doubt.
+/// The shortest time between the starts of two laps through the tree. The second lap may start sooner if it looks for more kinds of change than the first. Two sweeps are at least this far apart too.
 const LAP_INTERVAL: Duration = Duration::from_secs(4);
 
-/// How many paths each sweep checks first, from the newest events and again from the changes that
-/// the search has found.
+/// The length of each of the two lists that a sweep checks first: the paths of the newest events, and the paths at which the search has last found changes.
 const MAX_RECENT_PATHS: usize = 200;
 /// The time from the start of one sweep to the next, as a multiple of the sweep's duration.
 const SWEEP_INTERVAL_FACTOR: u32 = 10;
@@ -49,7 +49,7 @@ const SWEEP_INTERVAL_FACTOR: u32 = 10;
 #[derive(Debug)]
 pub(super) struct Search {
     transactions: Transactions,
-    /// The progress up to which transactions have been assessed, and have raised their doubts.
+    /// The server's progress up to which the transactions have been assessed, which means that their doubts have been raised.
     assessed: Progress,
     /// How many of the assessed transactions no event or stat accounts for.
     unexplained: u64,
@@ -227,8 +227,7 @@ impl Search {
         }
     }
 
-    /// Finds out whether the ensemble is busy, and whether explained transactions may have created
-    /// or deleted private znodes.
+    /// Once per [`COUNT_INTERVAL`], finds out whether the ensemble is busy, and whether private znodes may have been created or deleted. Even a transaction with an event can do that as part of a multi, so the server's count of znodes is compared with the events.
     fn assess_activity(&mut self, has_private_znodes: bool, step: &mut Step<'_>) {
         let is_due = self.activity.is_first || step.is_due(self.activity.at + COUNT_INTERVAL);
         if !is_due || !step.may_send(Lane::Count) {
@@ -265,6 +264,7 @@ impl Search {
         }
     }
 
+    /// Raises a doubt if the server's count of znodes has changed by another amount than the events report. `count` is the server's last zxid and its number of znodes at that point.
     pub(super) fn compare_count(&mut self, count: Option<(Zxid, i64)>, step: &Step<'_>) {
         let offset = count.and_then(|(zxid, znodes)| {
             Some(znodes.wrapping_sub(self.transactions.growth_at(zxid)?))
@@ -313,6 +313,7 @@ fn push_recent(paths: &mut VecDeque<ZnodePath>, path: &ZnodePath) {
 }
 
 impl Sweeps {
+    /// Starts a sweep if one is due, and sends the next batch of the running sweep. `rate` is in znodes per second.
     fn advance(&mut self, rate: f64, backlog: &Backlog, step: &mut Step<'_>) {
         if self.is_due(rate, step) {
             let recent = self.recent_events.iter().chain(&self.recent_finds).cloned();
@@ -344,6 +345,7 @@ impl Sweeps {
         }
     }
 
+    /// Returns whether a new sweep should start. Without a recursive watch, the pass runs as fast as a sweep, so a small tree needs no sweeps at all.
     fn is_due(&self, rate: f64, step: &mut Step<'_>) -> bool {
         let has_fast_pass = !step.setup.has_recursive_watch;
         let Some(doubt) = self
@@ -356,8 +358,7 @@ impl Sweeps {
             return true;
         };
 
-        // However many directories there are, none waits longer than a fast pass over the whole
-        // tree would take.
+        // Choose the time between the starts of two sweeps. `usual` keeps sweeps to a tenth of the time, which is enough if the pass is fast too. Otherwise that could be too long with many directories, so it is capped at the time that reading the whole tree at `rate` would take. If nothing points to a hidden change, sweeps are as rare as a full read at the slow rate.
         let znodes = step.tree.len() as usize;
         let usual = last.duration * SWEEP_INTERVAL_FACTOR;
         let interval = match doubt {
@@ -381,6 +382,7 @@ impl Laps {
         let Some(doubt) = self.pass.doubt().filter(|_| step.may_send(Lane::Pass)) else {
             return;
         };
+        // The cursor is at the root only between two laps. Continue the current lap, or start a new one if that is due.
         match &mut self.last {
             Some(lap) if !self.pass.path().is_root() => lap.doubt = lap.doubt.min(doubt),
             Some(lap) if !step.is_due(lap.next_start(doubt)) => return,
@@ -461,9 +463,9 @@ impl Pace {
 }
 
 impl CountCheck {
-    /// Returns whether private znodes may have been created or deleted since the last count.
-    /// `offset` is `None` if there is no new count. In that case, `may_wait` leaves the decision to
-    /// the next count.
+    /// Returns whether private znodes may have been created or deleted since the last count. That is the case if there were writes, and the server's count has changed by another amount than the events report.
+    ///
+    /// `offset` is the new value of [`Self::offset`], or `None` if no count is available. Without a count, any write raises the doubt, unless `may_wait` leaves the decision to the next count.
     fn is_doubtful(&mut self, offset: Option<i64>, may_wait: bool) -> bool {
         if offset.is_none() && may_wait {
             return false;

@@ -23,12 +23,14 @@ pub(super) struct Transactions {
     growth: Growth,
 }
 
-/// Counts the zxids that the server has used, but that were never passed to `name`.
+/// Counts the zxids that the server has used, but that the mirror has not seen in an event or a stat. Zxids are consecutive, so the unseen ones are the gaps between those that are passed to `name`.
 #[derive(Debug, Default)]
 struct Tally {
+    /// The progress up to which the count is final.
     settled: Progress,
     /// The zxids after `settled` that have appeared in an event or a stat.
     named: BTreeSet<Zxid>,
+    /// The number of zxids up to `settled` that were never seen.
     unnamed: u64,
 }
 
@@ -115,6 +117,7 @@ impl Tally {
     /// a scan, which may take minutes.
     const MAX_NAMED: usize = 50_000;
 
+    /// Notes that a zxid has appeared in an event or a stat.
     fn name(&mut self, zxid: Zxid) {
         if zxid > self.settled.zxid {
             self.named.insert(zxid);
@@ -137,6 +140,7 @@ impl Tally {
         self.settle_zxid(progress.zxid);
     }
 
+    /// Finalizes the count up to `zxid`, by adding the zxids since `settled` that were never seen.
     fn settle_zxid(&mut self, zxid: Zxid) {
         if zxid <= self.settled.zxid {
             return;

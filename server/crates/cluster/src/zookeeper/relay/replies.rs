@@ -8,6 +8,7 @@ use parking_lot::Mutex;
 use super::fields::{ERROR, Fields, GET_CHILDREN, GET_DATA, MULTI_READ, NULL_LENGTH};
 
 const STAT_BYTES: usize = 68;
+/// The position of `dataLength` within an encoded stat.
 const DATA_LENGTH_OFFSET: usize = 52;
 
 /// The operation code of each unanswered request for data, by xid. The relay must remember it,

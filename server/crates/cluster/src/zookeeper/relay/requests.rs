@@ -53,8 +53,7 @@ pub(super) async fn forward_requests(
     }
 }
 
-/// Rewrites a request in place. The byte ranges that must then be removed from it are added to
-/// `unused`, in order.
+/// Rewrites a request in place, and notes in `reads` if it asks for data. The byte ranges that must then be removed from the request are added to `unused`, in order. If the request cannot be parsed, this stops early and returns `None`.
 fn rewrite(request: &mut [u8], reads: &PendingReads, unused: &mut Vec<Range<usize>>) -> Option<()> {
     let mut fields = Fields::new(request);
     let xid = fields.int()?;
@@ -77,6 +76,7 @@ fn rewrite(request: &mut [u8], reads: &PendingReads, unused: &mut Vec<Range<usiz
     }
 }
 
+/// Moves past the arguments of one operation, and replaces its data with `null` if that is [`NULL_DATA`].
 fn rewrite_arguments(
     fields: &mut Fields<'_>,
     operation: i32,
@@ -105,6 +105,7 @@ fn rewrite_arguments(
     fields.skip(rest).map(drop)
 }
 
+/// Removes byte ranges from a request. The ranges must be in order, and must not overlap.
 fn remove_ranges(request: &mut Vec<u8>, ranges: &[Range<usize>]) {
     let Some(first) = ranges.first() else {
         return;
