@@ -36,8 +36,7 @@ struct DigestInput<'a> {
     draft: &'a Draft,
 }
 
-/// The input of the digest for an action that follows a returning item. It omits the item's present
-/// znode, which may change before the execution.
+/// The input of the digest for an action on an item that keeps coming back to its queue. It omits the item's present znode, which may be replaced before the execution.
 #[derive(Serialize)]
 struct ItemDigestInput<'a> {
     salt: &'a str,

@@ -163,8 +163,7 @@ impl SessionHoldings<'_> {
     }
 }
 
-/// Orders the steps of an eviction. The steps that must run before the transaction come first, and
-/// each parent is pinned only once.
+/// Merges the steps of several releases into those of one eviction. `Pin` and `Touch` write a znode's data back to it, which happens before the transaction, so they come first. If several holders have the same parent, only one `Pin` for it is kept.
 fn transaction<'a>(steps: impl Iterator<Item = &'a Step>) -> Vec<Step> {
     let mut pinned = BTreeSet::new();
     let steps = steps

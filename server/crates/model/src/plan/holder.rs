@@ -145,7 +145,7 @@ impl<'a> LockMember<'a> {
         })
     }
 
-    /// Refuses a lock whose recipe is only likely.
+    /// Refuses a lock whose recipe is only a guess ([`Confidence::Likely`]).
     pub(super) fn check_certain(&self) -> Result<(), Refusal> {
         if self.lock.recipe.confidence != Confidence::Likely {
             return Ok(());
@@ -158,8 +158,9 @@ impl<'a> LockMember<'a> {
         })
     }
 
-    /// Allows the release of one ephemeral holder although its recipe is a guess or a release was
-    /// never tried with it. If more than that is in doubt, a guessed recipe is still refused.
+    /// Allows the release of an ephemeral holder although the lock's recipe is a guess, or a release was never tried with that recipe. The release rule is then replaced by one whose consequences are unknown.
+    ///
+    /// This exception does not apply to a persistent znode, to the lock of a known application, or to a contender that may be waiting for another library. In those cases a guessed recipe is refused.
     pub(super) fn accept_uncertainty(&mut self, state: &ClusterState) -> Result<(), Refusal> {
         let is_uncertain = match self.release.pin {
             IdentityPin::Never => self.release.old_holder == OldHolder::Unknown,

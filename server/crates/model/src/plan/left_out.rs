@@ -1,4 +1,4 @@
-//! Refuses actions whose safety depends on znodes that the mirror leaves out.
+//! Refuses actions whose safety depends on znodes that the console does not read, because the setting `leave_out` excludes their subtree from the mirror.
 
 use std::iter::successors;
 
@@ -96,8 +96,7 @@ fn left_out_sibling(state: &ClusterState, directory: &ZnodePath) -> Option<Znode
         return Some(top);
     }
 
-    // Salt's leases do not look like members, because they are persistent and have no numbers. But
-    // only a semaphore has an inner lock with this name.
+    // The leases of Salt's semaphore do not look like members, because they are persistent and have no numbers. But a sibling with the suffix of kazoo's inner lock exists only beside a semaphore, so its name is evidence enough.
     let mut siblings = counterparts(directory).into_iter();
     siblings.find(|sibling| {
         is_left_out(state, sibling) && (has_members || sibling.name().ends_with(INNER_LOCK_SUFFIX))

@@ -42,8 +42,7 @@ pub fn check_change(state: &ClusterState, znode: &ZnodePath) -> Result<Vec<Warni
     check_mirrored(state, znode)?;
     check_parts(state, znode)?;
 
-    // While a recipe's actions are on, no policy rule allows editing its members directly.
-    // Switching the actions off must not open that way.
+    // The members of a lock or queue that has its own actions must never be edited directly. If a setting switches those actions off, `other_application` below would return only a warning, which a policy rule can override. So that case is refused first.
     let owner = owner(state, znode);
     if owner.as_ref().is_some_and(Owner::has_own_actions) {
         check_actions_on(state, znode)?;

@@ -34,6 +34,7 @@ pub(crate) fn of_directory(path: &ZnodePath, znode: &Znode) -> Vec<Finding> {
     Vec::from_iter(sequence_end(path, znode))
 }
 
+/// Reports a directory whose sequence counter is near its maximum or has reached it.
 fn sequence_end(path: &ZnodePath, znode: &Znode) -> Option<Finding> {
     let next = znode.stat().children_created().min(SEQUENCE_END);
     let severity = match next {
@@ -51,7 +52,7 @@ fn sequence_end(path: &ZnodePath, znode: &Znode) -> Option<Finding> {
     Some(Finding::new(fact, severity, scope, vec![path.clone()]))
 }
 
-/// Reports a child that is not an item, with its effect on consumers.
+/// Reports a child of a queue's directory that is not an item, with its effect on consumers. `items` is the directory of the items, and `kind` is their kind.
 pub(crate) fn foreign_item(
     queue: &Directory<'_>,
     items: &ZnodePath,
@@ -68,6 +69,7 @@ pub(crate) fn foreign_item(
         let child = directory.znode.child(name);
         child.is_some_and(|child| child.stat().num_children > 0)
     };
+    // `name` is `None` if the counts show a foreign child, but it is not among the children at both ends of the directory, which are the only ones examined.
     let effect_of = |name: Option<&str>| {
         let is_parent = name.is_some_and(has_children);
         let has_item_prefix = name.is_some_and(|name| name.starts_with("queue-"));
@@ -79,7 +81,7 @@ pub(crate) fn foreign_item(
                 (Severity::Warn, ForeignChildEffect::StopsKazooQueue)
             }
             MemberKind::KazooEntry => (Severity::Warn, ForeignChildEffect::TakenAsItem),
-            // A child that was not sampled sorts between the items, so it has their prefix.
+            // A child that was not found at either end sorts between the items, so it has their prefix.
             MemberKind::CuratorItem if (has_item_prefix && !is_parent) || name.is_none() => {
                 (Severity::Info, ForeignChildEffect::DeletedByCurator)
             }
@@ -94,6 +96,7 @@ pub(crate) fn foreign_item(
         }
     };
 
+    // If there are several foreign children, prefer one that stops the queue as the example.
     let blocker = directory
         .foreign_names(&kinds)
         .find(|&name| effect_of(Some(name)).1.stops_queue());
@@ -118,7 +121,7 @@ pub(crate) fn foreign_item(
     Some(Finding::new(fact, severity, scope, Vec::from_iter(child)))
 }
 
-/// Whether a name ends with two sequence numbers or more.
+/// Whether an item's name ends with two or more sequence numbers. That happens if a client requeues an item with its whole old name as the prefix.
 fn has_two_numbers(name: &str) -> bool {
     let digits = name.bytes().rev().take_while(u8::is_ascii_digit).count();
     let is_item = ["queue-", "qn-", "entry-"]

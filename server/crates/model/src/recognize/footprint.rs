@@ -8,8 +8,11 @@ use crate::tree::{Tree, Znode};
 
 /// The extra memory of a directory: the map of its children, and a stat that has changed.
 const DIRECTORY_BYTES: u64 = 180;
+/// The memory that the indexes need for each znode with children.
 const INDEXED_DIRECTORY_BYTES: u64 = 150;
+/// The memory that the indexes need for each znode with a sequence number.
 const INDEXED_MEMBER_BYTES: u64 = 100;
+/// The memory that the indexes need for each ephemeral znode.
 const INDEXED_EPHEMERAL_BYTES: u64 = 1_100;
 /// The memory for the state of one lock or queue, which is divided among its members.
 const RECIPE_BYTES: u64 = 3_300;
@@ -34,7 +37,7 @@ impl Footprint {
         let is_member = u64::from(sequence::split(name).is_some());
         let is_ephemeral = u64::from(stat.owner().is_some());
 
-        // The allocator rounds sizes up by up to a quarter.
+        // Add a fifth, because the allocator rounds sizes up by up to a quarter.
         let content = (name.len() + data.len()) as u64 * 6 / 5;
         Self {
             tree: Self::MIN_ZNODE_BYTES + content + is_directory * DIRECTORY_BYTES,

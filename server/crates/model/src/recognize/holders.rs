@@ -33,8 +33,7 @@ pub(crate) use semaphore::kazoo_limit;
 pub(crate) enum HolderRule {
     /// The first member holds. Each other one waits for its predecessor.
     First { members: MemberKind, mode: LockMode },
-    /// The first member with each [label](label_of) holds. Every other member waits for its
-    /// predecessor with the same label.
+    /// The directory has one lock for each [label](label_of), which is the text before the sequence number. The first member with each label holds. Every other member waits for its predecessor with the same label.
     FirstOfLabel,
     /// Several libraries share the directory. The first contender of each library holds, unless it
     /// is known to wait for another library.
@@ -53,12 +52,11 @@ pub(crate) enum HolderRule {
     /// Like `Group`, but the members may have any of the [kinds of names that a process may
     /// choose](MemberKind::REGISTRATIONS).
     Registrations,
-    /// The members wait until their [companion](MemberKind::companion_name) exists, then all hold.
+    /// A double barrier. The members wait until its [signal znode](MemberKind::companion_name), such as `ready`, exists. Then all of them hold.
     Barrier(MemberKind),
     /// kazoo's semaphore: leases in the directory, waiters in a lock beside it.
     KazooSemaphore,
-    /// Curator's semaphore: leases and waiters in two subdirectories. One of the leases may be
-    /// pending.
+    /// Curator's semaphore: leases and waiters in two subdirectories. One of the leases may be *pending*: the first waiter has created it, but does not hold it until there is room.
     CuratorSemaphore,
     /// Zuul's semaphore: the data of the znode lists the holders. They have no znodes, and waiters
     /// are not stored.
@@ -87,6 +85,7 @@ pub(crate) struct LockCounts {
     pub(crate) waiting_since: Option<Timestamp>,
 }
 
+/// The holders and waiters of one lock. Each [`HolderRule`] maps to an implementation.
 trait Contenders {
     fn counts(&self) -> LockCounts;
     fn holders(&self, limit: usize) -> Vec<Member>;
@@ -95,8 +94,7 @@ trait Contenders {
 }
 
 impl HolderRule {
-    /// Whether the directory has members for this rule. The two semaphores are recognised by their
-    /// recipes.
+    /// Whether the directory has members for this rule. This is always true for a single znode, and for the two semaphores, whose recipes check the directory themselves.
     pub(crate) fn applies_to(&self, directory: &Directory<'_>) -> bool {
         match *self {
             Self::First { members, .. }
@@ -154,6 +152,7 @@ impl HolderRule {
         directory: &Directory<'_>,
         still_waits: impl Fn(&Member) -> bool,
     ) -> Vec<ZnodePath> {
+        // Usually only a few waiters were served, so start with a short list and enlarge it as needed.
         let mut limit = 8;
         loop {
             let waiters = self.waiters(directory, limit);
@@ -328,6 +327,7 @@ impl HolderRule {
     }
 
     fn contenders<'a>(&self, directory: &Directory<'a>) -> Option<Box<dyn Contenders + 'a>> {
+        // Each rule that lets the first `max_holders` members hold is an `OrderedLock`.
         let ordered = |kind, max_holders| OrderedLock::new(directory, kind, max_holders);
         Some(match *self {
             Self::First { members, .. } | Self::ReadWrite { members, .. }
@@ -468,6 +468,7 @@ impl Contenders for SingleZnode {
     }
 }
 
+/// A lock in which the first `max_holders` members hold, and all later ones wait.
 struct OrderedLock<'a> {
     /// The members, or `None` if the directory has none.
     directory: Option<MemberDirectory<'a>>,
@@ -479,6 +480,7 @@ struct OrderedLock<'a> {
     waits_for: WaitsFor,
 }
 
+/// Which znode the waiters of an [`OrderedLock`] wait for.
 enum WaitsFor {
     Predecessor,
     Znode(Option<ZnodePath>),

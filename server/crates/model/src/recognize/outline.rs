@@ -55,6 +55,7 @@ pub struct OutlineBuilder {
     next_id: u64,
     root: Directory,
     znodes: u64,
+    /// The number of complete directories that are kept in memory.
     kept: usize,
     max_kept: usize,
     /// The weight below which a directory is dropped. It doubles whenever too many directories are
@@ -72,7 +73,9 @@ struct PartialDirectory {
     parent: Option<PendingDirectory>,
     record: Record,
     directory: Directory,
+    /// The number of listed children whose subtrees are not complete yet.
     unread: usize,
+    /// A sample of the children that may be members of a lock or queue.
     members: Vec<(ZnodePath, Record)>,
 }
 
@@ -93,6 +96,7 @@ impl Outline {
             let Some((path, directory)) = candidates.pop() else {
                 break;
             };
+            // Subtrees with less than a thousandth of the total are not worth listing.
             if directory.size.memory_bytes < self.root.size.memory_bytes / 1_000 {
                 break;
             }
@@ -209,6 +213,7 @@ impl OutlineBuilder {
     /// [`Self::add`] or [`Self::missing`].
     pub fn list(&mut self, directory: PendingDirectory, children: usize) {
         if let Some(partial) = self.open.get_mut(&directory) {
+            // The extra 1 stands for the listing itself, and is counted off below. This way a directory without children is completed too.
             partial.unread = children + 1;
         }
         self.finish_child(Some(directory));

@@ -60,6 +60,7 @@ impl<'a> QueueItems<'a> {
         self.members.len()
     }
 
+    /// Returns up to `limit` visible items in queue order, after skipping the first `start`.
     pub(crate) fn window(&self, start: usize, limit: usize) -> Vec<Item> {
         self.visible_items(self.names(), start, limit)
     }
@@ -88,6 +89,7 @@ impl<'a> QueueItems<'a> {
         // The cast drops the upper digits, in which Curator repeats the sign of the priority.
         let is_ahead = |position: &&Position| position.primary as i32 <= priority;
         let ordered = &self.members.ordered;
+        // If even the last item is ahead, all of them are, and no scan is needed.
         if ordered.iter().next_back().filter(is_ahead).is_some() {
             return Some(self.len().saturating_sub(1));
         }
@@ -204,6 +206,7 @@ impl<'a> QueueItems<'a> {
         Some((self.queue.claims.as_ref()?.child(&claim).ok()?, owner))
     }
 
+    /// Returns the name that the claim of an item has or would have. A claim beside its item may have any of the [`CLAIM_SUFFIXES`], so this looks for one that exists, and otherwise assumes the first.
     fn claim_name<'n>(&self, name: &'n str) -> Cow<'n, str> {
         if !self.queue.has_claims_beside_items() {
             return self.queue.claim_names.claim_of(name);
@@ -258,7 +261,7 @@ impl<'a> QueueItems<'a> {
         self.queue.kind == QueueKind::Id
     }
 
-    /// A sort key in queue order.
+    /// Returns a text that sorts in queue order. The numbers are written as hexadecimal digits of fixed width, with their sign bit flipped so that negative numbers sort first.
     fn rank(&self, position: &Position) -> String {
         let number = position.sequence.cast_unsigned() ^ (1 << 31);
         if self.is_by_number() {

@@ -1,5 +1,4 @@
-//! Derives the single state that is shown for a queue: from its findings, or else from the way its
-//! items have moved.
+//! Derives the single state that is shown for a queue. Its findings decide first. Without such a finding, the state follows from how its items have arrived and left.
 
 use zooscope_protocol::fact::limit::LimitBasis;
 use zooscope_protocol::{
@@ -62,7 +61,7 @@ impl From<QueueState> for QueueVerdict {
 /// Returns the state that the findings of a queue imply, if any. A hidden finding is not revealed,
 /// but the queue is not called healthy either.
 pub(super) fn fault_state(revision: &Revision, findings: &[Finding]) -> Option<QueueState> {
-    // A returning item has no znode while a consumer has it.
+    // An item that keeps coming back may have no znode while a consumer has it.
     let is_visible =
         |path: &ZnodePath| revision.shows(path) || revision.full().tree.get(path).is_none();
 
@@ -101,7 +100,7 @@ pub(super) fn verdict(
         return QueueState::Scheduled.into();
     }
 
-    // ClickHouse clears its DDL log long after the hosts have read it.
+    // The departures from ClickHouse's DDL queue say nothing about its consumers, because ClickHouse deletes a query long after the hosts have run it. So they are ignored.
     let flow = revision
         .observations
         .flow(path)
@@ -146,7 +145,7 @@ fn movement(
         return Some(QueueState::FallingBehind.into());
     }
 
-    // Slow consumers that happen to finish together do not count as a batch.
+    // Items that leave in bursts mean a batch consumer only if their claims are usually short or unknown. Otherwise the bursts may come from slow consumers that happen to finish together.
     let usual_claim_ms = revision.lessons().usual_claim_ms(path).map(u64::from);
     let batch_interval_ms = rhythm.batch_interval_ms(revision.at);
     if batch_interval_ms.is_some() && usual_claim_ms < Some(thresholds.long_pause_ms()) {

@@ -96,7 +96,7 @@ pub fn trial(
     Ok(trial)
 }
 
-/// The detected locks and queues to which an annotation would apply.
+/// Lists the detected locks and queues that a declaration would cover if it describes no layout, but only sets limits, a note or the like.
 fn annotation_trial(revision: &Revision, declared: &DeclaredRecipe, toml: String) -> RecipeTrial {
     let locks = revision.locks().map(|(path, _)| path);
     let queues = revision.queues().map(|(path, _)| path);

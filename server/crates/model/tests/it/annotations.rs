@@ -1,5 +1,4 @@
-//! Tests the declarations that tell the console what it cannot know about an application: notes,
-//! `actions = false` and marks.
+//! Tests the declarations that tell the console what it cannot know about an application: notes, `actions = false`, and the kind of a path, such as lock or election.
 
 use std::sync::Arc;
 

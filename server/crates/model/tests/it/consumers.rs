@@ -1,4 +1,4 @@
-//! A consumer is named, located, followed and recorded like a holder, but its claim is no lock.
+//! The consumer of a queue gets a name and a location, and is tracked and recorded, just like the holder of a lock. But its claim on an item must not be shown as a lock.
 
 use std::sync::Arc;
 

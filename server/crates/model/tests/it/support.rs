@@ -36,7 +36,7 @@ pub(crate) fn after_seconds(revision: Revision, seconds: i64) -> Revision {
     })
 }
 
-/// A report of all servers about the watches at a lock.
+/// Returns a report in which all servers list the watches at a lock. The report is dated `seconds` after the revision.
 pub(crate) fn watches(
     revision: &Revision,
     lock: &str,

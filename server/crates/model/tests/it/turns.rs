@@ -1,4 +1,4 @@
-//! Each turn is counted once, with its outcome, in whichever order the mirror reads its znodes.
+//! Tests the contention profile, which counts *turns*: a turn is one client's attempt to get a lock. Each turn is counted once, with its outcome, in whichever order the mirror reads its znodes.
 
 use std::sync::Arc;
 
@@ -57,14 +57,14 @@ impl Console {
         self.zk.delete(path);
     }
 
-    /// Returns the sums of a lock since the last call.
+    /// Returns the totals of a lock's turns since the last call.
     fn sums(&mut self, lock: &str) -> LockSums<Arc<ClientKey>> {
         let all = self.profiler.take(self.revision.at, self.revision.at);
         let own = all.into_iter().find(|(path, _)| *path == at(lock));
         own.unwrap_or_default().1
     }
 
-    /// How many turns have acquired the lock, have given up, and are unknown.
+    /// Counts the turns since the last call by their outcome: acquired, gave up, and unknown.
     fn outcomes(&mut self, lock: &str) -> [u64; 3] {
         let total = self.sums(lock).total;
         [total.acquired, total.gave_up, total.unknown]

@@ -1,4 +1,4 @@
-//! Children of a lock's directory that are not its contenders, and how each library treats them.
+//! *Foreign* children of a lock's directory, which are not its contenders, and how each library treats them.
 
 use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::finding::directories::{Creator, ForeignChild, ForeignChildEffect};
@@ -75,8 +75,7 @@ pub(crate) fn blocking_child<'a>(
     }
 }
 
-/// A foreign child that the lock's library sorts before the first contender, and the name of that
-/// library.
+/// Finds a foreign child that the lock's library sorts before the first real contender, and so mistakes for the holder. Returns the names of that child and of the library.
 fn false_holder<'a>(
     directory: &Directory<'a>,
     kinds: &[MemberKind],

@@ -45,6 +45,7 @@ pub(crate) fn label_of(name: &str) -> &str {
     if has_id || has_mode { "" } else { label }
 }
 
+/// The contenders of a directory that has one lock for each label.
 pub(super) struct Resources<'a> {
     directory: MemberDirectory<'a>,
     /// The holders, starting with those that have waiters.
@@ -66,6 +67,7 @@ impl<'a> Resources<'a> {
             }
         }
 
+        // A holder has no waiters if it is also the last contender with its label. Those holders go to the end.
         holders
             .sort_by_cached_key(|holder| last_by_label.get(label_of(&holder.name)) == Some(holder));
         Self {

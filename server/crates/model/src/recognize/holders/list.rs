@@ -43,6 +43,7 @@ impl HolderList {
 /// Parses the entries that are complete. The last one may be cut off, because the mirror truncates
 /// a long list.
 fn parse_entries(data: &[u8]) -> Option<Vec<Entry>> {
+    // Each entry ends with `"}`. Cut after the last such pair, and close the list again.
     let end = data.windows(2).rposition(|pair| pair == b"\"}")? + 2;
     serde_json::from_slice(&[&data[..end], b"]"].concat()).ok()
 }

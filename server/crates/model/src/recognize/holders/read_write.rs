@@ -1,5 +1,4 @@
-//! Finds the holders of read/write locks: the readers before the first writer, or else that writer
-//! alone. Some contenders also hold out of turn.
+//! Finds the holders of read/write locks: the readers before the first writer, or else that writer alone. A contender can also hold *out of turn*, although an earlier contender should block it. An example is a Curator writer that also takes the read lock.
 
 use std::collections::BTreeSet;
 
@@ -66,7 +65,7 @@ impl<'a> ReadWrite<'a> {
             .collect()
     }
 
-    /// Whether [`Self::downgraded`] has this reader.
+    /// Whether this reader is one of [`Self::downgraded`], without building that list.
     fn is_downgraded(&self, reader: &Position) -> bool {
         let may_downgrade = self.readers == ReaderRule::Curator && reader.mode == LockMode::Read;
         let owner = |position: &Position| {
@@ -80,6 +79,7 @@ impl<'a> ReadWrite<'a> {
         })
     }
 
+    /// Whether a contender holds by its position alone: a reader with no writer before it, or a writer that is first.
     fn has_turn(&self, position: &Position) -> bool {
         let members = self.directory.members;
         match position.mode {

@@ -13,11 +13,13 @@ pub(super) struct Semaphore<'a> {
     /// The directory of the leases. The first waiter watches its children.
     leases_path: Option<ZnodePath>,
     leases: Option<MemberDirectory<'a>>,
+    /// The contenders of the inner lock in which the waiters queue.
     queue: Option<MemberDirectory<'a>>,
+    /// Whether the library creates a lease before it is granted, as Curator does.
     has_pending_leases: bool,
 }
 
-/// The maximum number of leases in the data of a kazoo semaphore.
+/// Reads the maximum number of leases, which kazoo stores as the data of the semaphore's znode.
 pub(crate) fn kazoo_limit(znode: &Znode) -> Option<u32> {
     let text = std::str::from_utf8(znode.data()).ok()?;
     let is_short = (1..=10).contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_digit());
@@ -69,6 +71,7 @@ impl<'a> Semaphore<'a> {
         let first = self.first_queued()?;
         let newest = leases.members.ordered.last()?;
         let newest_stat = leases.znode.child(&newest.name)?.stat();
+        // If ZooKeeper withholds a stat, the order of creation is unknown. Assume that the newest lease is pending, unless it is known to belong to another session.
         if !first.is_known() || !newest_stat.is_known() {
             let is_foreign = first
                 .owner()
@@ -81,6 +84,7 @@ impl<'a> Semaphore<'a> {
         (leases.znode.child(&lease.name)?.stat().czxid > first.czxid).then_some(lease)
     }
 
+    /// Describes a waiter in the inner lock. The first waiter waits for the directory of the leases, and each other one for its predecessor.
     fn queued_member(&self, position: &Position) -> Option<Member> {
         let queue = self.queue.as_ref()?;
         let watched = match queue.members.predecessor(position) {

@@ -30,7 +30,7 @@ struct OwnedMember {
     czxid: Zxid,
 }
 
-/// Whether the pattern of the watches decides what a directory is.
+/// Whether only the watches can tell what a directory is. That is the case if it is not a lock for certain, and its members could be the contenders of a lock or the participants of a double barrier.
 pub(super) fn is_decisive(catalog: &Catalog, directory: &Directory<'_>) -> bool {
     let lock = catalog.locks.get(directory.path);
     let may_be_barrier = || {
@@ -51,6 +51,7 @@ pub(super) fn follow(
     directory: &Directory<'_>,
     watches: &LockWatches,
 ) {
+    // The same report may arrive again, and must not confirm itself.
     if evidence.unconfirmed.is_some_and(|(_, at)| at >= watches.at) {
         return;
     }
@@ -73,6 +74,7 @@ pub(super) fn follow(
     }
 }
 
+/// Returns the kind of the members if they could all be participants of a double barrier.
 fn barrier_kind(directory: &Directory<'_>) -> Option<MemberKind> {
     let is_barrier = |kind: &MemberKind| {
         let members = directory.members(*kind);
@@ -81,6 +83,7 @@ fn barrier_kind(directory: &Directory<'_>) -> Option<MemberKind> {
     BARRIER_KINDS.into_iter().find(is_barrier)
 }
 
+/// Returns the members if they could all be contenders of one lock: they have numbered names of one kind, and belong to several sessions.
 fn contenders<'a>(directory: &Directory<'a>) -> Option<&'a Members> {
     let kind = QUEUE_KINDS
         .into_iter()
@@ -152,8 +155,7 @@ fn queue_pattern(directory: &Directory<'_>, watches: &LockWatches) -> Option<Wat
         return Some(WatchPattern::Queue);
     }
 
-    // Only the front of the line can disprove a lock, because a later waiter may simply have lost
-    // its watch.
+    // Only the front of the line can disprove a lock, because a later waiter may simply have lost its watch. The front reaches up to the first member of a second session.
     let other_session = members
         .iter()
         .position(|member| Some(member.session) != members.first().map(|first| first.session))?;
@@ -177,9 +179,13 @@ fn is_queue(members: &[OwnedMember], watches: &LockWatches) -> bool {
     })
 }
 
-/// Whether the members watch each other in one of three shapes: a chain in which each watches its
-/// successor, a star around the first member, or a ring. With more than two members, a single
-/// contender that caches the lock's directory produces none of these shapes.
+/// Whether the members watch each other in one of three shapes that the waiters of a lock would not form:
+///
+/// - a chain, in which each member watches its successor;
+/// - a star, in which the first member and each other member watch each other;
+/// - a ring, in which each member watches its predecessor, and the first watches the last.
+///
+/// With more than two members, a single contender that caches the lock's directory produces none of these shapes.
 fn is_mutual(members: &[OwnedMember], watches: &LockWatches) -> bool {
     let Some((first, later)) = members.split_first() else {
         return false;

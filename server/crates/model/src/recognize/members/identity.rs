@@ -83,8 +83,7 @@ pub(crate) fn decode_identity(kind: MemberKind, name: &str, data: &[u8]) -> Opti
         _ => {}
     }
 
-    // The lengths and tags of a short protocol buffer are control characters, which are valid
-    // UTF-8.
+    // A short protocol buffer can be valid UTF-8, because its tags and lengths are control characters. So data that begins with the tag of field 1 or 2, as a number or as bytes, is tried as a protocol buffer first.
     let may_be_protobuf = matches!(data.first(), Some(b'\n' | 8 | 0x10 | 0x12));
     let is_text =
         |text: &&str| !may_be_protobuf || protobuf::decode_texts(text.as_bytes()).is_none();
@@ -212,6 +211,7 @@ pub(crate) fn id_in_name(name: &str, directory: &Znode) -> Option<String> {
     let is_separator = |c: char| "-_#@.;:=".contains(c);
     let label = label.trim_end_matches(is_separator);
 
+    // Skip Curator's prefix: `_c_`, a UUID of 36 characters, and a dash.
     let protected = label.strip_prefix("_c_").and_then(|rest| rest.get(37..));
     let label = protected.unwrap_or(label);
     let label = match label.rsplit_once('-') {
@@ -325,6 +325,7 @@ fn json_texts(json: &Value) -> Option<String> {
     Some(texts.collect::<Vec<_>>().join(" "))
 }
 
+/// Extracts the identity of a client from the JSON object `text`. `name` is the name of its znode. The formats of known applications are tried first, then common field names, and last any strings.
 fn json_client(name: &str, text: &str) -> Option<String> {
     fn field<'a>(json: &'a Value, key: &str) -> Option<&'a str> {
         json.get(key)?.as_str().filter(|text| !text.is_empty())
@@ -488,6 +489,7 @@ pub(crate) fn displayable(text: &str) -> Option<String> {
     let mut shown = String::new();
     let mut length = 0;
     for c in text.trim().chars() {
+        // The listed characters change the direction of text, and could disguise what is shown.
         let escaped = c.is_control()
             || matches!(c, '\u{200e}' | '\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
         let width = if escaped {

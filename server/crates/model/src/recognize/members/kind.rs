@@ -1,4 +1,6 @@
 //! The kinds of children that recipes create. They are recognised by their names.
+//!
+//! In the names below, `<seq>` is the sequence number that ZooKeeper appends. A Curator item is *framed* if its data is wrapped in the format of Curator's `ItemSerializer`.
 
 use zooscope_protocol::{LockMode, SessionId};
 
@@ -322,7 +324,7 @@ impl MemberKind {
         }
     }
 
-    /// The name of a child that the recipe creates beside the members.
+    /// The name of the *companion*: a child with a fixed name that the recipe creates beside its members, such as the znode that opens a barrier.
     pub(crate) fn companion_name(self) -> Option<&'static str> {
         match self {
             Self::RubyBallot => Some("leader_ack"),

@@ -37,6 +37,7 @@ const ATTEMPTS: [(Loss, u64); 5] = [
 
 /// The directories that one pattern matches.
 struct Group<'a> {
+    /// The segments of the pattern.
     top: Vec<String>,
     directories: Vec<&'a Directory>,
     bytes: u64,
@@ -216,6 +217,7 @@ fn best(
     excess: u64,
 ) -> Option<(Globs<'_>, SuggestedPattern)> {
     let sizes = effects.iter().map(|(_, effect)| effect.size.memory_bytes);
+    // A pattern qualifies if it removes the whole excess, or at least 90% as much as the largest pattern. The sort key below prefers the former, then the smallest loss, then the smallest size, and last the longest pattern.
     let enough = excess.min(sizes.max()? / 10 * 9);
 
     let large = effects
@@ -255,6 +257,7 @@ fn add_matches(
         }
     }
 
+    // The outline has dropped its smallest directories, and the pattern may match some of them.
     if !is_found || glob.contains('*') {
         effect.may_match_more |= directory.has_dropped;
         effect.may_match_more_locks |= directory.has_dropped_locks;

@@ -1,8 +1,6 @@
-//! Describes the known applications that own a subtree, such as Kafka or Solr. The root of each is
-//! a setting, so it is recognised by the znodes below it, never by its own path.
+//! Describes the known applications that own a subtree, such as Kafka or Solr. The path of that subtree, the application's *root*, is configurable in each application. So a root is recognised by the znodes below it, never by its own path.
 //!
-//! All paths in a description are [patterns](pattern) relative to the root. The README explains how
-//! to add an application.
+//! All paths in a description are [patterns](pattern) relative to the root. The README explains how to add an application.
 
 use super::{Evidence, Recipe};
 use crate::tree::{Tree, Znode};
@@ -81,8 +79,7 @@ pub(crate) struct KnownApplication {
     /// The versions in which the layout was found. Empty if that is not known. An application with
     /// a recording in `tests/applications` leaves it empty.
     pub(super) version: &'static str,
-    /// The sets of marks that identify the application. A znode is a root if it has all marks of
-    /// one signature. Put the rarest mark first, because the first scan looks for that one.
+    /// The ways to identify the application. Each signature is a set of *marks*, which are znodes that are typical of the application. A znode is a root if all marks of one signature exist below it. Put the rarest mark first, because the first scan looks for that one.
     signatures: &'static [&'static [Mark]],
     /// The children that the application creates in its root. If the root is `/`, it owns only
     /// these.
@@ -110,8 +107,7 @@ pub(crate) struct KnownApplication {
     pub(super) recipes: &'static [(&'static str, &'static Recipe)],
     /// The roles for which the application elects a leader, starting with the main role.
     pub(super) leaderships: &'static [Leadership],
-    /// The znodes of the candidates for the main role. An application that has never run in a test
-    /// sets this instead of `leaderships`. If these znodes are missing, no problem is raised.
+    /// Patterns for the znodes of the candidates for the main role. An application that has never run in a test sets this instead of `leaderships`. Unlike there, no problem is raised if the znodes are missing.
     pub(crate) unchecked_leader: Option<&'static [&'static str]>,
     pub(super) publications: &'static [Publication],
     /// The directories in which each running member has an ephemeral znode.
@@ -241,8 +237,7 @@ impl KnownApplication {
             .any(|marks| Mark::are_all_in(marks, znode))
     }
 
-    /// Returns the left-out subtree that may contain the marks which `znode` lacks to be a root.
-    /// `path` is the path of `znode`.
+    /// Checks whether `znode` could be a root although some of the application's marks are not in the tree. If so, returns the top of the left-out subtree that may contain them. `path` is the path of `znode`.
     fn left_out_marks(&self, path: &ZnodePath, znode: &Znode) -> Option<ZnodePath> {
         let mut signatures = self.signatures.iter();
         signatures.find_map(|marks| Mark::left_out(marks, path, znode))
@@ -284,8 +279,7 @@ impl KnownApplication {
         !self.is_guest_at(root) || self.children.iter().any(is_own)
     }
 
-    /// Returns the tops of the subtrees that the application at `root` owns. If the root `is_taken`
-    /// by another application, only the application's `children` are returned in its place.
+    /// Returns the tops of the subtrees that the application at `root` owns. `is_taken` means that another application owns the root. In that case the application's `children` are returned instead of the root.
     pub(crate) fn subtrees(&self, tree: &Tree, root: &ZnodePath, is_taken: bool) -> Vec<ZnodePath> {
         let mut subtrees = if is_taken || self.is_guest_at(root) {
             pattern::paths(tree, root, self.children)
@@ -329,8 +323,7 @@ impl KnownApplication {
         }
     }
 
-    /// Builds the advice for znodes that contradict the application's description. It keeps only
-    /// one part of the usual `fix`: the tool to check with.
+    /// Builds the advice for a case in which the znodes contradict the application's description, so that its usual `fix` may be wrong. The advice consists of the text `known`, and of the tool or log that `fix` names for checking the application.
     fn unknown_mode(&self, known: &'static str) -> Guidance {
         let check = match self.fix {
             Guidance::Untried { check, .. } | Guidance::UnknownMode { check, .. } => check,

@@ -1,5 +1,4 @@
-//! Recognises the locks that are known only from the behaviour of their clients.
-//! `learn/handovers.rs` collects that evidence.
+//! Recognises the locks whose names do not identify them, but which were seen to pass from client to client like a lock. `learn/handovers.rs` collects that evidence, and stores its conclusion as a [`Role`] of the path.
 
 use zooscope_protocol::tree::lock::KindEvidence;
 use zooscope_protocol::{Confidence, LockKind, RecipeNames, ZnodePath};
@@ -57,8 +56,7 @@ impl DetectedLock {
             && !is_named()
     }
 
-    /// Whether this directory is shown as one lock but may contain several, because its clients
-    /// choose their own labels.
+    /// Whether this directory is shown as one lock but may contain several. Its clients choose the text before the sequence number themselves, and each such text may stand for a different resource.
     pub(crate) fn may_have_resources(&self) -> bool {
         matches!(
             self.rule,
@@ -71,7 +69,7 @@ impl DetectedLock {
             && self.is_unsettled()
     }
 
-    /// Whether the tree alone cannot tell what this path is, so that its handovers must decide.
+    /// Whether the tree alone cannot tell what this path is. The console must then observe how it passes from one holder to the next.
     pub(crate) fn is_unsettled(&self) -> bool {
         matches!(
             self.recipe.confidence,
@@ -91,8 +89,7 @@ impl DetectedLock {
         self.recipe.confidence != Confidence::Likely && self.release.pin != IdentityPin::Never
     }
 
-    /// Marks a lock as confirmed by its handovers. The effects of a release stay unknown: the names
-    /// may be those of a library, but nothing shows that the library's code is running.
+    /// Marks a lock as confirmed by the way it passes from holder to holder. The effects of a release stay unknown: the names may be those of a library, but nothing shows that the library's code is running.
     pub(super) fn confirmed(mut self) -> Self {
         let pin = match self.rule {
             HolderRule::Znode { .. } => IdentityPin::Reread,
@@ -109,7 +106,7 @@ impl DetectedLock {
     }
 }
 
-/// Corrects what was `found` in the tree, using the roles that were learned.
+/// Corrects what was `found` in the tree by the [`Role`] that was learned for the path from the behaviour of its clients. Only a guess or an unrecognised path is corrected.
 pub(super) fn detect(
     directory: &Directory<'_>,
     roles: &Roles,
@@ -164,8 +161,7 @@ pub(super) fn by_names(directory: &Directory<'_>, names: &RecipeNames) -> Option
         .map(DetectedLock::confirmed)
 }
 
-/// Builds the lock that a znode would be if it were one. Returns `None` if it would have no holder,
-/// or if the order of its contenders is unknown.
+/// Builds a lock for a znode on the assumption that it is one, whatever its names suggest. An ephemeral znode becomes a single-znode lock, but only if `may_be_single` is set. Returns `None` if the lock would have no holder, or if the order of its contenders is unknown.
 pub(super) fn any_lock(directory: &Directory<'_>, may_be_single: bool) -> Option<DetectedLock> {
     let lock = if directory.znode.is_ephemeral() {
         apply(&shapes::SINGLE_LOCK, directory).filter(|_| may_be_single)
@@ -260,8 +256,7 @@ pub(crate) fn possible_single_role(path: &ZnodePath, znode: &Znode) -> Option<Ro
     }
 }
 
-/// Returns the kind of the children that would be the contenders. Persistent children count only if
-/// the tree already suggests a lock, which takes a name like a lock's.
+/// Returns the kind of the children that would be the contenders if the directory were a lock. Persistent children count only if `guess` already treats them as contenders, which requires a name that suggests a lock.
 pub(crate) fn contender_kind(
     directory: &Directory<'_>,
     guess: Option<&DetectedLock>,

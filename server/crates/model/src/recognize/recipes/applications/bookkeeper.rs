@@ -92,8 +92,7 @@ const UNDERREPLICATED_LEDGERS: Fault = Fault {
     ),
 };
 
-/// The auditor marks each ledger that lacks a copy, below four levels of directories. A worker
-/// deletes the mark after its repair.
+/// Reports the ledgers that lack a copy as a backlog. BookKeeper's auditor creates a znode for each such ledger, below four levels of directories, and a worker deletes that znode after the repair.
 fn underreplicated_ledgers(root: &ApplicationRoot<'_>, found: &mut Vec<Symptom>) {
     /// The maximum number of ledgers that are listed, because this check runs once a second.
     const MAX_LISTED: usize = 2_000;

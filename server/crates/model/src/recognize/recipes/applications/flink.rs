@@ -69,9 +69,9 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
     ..KnownApplication::DEFAULT
 };
 
-/// Observed with 2.3.0: after the leader's latch znode was deleted, both JobManagers led and kept
-/// replacing each other's address. When only the old leader was stopped, it took the job's address
-/// with it, and no checkpoint completed in four minutes.
+/// The znodes in which Flink's leader publishes its address.
+///
+/// Observed with 2.3.0: after the leader's latch znode was deleted, both JobManagers led and kept replacing each other's address. When only the old leader was stopped, the job's address disappeared with it, and no checkpoint completed in four minutes.
 const PUBLISHED_ADDRESS: Publication = Publication {
     role: "JobManager",
     evidence: Evidence::Run,

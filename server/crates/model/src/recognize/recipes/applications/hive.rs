@@ -1,4 +1,4 @@
-//! Apache Hive. Nothing marks its namespace, so each locked database, table or partition is a root.
+//! Apache Hive. No znode identifies Hive's namespace, so each locked database, table or partition counts as a separate root of the application.
 
 use zooscope_protocol::LockKind;
 use zooscope_protocol::fact::Guidance;

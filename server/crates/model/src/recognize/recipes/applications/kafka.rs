@@ -20,7 +20,7 @@ mod migration;
 /// A limit for the work of each check, because the checks run once a second.
 const MAX_SCANNED: usize = 50_000;
 
-/// The directories of deletions and of reassignments.
+/// The directories in which topic deletions and partition reassignments wait for the controller.
 const QUEUES: &[&str] = &["admin/delete_topics", "brokers/topics"];
 
 pub(super) const APPLICATION: KnownApplication = KnownApplication {
@@ -125,7 +125,7 @@ const PENDING_DELETIONS: Fault = Fault {
     ),
 };
 
-/// The controller deletes a topic only when all brokers with its replicas are alive (3.9.1).
+/// Reports the topics that wait for their deletion as a backlog. The controller deletes a topic only when all brokers with its replicas are alive (Kafka 3.9.1), so a missing broker is recorded as the cause.
 fn pending_deletions(root: &ApplicationRoot<'_>, found: &mut Vec<Symptom>) {
     let Some((path, directory)) = root.find("admin/delete_topics").pop() else {
         return;
@@ -166,8 +166,7 @@ const STALLED_REASSIGNMENTS: Fault = Fault {
     ),
 };
 
-/// A reassignment ends when all brokers of its target are in sync. With live brokers it may take
-/// any time (3.9.1).
+/// Finds the reassignments that wait for a dead broker. A reassignment ends when all brokers of its target are in sync. If they are all alive, it may take any time and is not reported (Kafka 3.9.1).
 fn stalled_reassignments(root: &ApplicationRoot<'_>, found: &mut Vec<Symptom>) {
     let Some((path, topics)) = root.find("brokers/topics").pop() else {
         return;
@@ -277,9 +276,9 @@ const OFFLINE_PARTITIONS: Fault = Fault {
     ),
 };
 
-/// The controller writes the leader -1 when no replica in sync is alive (3.9.1).
+/// Finds the partitions that have no leader. The controller writes the leader -1 into a partition's state when none of its in-sync replicas is alive (Kafka 3.9.1).
 fn offline_partitions(root: &ApplicationRoot<'_>, found: &mut Vec<Symptom>) {
-    // A cluster that was stopped has no leaders either.
+    // A cluster that was stopped has no partition leaders either. So nothing is reported if no broker is registered, unless a KRaft controller is active.
     let Some((path, topics)) = root.find("brokers/topics").pop() else {
         return;
     };

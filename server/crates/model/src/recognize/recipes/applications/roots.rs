@@ -1,14 +1,11 @@
 //! An index of the roots of known applications, which tells which application owns a path.
 //!
-//! - A *mark* is a znode that is typical of an application. A *root* is a znode that has all the
-//!   marks of one signature below it.
-//! - The *owner* of a path is the application at the nearest root that claims the path. A few
-//!   applications also own siblings of their root.
-//! - A *possible root* lacks some marks, but they may be in a subtree that the mirror leaves out.
-//!   Its application is a *possible owner*.
-//! - A *neighbour* is an application whose root is `/`, seen from a path that it does not own.
+//! - A *mark* is a znode that is typical of an application, and a *signature* is a set of marks. A *root* is a znode that has all the marks of one signature below it.
+//! - The *owner* of a path is the application at the nearest root whose description covers the path. A few applications also own siblings of their root.
+//! - A *possible root* lacks some marks, but they may be in a subtree that the mirror leaves out. Its application is a *possible owner*.
+//! - An application whose root is `/` owns only the children that its description lists. It is the *neighbour* of the paths that have no owner.
 //!
-//! For a znode that is not a mark, an update only compares the names in its path.
+//! Updates are cheap: for a changed znode that is not a mark, only the names in its path are compared.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
@@ -594,8 +591,7 @@ pub fn secrets_marked_by(tree: &Tree, path: &ZnodePath) -> Vec<PathPattern> {
     secrets.flatten().collect()
 }
 
-/// Returns each ancestor for which this path is a mark of secrets, together with the application.
-/// The other marks are not checked.
+/// Checks whether this path matches a mark that identifies an application with secrets. Returns each ancestor that would then be the root, together with the application. The other marks of the signature are not checked.
 fn marked_roots(path: &ZnodePath) -> impl Iterator<Item = (&str, &'static KnownApplication)> {
     ancestors_with_rest(path).flat_map(|(root, below)| {
         let name = pattern::segments(below).next().unwrap_or_default();

@@ -22,10 +22,12 @@ pub(crate) struct Symptom {
     /// The number of znodes that show the same fault as `evidence`. If this number changes, it is
     /// still the same symptom.
     pub(crate) count: u32,
-    /// A name to show with the symptom. Usually it is the application's name for the evidence, if
-    /// that differs from the name of the znode. For a backlog or a service, it is the party that
-    /// should do the work. For another leader it is the leader's address, and for a failed member
-    /// it is the member's state.
+    /// A name to show with the symptom. Its meaning depends on the kind of symptom:
+    ///
+    /// - For a backlog or a service, it names the party that should do the work.
+    /// - For a leader that is not the first candidate, it is that leader's address.
+    /// - For a failed member, it is the member's state.
+    /// - Otherwise it is the application's name for the evidence, if that differs from the name of the znode.
     pub(crate) name: Option<String>,
     /// The advice on what to do about the fault.
     pub(crate) fix: Guidance,
@@ -58,8 +60,7 @@ pub(crate) enum SymptomKind {
         role: &'static str,
         session: SessionId,
     },
-    /// The holder of the election is not the only leader. The evidence is a znode that the other
-    /// one has written since.
+    /// A second process acts as leader beside the holder of the election. The evidence is a znode that this process has written since the holder was elected.
     SecondLeader { role: &'static str },
     /// The evidence is the persistent znode in which the previous leader has published itself, in
     /// the transaction `published`.
@@ -315,7 +316,7 @@ impl<'a> ApplicationRoot<'a> {
                 found.push(Symptom {
                     stalled: self.paths(leadership.queues),
                     unchanged_since: changed.map(|zxid| zxid.max(registration.stat().czxid)),
-                    // If this member has failed, that explains why it does not lead.
+                    // Use the member's path as the key of the process. If that member has also reported a failure, the two symptoms become one problem, because the failure explains why it does not lead.
                     process: Some(member.to_string()),
                     ..self.symptom_with_fix(group.clone(), member, kind, fix)
                 });
@@ -357,7 +358,7 @@ impl<'a> ApplicationRoot<'a> {
                 let changed = znode.last_child_change();
                 found.push(Symptom {
                     name,
-                    // Each role has its own consequence and its own fix.
+                    // The role is part of the key, so that the symptoms of one session in different roles stay separate problems. Each role has its own consequence and its own fix.
                     process: Some(format!("{role} {session}")),
                     unchanged_since: changed.map(|zxid| zxid.max(published.stat().czxid)),
                     ..self.symptom_with_fix(election, path, kind, fix)

@@ -1,4 +1,4 @@
-//! Vitess' topology. The global root, each cell's root and each locked directory are roots.
+//! Vitess' topology. The root of the global topology, the root of each cell and each locked directory all count as separate roots of the application.
 
 use zooscope_protocol::fact::Guidance;
 

@@ -110,7 +110,7 @@ pub(super) const SILENT_CONTROLLER: Fault = Fault {
     ),
 };
 
-/// A migration cannot be finished while a broker still uses ZooKeeper.
+/// Reports a KRaft controller that has stopped writing to `migration` while a broker is still registered in ZooKeeper. The writes also stop when the migration is finished, but it cannot be finished while such a broker exists.
 pub(super) fn silent_controller(root: &ApplicationRoot<'_>, found: &mut Vec<Symptom>) {
     let progress = Progress::under_kraft(root.znode);
     let Some(progress) =
@@ -144,8 +144,7 @@ pub(super) const SECOND_CONTROLLER: Fault = Fault {
     ),
 };
 
-/// To revert a migration, the KRaft controller is stopped first. So it writes nothing after a
-/// broker's election.
+/// Reports a KRaft controller that has written to `migration` after a ZooKeeper broker was elected controller, so that both are active. In a proper rollback of a migration this cannot happen, because the KRaft controller is stopped first.
 pub(super) fn second_controller(root: &ApplicationRoot<'_>, found: &mut Vec<Symptom>) {
     let Some(progress) = Progress::of(root.znode).filter(|progress| progress.has_copied) else {
         return;
