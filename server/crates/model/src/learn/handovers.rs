@@ -1,7 +1,8 @@
-//! Finds locks by their behaviour: clients take turns at a path, and come back for more. This needs
-//! neither a telling name nor a report from the servers.
+//! Finds locks by their behaviour: clients take turns at a path, and come back for more. This needs neither a telling name nor a report from the servers.
 //!
-//! Restarting processes are not mistaken for a lock, because each new process has a new session.
+//! Here, a *turn* is the time for which one znode is first at the path. A *handover* is a turn that follows the turn of another session, and whose own session has had a turn before. Restarting processes are not mistaken for a lock, because each new process has a new session.
+//!
+//! The evidence is collected for each family of paths, over a *run* of turns. An unusually long turn discards the evidence, and begins a new run.
 
 use std::collections::BTreeMap;
 
@@ -66,6 +67,7 @@ struct Turn {
     overtaken_ms: u64,
 }
 
+/// The znode that would hold the lock, if the path is a lock.
 #[derive(Debug, Clone)]
 struct Holder {
     role: Role,
@@ -79,6 +81,7 @@ struct Holder {
 #[derive(Debug, Clone, Default)]
 struct Candidate {
     score: u32,
+    /// The time at which the run began. Earlier turns do not count.
     since: Timestamp,
     /// The highest number of turns that one session has taken.
     own_turns: u32,
@@ -86,8 +89,7 @@ struct Candidate {
 }
 
 impl Handovers {
-    /// Follows the turns in one change, and sets or withdraws the role of their families in
-    /// `lessons`. Takes logarithmic time for each difference.
+    /// Notes which znodes have become first or have left in one change of the tree. A family whose clients have taken turns often enough is marked as a lock in `lessons`, and the mark is removed if they stop behaving that way. Takes logarithmic time for each difference.
     pub(super) fn update(&mut self, change: &Change<'_>, lessons: &mut Lessons) {
         if !change.is_complete {
             if !change.differences.is_empty() {
@@ -107,6 +109,7 @@ impl Handovers {
         self.last_turns.get(&(session, family.clone())).is_some()
     }
 
+    /// Ends the turn at one path if its holder has left, and begins the turn of a new holder. `deleted` has the stats of the possible contenders that this change has deleted there.
     fn follow(
         &mut self,
         path: ZnodePath,
@@ -158,6 +161,7 @@ impl Handovers {
         self.places.insert(path, place);
     }
 
+    /// Changes the score of a family for one finished turn, and then sets or withdraws the family's role as a lock. `previous_session` had the turn before it at the same path.
     fn end_turn(
         &mut self,
         path: &ZnodePath,
@@ -215,11 +219,13 @@ impl Handovers {
         let is_named = has_lock_word(path);
         let has_changed_hands =
             previous_session.map_or(is_named, |previous| Some(previous) != session);
+        // A persistent znode has no session to compare, so each of its turns counts.
         let is_handover = session.is_none() || last_turn.is_some() && has_changed_hands;
 
-        // Two signs speak against a lock. A contender that left early stayed too long to be a
-        // failed attempt, or one session held several siblings at once, like a process that owns
-        // several shards.
+        // Two signs speak against a lock:
+        //
+        // - A later contender left before the holder, after staying for more than a tenth of this turn. That is too long for a failed attempt, so it has probably worked at the same time.
+        // - The session held several paths of the family at once, like a process that owns several shards.
         let has_shared_work = turn.overtaken_ms * 10 > duration_ms;
         let owns_siblings = last_turn.is_some_and(|ended| ended > turn.since);
 
@@ -234,8 +240,7 @@ impl Handovers {
             lessons.update(&family, change.at, |known| {
                 known.role = Some(turn.holder.role.clone());
 
-                // If the path was already listed as a lock, its holds have been learned already,
-                // together with how they ended.
+                // Copy the collected holds to the lessons. That is skipped if the path was already listed as a lock, because the lessons then have these holds already, and also know which of them were ended by force.
                 if change
                     .old_catalog
                     .locks
@@ -328,6 +333,7 @@ fn is_settled(catalog: &Catalog, path: &ZnodePath) -> bool {
         || outer_directory(path).is_some_and(|outer| is_known(&outer))
 }
 
+/// Returns the znode that would be the holder if the path were a lock: the first of its sequential children, or the znode at the path itself.
 fn holder_at(catalog: &Catalog, tree: &Tree, path: &ZnodePath) -> Option<Holder> {
     let directory = catalog.directory(tree, path)?;
     let guess = catalog.locks.get(path).map(AsRef::as_ref);

@@ -44,18 +44,16 @@ mod watchers;
 /// moves up among these.
 pub(crate) const MAX_TENURES: usize = 16;
 
+/// What the console has observed at one lock by following it from change to change. The tree alone shows none of this.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct LockTrack {
     /// The tenures of the lock's first holders, in their order.
     pub(crate) tenures: Vec<Tenure>,
-    /// The contenders created up to this transaction have waited through a long hold, so they may
-    /// be standbys. In a rolling restart each of them leads briefly. Such short terms are no
-    /// evidence of a lock or of an unstable election.
+    /// The last transaction in the directory at the time when a long hold ended. The contenders that were created up to then have waited through that hold, so they may be the standbys of an election. In a rolling restart each standby leads briefly. Their short holds therefore count neither as evidence of a lock nor as a flapping leader.
     pub(crate) standbys_until: Option<Zxid>,
     /// The time since which the lock has had waiters, if the console saw the first one arrive.
     pub(crate) contended_since: Option<Timestamp>,
-    /// Whether the directory's counters have shown, during the tenure of the first holder, that
-    /// this is a lock and not an election.
+    /// Whether the stat of the directory has shown, during the tenure of the first holder, that this is a lock and not an election; see `estimated_holds`.
     pub(crate) has_estimate: bool,
     /// The attempts that have failed during the tenure of the first holder.
     pub(crate) attempts: Option<Box<FailedAttempts>>,
@@ -65,12 +63,14 @@ pub(crate) struct LockTrack {
     /// What is known about the labels in the contenders' names. This is tracked only for
     /// hand-written locks.
     pub(crate) labels: Option<Box<Labels>>,
+    /// The evidence on whether this supposed mutex has several holders at once.
     pub(crate) sharing: Option<Box<Sharing>>,
     /// The former holders that watch the lock. This is tracked only for single-znode locks.
     pub(crate) watchers: Option<Box<Watchers>>,
     /// The counter of the lock's turns. It is `None` if the acquisitions cannot be counted, or may
     /// include hidden ones.
     pub(crate) turns: Option<TurnCounter>,
+    /// The recent timeouts, while a noticeable share of the attempts times out.
     pub(crate) overload: Option<Box<Overload>>,
     /// Whether the console could not read one of its holders.
     pub(crate) has_had_private_members: bool,
@@ -129,6 +129,7 @@ impl LockTrack {
             .map_or(u64::MAX, |since| since.millis_until(now))
     }
 
+    /// Whether the track has anything that may lead to a finding, even if the lock has no waiters now.
     fn is_unusual(&self) -> bool {
         self.attempts.is_some()
             || self.overload.is_some()
@@ -202,9 +203,7 @@ impl<'a> LockStep<'a> {
                 continue;
             }
 
-            // If the lock is new to the console, two kinds of holder may have held it for a while
-            // already. No event reports a private holder. A group is recognised only when its
-            // second member appears, and may turn out to be a lock.
+            // A new holder normally acquired the lock in this change. But if the lock itself is new to the console, two kinds of holder may have held it for a while already. One is a private znode, which the console may not read and gets no event for. The other is the first znode of a group: a group is recognised only when its second znode appears, and may later turn out to be a lock.
             let is_seen = change.is_complete && (holder.has_stat() && !is_group || known.is_some());
             after.push(Tenure {
                 noticed: Some(change.at),
@@ -302,8 +301,7 @@ impl Observations {
         let gave_up = count_with(&events, TurnOutcome::GaveUp);
         self.clients.observe(&step, &events);
 
-        // Correct the events. At a shared lock, a waiter that left may have held the lock. After a
-        // gap, the single turns are unknown.
+        // Correct the events in two cases. If the lock may have several holders at once, a waiter that seemed to give up may have held the lock. And if the mirror has missed changes, the single turns are unknown, so one event replaces them all.
         let sharing = Sharing::after(old.sharing.as_deref(), &step, &events, &mut self.lessons);
         if sharing.is_some() && self.lessons.is_shared(path) {
             doubt_give_ups(&mut events);
@@ -373,7 +371,7 @@ impl Observations {
             return;
         }
 
-        // If the kind of the lock has changed, announce that together with the turns.
+        // If the kind of the lock has changed, publish an event for that. It makes the contention profiler list the lock's contenders again.
         let [old, new] = [earlier.as_deref(), record.as_ref()].map(|it| {
             let record = it.filter(|it| it.exists())?;
             Some((record.status.kind, record.may_be_election()))
@@ -456,7 +454,7 @@ impl Observations {
             }
         }
 
-        // Only a lock with waiters has an estimate.
+        // Whether the holds are usually long decides if a hold time is estimated from the directory's stat. Only a lock with waiters has such an estimate, so the other locks are unaffected.
         if !with_other_estimates.is_empty() {
             let contended = self.locks.with_waiters().map(|(path, _)| path);
             let affected =
@@ -471,7 +469,7 @@ impl Observations {
         paths
     }
 
-    /// Whether the turns at a lock contradict its layout, so that its waiters may be holders.
+    /// Whether a lock looks like a mutex, but its clients have behaved as if several could hold it at once. Its apparent waiters may then be holders.
     pub(crate) fn may_be_shared(&self, lock: &ZnodePath) -> bool {
         let record = self.locks.get(lock);
         record.is_some_and(|record| has_one_holder(&record.detected))
@@ -520,8 +518,7 @@ fn stalled_waiter(
 
     let is_pending = first.state == MemberState::Pending;
     let is_stalled = if is_pending {
-        // No lease is created after the pending one, so a later change among the leases was a
-        // deletion.
+        // A Curator client checks its pending lease again whenever another lease is deleted. No lease is created after the pending one, so a later change among the leases was such a deletion.
         let leases = directory.tree.get(&first.path.parent()?)?.stat();
         is_curator && leases.pzxid > first.czxid
     } else {
@@ -543,6 +540,8 @@ fn stalled_waiter(
 
 /// Returns the lowest limit that any client of a kazoo semaphore may be using. If the limit was
 /// edited, running clients still use the old value, which is unknown.
+///
+/// The limit is the maximum number of leases, which kazoo stores as the data of the directory. After an edit, a limit of 1 is assumed.
 fn lowest_limit(directory: &Directory<'_>, lock: &DetectedLock) -> Option<u32> {
     /// kazoo writes the limit right after it has created the directory.
     const MAX_SETUP_MS: u64 = 2_000;

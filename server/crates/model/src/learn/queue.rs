@@ -75,10 +75,11 @@ pub(crate) struct QueueFlow {
     czxid: Zxid,
     pub(super) samples: VecDeque<Sample>,
     ticks: u64,
-    /// Whether the directory's counters also count claims, which makes them useless for rates.
+    /// Whether the claims are created in the same directory as the items. The directory's counters then count both, which makes them useless for rates.
     pub(crate) counts_claims: bool,
     pub(crate) in_rate: Option<f64>,
     pub(crate) out_rate: Option<f64>,
+    /// The recent depths of the queue at equal intervals, the oldest first.
     pub(crate) trend: Vec<u32>,
     pub(crate) rhythm: QueueRhythm,
     /// The start of the oldest claim, and the size of the backlog at the moment when that claim
@@ -98,7 +99,7 @@ struct HeadItem {
     deleted: u32,
 }
 
-/// The counters of a directory at a time.
+/// The state of a queue at one tick. `created` and `deleted` are the numbers of children that its directory has ever gained and lost, according to the directory's stat.
 #[derive(Debug, Clone, Copy, Default, PartialEq)]
 pub(crate) struct Sample {
     pub(crate) at: Timestamp,
@@ -153,6 +154,8 @@ impl QueueFlow {
 
     /// Adds a sample of the directory's counters, and updates the rates. Returns the number of
     /// items that have left since the previous sample.
+    ///
+    /// `growing_s` is the time in seconds after which steady growth counts as a problem.
     fn take_sample(
         &mut self,
         queue: &DetectedQueue,
@@ -319,6 +322,7 @@ impl Observations {
         }
     }
 
+    /// Learns from the items that were created or deleted in one change: how long their claims lasted, and whether they are items that have come back.
     pub(super) fn observe_items(&mut self, change: &Change<'_>) {
         let Change {
             old_tree,

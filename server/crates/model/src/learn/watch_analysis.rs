@@ -51,7 +51,7 @@ struct LockReports {
     previous: Option<WatchProblems>,
 }
 
-/// The problems that one report shows.
+/// The problems that one report shows at one lock.
 #[derive(Debug, Clone, Default)]
 struct WatchProblems {
     /// Whether the first waiter had enough time to set its watch.
@@ -108,6 +108,7 @@ pub(super) struct WaiterWatches {
     pub(super) silent: BTreeSet<ZnodePath>,
 }
 
+/// A lock together with the watches that the servers have reported on its znodes.
 #[derive(Clone, Copy)]
 pub(crate) struct WatchedLock<'a> {
     pub(crate) directory: Directory<'a>,
@@ -235,6 +236,7 @@ impl WatchAnalysis {
         both.flat_map(move |(latest, previous)| of_kind(latest).intersection(of_kind(previous)))
     }
 
+    /// Checks whether the watches contradict that `holder` holds the lock. A failure needs two successive reports. A pass needs one recent report, which the tree has not lagged behind.
     pub(crate) fn check_holder(
         &self,
         lock: &ZnodePath,
@@ -643,6 +645,7 @@ impl<'a> WatchedLock<'a> {
         })
     }
 
+    /// Finds the readers that watch a waiting writer behind them; see [`StuckReader`].
     fn find_stuck_readers(&self) -> BTreeSet<StuckReader> {
         let waiters = self
             .lock
@@ -668,6 +671,7 @@ impl<'a> WatchedLock<'a> {
         stuck.collect()
     }
 
+    /// Finds the sessions that watch a contender although they have no znode at the lock, each with the watched znode. Such a client may still be waiting after its znode was deleted. `own_session` is the console's session, which is ignored.
     fn find_phantoms(&self, own_session: Option<SessionId>) -> BTreeSet<(ZnodePath, SessionId)> {
         let is_semaphore = matches!(
             self.lock.rule,

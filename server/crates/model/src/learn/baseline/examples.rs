@@ -1,4 +1,4 @@
-//! Keeps the long durations of a path as examples, and computes the ordinary time from them.
+//! Keeps the long holds, claims or pauses of a path as examples. From them it computes the *ordinary time*: the longest duration that has occurred repeatedly, and so is no sign of a fault.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -31,8 +31,7 @@ pub(in crate::learn) struct Example {
     /// may have ended because an operator restarted a hung worker.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(in crate::learn) awaits: Option<SessionId>,
-    /// Whether the awaited session was so young that it may be a job which has since exited. In
-    /// that case a schedule can confirm the example, too.
+    /// Whether the session in `awaits` was so young that it may belong to a job, which exits when it is done and so never takes the lock again. Such an example also counts if similar ones recur on a schedule.
     #[serde(skip_serializing_if = "is_default")]
     pub(in crate::learn) may_be_job: bool,
     /// For a pause, the number of items to which consumers must reduce the backlog before this
@@ -54,6 +53,7 @@ pub(in crate::learn) struct Example {
     pub(in crate::learn) idle_ms: u64,
 }
 
+/// The longest duration that has occurred repeatedly at a path, and so is no sign of a fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct OrdinaryTime {
     pub(crate) ms: u64,
@@ -75,10 +75,12 @@ impl Example {
         Timestamp(self.since.0.saturating_add_unsigned(self.ms))
     }
 
+    /// Whether the clients have shown that they were slow and not hung, so that the example counts.
     pub(super) fn is_confirmed(&self) -> bool {
         self.awaits.is_none() && self.awaits_backlog.is_none()
     }
 
+    /// Whether the example may count as one run of a scheduled job.
     fn may_keep_schedule(&self) -> bool {
         self.is_confirmed() || self.may_be_job
     }
@@ -122,9 +124,14 @@ pub(super) fn insert(examples: &mut Vec<Example>, new: Example) {
     examples.insert(index, new);
 }
 
-/// Chooses the example to drop when there are too many of about this length. It prefers the one
-/// that says least about when such durations occur: a repetition on the same day, or else the
-/// oldest at the most crowded time of day. Returns `None` while there is still room.
+/// Chooses the example to drop when there are too many of about the length `ms`. Returns `None` while there is still room.
+///
+/// The remaining examples should still show at which times of day such durations occur. So these are dropped, in this order of preference:
+///
+/// 1. an example that is unconfirmed and cannot be a run of a scheduled job
+/// 2. the example that overlaps the most others
+/// 3. an example that repeats another one at the same time of the same day
+/// 4. the oldest example at the most crowded time of day
 fn most_redundant(examples: &[Example], ms: u64) -> Option<usize> {
     let mut alike: Vec<(usize, &Example)> = examples.iter().enumerate().collect();
     alike.retain(|(_, example)| example.ms.checked_ilog2() == ms.checked_ilog2());
@@ -154,16 +161,13 @@ fn most_redundant(examples: &[Example], ms: u64) -> Option<usize> {
     Some(*index)
 }
 
-/// Returns the second-longest of the examples that apply in a slot. Examples of one incident, and
-/// those that overlap, count as one.
+/// Returns the ordinary time for a duration that begins at the time of `slot`. That is the length of the second-longest applicable example, because a length must have occurred twice. Examples of one incident, and those that overlap, count as one.
 pub(super) fn ordinary_time(
     examples: &[Example],
     measure: Measure,
     slot: Slot,
 ) -> Option<OrdinaryTime> {
-    // Above this length, an ordinary time needs three examples instead of two, so that two outages
-    // cannot hide the next one for hours. The bound is lower for pauses, because a repaired
-    // consumer looks like one that has come back by itself.
+    // Above this length, an ordinary time needs three examples instead of two, so that two outages cannot hide the next one for hours. The bound is lower for pauses, because the console cannot tell whether a consumer resumed by itself or an operator repaired it.
     let max_by_two_ms = match measure {
         Measure::Pause => HOUR_MS / 12,
         Measure::Hold | Measure::Claim => HOUR_MS,
@@ -209,8 +213,7 @@ pub(super) fn applicable(
     })
 }
 
-/// Returns the examples that are at least half as long as `example` and could be runs of a
-/// scheduled job.
+/// Returns the examples that are at least half as long as `example` and could be runs of a scheduled job. `examples` must be sorted with the longest first.
 fn alike<'a>(example: &'a Example, examples: &'a [Example]) -> impl Iterator<Item = &'a Example> {
     let all = examples.iter();
     all.take_while(|other| other.ms >= example.ms / 2)
@@ -257,6 +260,7 @@ fn has_own_schedule(example: &Example, examples: &[Example]) -> bool {
         return false;
     }
 
+    // Count the similar durations at other times of day in the preceding days. Those within the same four hours count as one, and so do those of one incident.
     let (days, max_others) = if is_daily(runs) { (1, 2) } else { (6, 1) };
     let others: BTreeSet<u64> = alike(example, examples)
         .filter(|other| other.since < example.since)

@@ -26,8 +26,7 @@ pub(crate) struct LockClients {
 
 /// The name that every contender of a family has written so far.
 ///
-/// Whether the name counts as shared depends on the czxid of a contender, so that no client is
-/// renamed during its turn.
+/// A name that several clients share does not tell them apart, so it is not shown as a client's name. It counts as shared only for the contenders whose czxids lie between `shared_from` and `until`. That way, a contender keeps its displayed name when the verdict changes.
 #[derive(Debug, Clone, Default, PartialEq)]
 struct CommonName {
     text: Option<String>,

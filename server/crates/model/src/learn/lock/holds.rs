@@ -11,7 +11,7 @@ use crate::tree::thresholds::SHORT_TERM_MS;
 use crate::tree::{Difference, DifferenceKind, Znode};
 
 impl Observations {
-    /// Learns from the holds that were too short for the mirror.
+    /// Learns from the holds that began and ended before the mirror could read their znodes. They are added to the baseline with a length of 0 ms.
     pub(crate) fn observe_missed_holds(&mut self, change: &Change<'_>) {
         for Difference { path, kind } in change.differences {
             if *kind == DifferenceKind::Changed && has_missed_hold(path, change) {
@@ -63,6 +63,7 @@ impl Observations {
         }
     }
 
+    /// Confirms the earlier long holds of a session that holds the lock again. Its return shows that it was slow and not hung; see `Example::awaits`.
     fn begin_hold(&mut self, tenure: &Tenure, step: &LockStep<'_>) {
         let Some((lock, session)) = step.lock.zip(tenure.session) else {
             return;
@@ -80,6 +81,7 @@ impl Observations {
         }
     }
 
+    /// Adds a finished hold to its baseline, if the console saw both its start and its end. `was_standby` marks the short hold of a contender that had waited through a long one. Such a hold does not count towards the usual time; see `LockTrack::standbys_until`.
     fn end_hold(&mut self, ended: &Tenure, was_standby: bool, step: &LockStep<'_>) {
         let LockStep { path, change, .. } = *step;
         let Some(lock) = step.old_lock else { return };
@@ -102,6 +104,7 @@ impl Observations {
             .learn(&key, hold, uses, change.thresholds, &mut self.lessons);
     }
 
+    /// Adds a finished hold to `terms` if it was the short term of an election's leader.
     fn count_term(&self, terms: &mut Option<ShortTerms>, ended: &Tenure, step: &LockStep<'_>) {
         let change = step.change;
 

@@ -8,12 +8,15 @@ use super::LockStep;
 use super::turns::{TurnEvent, TurnOutcome};
 use crate::recognize::members::Declarations;
 
+/// Attempts are counted in time slots of this length, called steps. The window consists of the complete steps of the last two minutes, and the current step is kept in addition.
 const STEP_MS: i64 = 10_000;
 const MINUTE_STEPS: usize = 6;
 const WINDOW_STEPS: usize = 2 * MINUTE_STEPS;
 /// The minimum wait that counts as a timeout. Even a try-lock stays in line for a few round trips.
 const MIN_WAIT_MS: u64 = 200;
+/// The minimum number of different holds during which clients must have timed out. Timeouts behind a single holder are a long hold and not an overload.
 const MIN_HOLDS: u32 = 10;
+/// The share of timeouts from which a lock is overloaded, unless a setting states another limit.
 const DEFAULT_PERCENT: u32 = 10;
 
 /// A period in which clients time out at a lock. It begins with a timeout, and ends when the share
@@ -21,6 +24,7 @@ const DEFAULT_PERCENT: u32 = 10;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Overload {
     pub(crate) since: Timestamp,
+    /// Whether the share of timeouts has reached the limit in two successive minutes, while the lock kept changing hands. Only a confirmed overload is reported.
     pub(crate) is_confirmed: bool,
     /// The limit for the share of timeouts, in percent, with which the lock was last judged.
     limit: u32,
@@ -58,6 +62,7 @@ impl Attempts {
 }
 
 impl Overload {
+    /// Adds the attempts that have ended in one change of the lock. Returns `None` if no client has timed out yet, or if the overload is over.
     pub(super) fn after(
         known: Option<&Self>,
         step: &LockStep<'_>,
@@ -122,6 +127,7 @@ impl Overload {
         self.advance(now);
         let stated = declarations.limit(path, Limit::GiveUps);
         let limit = Some(stated.unwrap_or(DEFAULT_PERCENT)).filter(|limit| *limit < 100)?;
+        // If the limit was changed, the overload must be confirmed again under the new one.
         self.is_confirmed &= std::mem::replace(&mut self.limit, limit) == limit;
         let limit = f64::from(limit);
 
@@ -129,8 +135,7 @@ impl Overload {
         let is_frequent = minutes.all(|minute| Attempts::sum(minute).percent() >= limit);
         let has_lasted = self.since.millis_until(now) >= WINDOW_STEPS as u64 * STEP_MS as u64;
 
-        // The line must also be moving. Replicas that skip a scheduled run may wait a moment and
-        // give up too, but none of them ever acquires the lock after waiting.
+        // Some waiters must also get the lock: at least one for every five holds with a timeout. That rules out replicas of a scheduled job, which wait a moment and then skip the run. They time out too, but none of them ever acquires the lock after waiting.
         let window = Attempts::sum(&self.steps);
         let line_moves = window.handovers >= window.holds.div_ceil(5);
         self.is_confirmed |= has_lasted && is_frequent && window.holds >= MIN_HOLDS && line_moves;
@@ -144,6 +149,7 @@ impl Overload {
         Attempts::sum(&self.steps[1..]).percent().round() as u32
     }
 
+    /// Moves the window forward until `steps[0]` contains `now`. The oldest steps drop out, and the new ones start empty.
     fn advance(&mut self, now: Timestamp) {
         // If the clock has gone back, the attempts count for a step that begins now.
         self.newest_step = self.newest_step.min(now);

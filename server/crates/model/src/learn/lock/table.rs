@@ -31,6 +31,7 @@ pub(crate) struct LockTable {
     /// The locks sorted by [`LockRecord::next_due`]. The locks that need checks therefore come
     /// first, sorted by path.
     due: SmallSet<(Timestamp, ZnodePath)>,
+    /// The locks whose status will change merely because time passes, sorted by that time.
     status_changes: SmallSet<(Timestamp, ZnodePath)>,
     unused: OrdMap<ZnodePath, ()>,
     /// The session of each first holder, with [`LockRecord::followed_from`].
@@ -70,6 +71,7 @@ pub(crate) struct LockTraits {
     pub(crate) is_held: bool,
     pub(crate) is_left_over: bool,
     pub(crate) has_application: bool,
+    /// Whether the lock's acquisitions are counted, so that it has a rate.
     pub(crate) has_meter: bool,
 }
 

@@ -8,6 +8,7 @@ use crate::recognize::holders::HolderRule;
 use crate::saturating_u32;
 use crate::tree::Znode;
 
+/// Keeps track of how many deletions in one directory are accounted for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Deletions {
     /// The number of deleted children that were already seen or counted as missed. The directory's
@@ -20,8 +21,10 @@ pub(super) struct Deletions {
     was_occupied: bool,
 }
 
+/// The contenders that came and went unseen in one step.
 pub(super) struct Missed {
     pub(super) count: u32,
+    /// All of these contenders were created after this transaction.
     after: Zxid,
     was_occupied: bool,
 }
@@ -69,8 +72,7 @@ impl Deletions {
             .children_deleted()
             .saturating_sub(present.saturating_sub(listed));
 
-        // A copy or an undo raises the counters of its new directory by many numbers in one
-        // transaction.
+        // Each missed contender takes at least one transaction, so the count is capped at their number. This matters because the console's copy or undo raises the counters of its new directory by many numbers in one transaction.
         let transactions = stat.pzxid.0.saturating_sub(self.complete_until.0).max(0);
         let count = deleted
             .saturating_sub(self.known)

@@ -16,6 +16,7 @@ use crate::recognize::recipes::DetectedLock;
 /// has a pending lease for two round trips.
 const MIN_BLOCKED_MS: u64 = 40;
 
+/// The state that is needed to match the requests of one semaphore with its leases.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) struct Leases {
     /// The capacity of a Curator semaphore, inferred from the number of leases that were held when
@@ -27,6 +28,7 @@ pub(super) struct Leases {
     counted: Option<ZnodePath>,
     /// The requests that have left the front of the line before the mirror has read their lease.
     served: Vec<ServedRequest>,
+    /// Counts the requests that came and went before the mirror could read them.
     requests: Deletions,
 }
 
@@ -52,6 +54,8 @@ impl Leases {
     /// Creates the events for one change of a semaphore. Deleted leases are handled first, so that
     /// a client that gives up is counted once, whichever of its znodes goes first. Then the new
     /// leases are matched with the requests that have left.
+    ///
+    /// `line` is the directory of the inner lock, which contains the requests.
     pub(super) fn follow(
         &mut self,
         lock: &DetectedLock,
@@ -117,8 +121,9 @@ impl Leases {
         }
     }
 
-    /// Ends the turn of a Curator client whose lease was deleted before any revision showed it as
-    /// held.
+    /// Ends the turn of a Curator client whose lease was deleted before any revision showed it as held. The client has given up if the semaphore stayed full. Otherwise it has probably held the lease too briefly to be seen.
+    ///
+    /// `index` is the position of the lease in `pending`. `departed` has the requests that were deleted in this change, and the client's own request is removed from it. `first` is the request that is now at the front of the line.
     fn end_pending(
         &mut self,
         index: usize,
@@ -130,7 +135,7 @@ impl Leases {
         let (lease, since) = self.pending.remove(index);
         let is_own = |request: &Member| belongs_to(&lease, request.session, request.czxid);
 
-        // A client that has got its lease deletes its request before it goes on.
+        // A client that has got its lease deletes its request before it goes on. So if its request remains after its lease is gone, the client was blocked and is giving up.
         let own = departed.iter().position(is_own);
         let remaining = first.filter(|first| own.is_none() && is_own(first));
         let held_by = step.lock.map_or(0, |lock| lock.counts.held_by);
@@ -156,6 +161,7 @@ impl Leases {
         turns.leave(outcome, request.or(remaining.cloned()).unwrap_or(lease));
     }
 
+    /// Handles a deleted request. Its client has given up if an earlier request is still there, or if the semaphore has stayed full. Otherwise the client has got a lease, and its waiting time is kept until the mirror shows that lease.
     fn end_request(
         &mut self,
         request: Member,
@@ -219,6 +225,7 @@ impl Leases {
     }
 }
 
+/// Whether a lease may have been created for a request, which is given by its session and its czxid.
 fn belongs_to(lease: &Member, session: Option<SessionId>, request: Zxid) -> bool {
     // A persistent lease of kazoo has no owner.
     lease.session.is_none_or(|_| lease.session == session) && request <= lease.czxid
