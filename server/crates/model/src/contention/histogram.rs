@@ -1,5 +1,7 @@
 //! A histogram of durations with logarithmic buckets. Histograms can be added up across locks and
 //! periods.
+//!
+//! The buckets subdivide the bars of the charts, whose scale is defined by `histogram_position`.
 
 use std::collections::BTreeMap;
 

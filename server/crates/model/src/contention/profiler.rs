@@ -17,6 +17,7 @@ use crate::revision::Revision;
 /// The maximum number of followed locks that are held but have no waiters. The most recently
 /// changed ones are kept. The rest add no busy time until they change again.
 const MAX_QUIET_LOCKS: usize = 1_000;
+/// The maximum number of holders, and of waiters, that are read from one lock.
 const MAX_LISTED: usize = 50_000;
 /// The maximum number of a session's holds that are tracked to find nested locks.
 const MAX_HOLDS_PER_SESSION: usize = 16;
@@ -45,8 +46,7 @@ struct FollowedLock {
     changed_at: Timestamp,
     waiters: HashMap<ZnodePath, Waiter>,
     holders: HashMap<ZnodePath, Holder>,
-    /// The waiting time that a client would have caused if it had held the lock ever since the
-    /// profiler began to follow it.
+    /// A running total of the waiting time for each holder. It grows by the time that all waiters wait, divided by the number of holders. A holder has caused the amount by which this total grew during its hold, so no holder needs to be visited when time passes.
     caused_ms: f64,
     capacity: Option<u32>,
     /// The session and client of the waiter that is about to become the next holder.
@@ -74,6 +74,7 @@ struct Holder {
     charged_ms: f64,
 }
 
+/// An open hold, with the turns that its session has since finished at other locks.
 #[derive(Debug)]
 struct OuterHold {
     holder: ZnodePath,
@@ -280,6 +281,7 @@ impl Profiler {
 
         let holds = session.and_then(|session| self.holds.get_mut(&session));
         for outer in holds.into_iter().flatten() {
+            // The inner turn must have queued after the outer holder did, and its whole wait must lie within the outer hold.
             let is_around = outer.czxid < czxid
                 && outer.since <= waited_until
                 && outer.since.millis_until(waited_until) + MAX_CLOCK_ERROR_MS >= waited_ms;
@@ -423,6 +425,7 @@ impl FollowedLock {
 
         let holders = self.holders.len() as u64;
         if holders > 0 {
+            // The time counts as busy in proportion to the leases in use. Adding half the capacity rounds the division to the nearest millisecond.
             let capacity = self.capacity.map_or(1, u64::from).max(holders);
             self.sums.busy_ms += (passed_ms * holders + capacity / 2) / capacity;
             self.caused_ms += (passed_ms * self.waiters.len() as u64) as f64 / holders as f64;

@@ -29,6 +29,7 @@ pub struct SumsRange {
     pub name_sources: BTreeMap<ClientName, BTreeSet<ZnodePath>>,
 }
 
+/// Describes how completely one column was recorded.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Coverage {
     /// The time within the column during which the console was counting.
@@ -50,6 +51,7 @@ pub enum Place {
     Others(ZnodePath),
 }
 
+/// The sums of one row in one column.
 #[derive(Debug, Clone)]
 pub struct Cell {
     pub column: usize,
@@ -127,7 +129,7 @@ impl SumsRange {
         sums
     }
 
-    /// Computes the figures for some columns. `sums` must be the sums of exactly these columns.
+    /// Computes the figures for some columns. `sums` must be the sums of exactly these columns. The share of busy time is given only if `is_one_lock` is set, because it means nothing for a sum over several locks.
     pub fn figures(
         &self,
         sums: &LockSums<ClientName>,

@@ -45,6 +45,7 @@ pub struct LockSums<C: Ord> {
 pub struct TurnSums {
     pub acquired: u64,
     pub gave_up: u64,
+    /// The number of attempts for which the console cannot tell whether they acquired the lock.
     pub unknown: u64,
     pub waited_ms: u64,
     /// The time that other clients waited during these holds.
@@ -62,6 +63,7 @@ pub struct TurnSums {
 /// outer lock.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NestedSums {
+    /// The number of outer holds that contained at least one such turn.
     pub holds: u64,
     pub turns: u64,
     pub waited_ms: u64,

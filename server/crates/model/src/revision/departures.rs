@@ -70,7 +70,7 @@ struct DeletionCounter {
     czxid: Zxid,
     /// The number of deletions that the mirror has seen, or that were already reported as missed.
     accounted: u32,
-    /// The unexplained deletions at the last comparison.
+    /// The number of deletions that the stat counted at the last comparison, but that the mirror had not seen.
     surplus: u32,
 }
 

@@ -27,7 +27,7 @@ impl Revision {
             })
     }
 
-    /// Estimates the number of lines in a server's answer to `dump`.
+    /// Estimates the number of lines in a server's answer to the four-letter command `dump`, which lists every session and every ephemeral znode.
     pub fn dump_lines(&self) -> usize {
         self.session_report.clients.len() + self.catalog.ephemerals.total()
     }

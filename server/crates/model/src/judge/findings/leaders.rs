@@ -12,6 +12,7 @@ use crate::state::ClusterState;
 
 pub(super) const CHECKS: &[Check] = &[released_holder_alive, leader_expired, leader_flapping];
 
+/// Reports elections that have had no candidate since the session of their last leader expired.
 fn leader_expired(state: &ClusterState, found: &mut Vec<Finding>) {
     for (path, record) in state.observations.locks.checked() {
         let Some(vacancy) = &record.vacancy else {
@@ -55,6 +56,7 @@ fn leader_flapping(state: &ClusterState, found: &mut Vec<Finding>) {
             continue;
         }
 
+        // The count is rounded down to a multiple of the threshold, so that the finding does not change with each new leader.
         let fact = LeaderFlapping {
             min_terms: terms.count - terms.count % threshold,
             since: terms.since,

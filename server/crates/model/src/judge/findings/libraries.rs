@@ -10,6 +10,7 @@ use crate::state::ClusterState;
 
 pub(super) const CHECKS: &[Check] = &[two_libraries, mutex_and_semaphore];
 
+/// Reports directories in which different libraries have contenders. The first contender of the first library is compared with the first contender of each other library, and the worst pair is reported. Two readers are no conflict.
 fn two_libraries(state: &ClusterState, found: &mut Vec<Finding>) {
     for path in state.locks_of_several_libraries() {
         let Some(directory) = state.directory(path) else {
@@ -40,6 +41,7 @@ fn two_libraries(state: &ClusterState, found: &mut Vec<Finding>) {
     }
 }
 
+/// Reports paths that are held as a mutex and as a Curator semaphore at the same time.
 fn mutex_and_semaphore(state: &ClusterState, found: &mut Vec<Finding>) {
     let locks = state.checked_locks();
     for (path, lock) in locks
@@ -64,6 +66,7 @@ fn mutex_and_semaphore(state: &ClusterState, found: &mut Vec<Finding>) {
     }
 }
 
+/// Decides whether `second`, the first contender of another library, waits for the holder or holds the lock as well. Only the servers' watches can prove that both hold it.
 fn exclusion(state: &ClusterState, lock: &ZnodePath, second: &Member) -> Exclusion {
     let mut unblocked = state.watch_analysis.unblocked_heads(lock);
 

@@ -108,8 +108,7 @@ fn hands_off(queue: &DetectedQueue) -> Option<Protection> {
 /// queue, and on how sure the console is: a queue that is known only by its shape may really be a
 /// log.
 fn stall_severity(state: &ClusterState, path: &ZnodePath, queue: &DetectedQueue) -> Severity {
-    // The entries of a log also leave in order when it is purged. Only a regular rhythm shows that
-    // there are consumers.
+    // A hand-written queue is confirmed when its items leave in order, but the entries of a log do that too when it is purged. So the queue is known to have consumers only once the console has also learned how long its pauses usually last.
     let has_shown_consumers = queue.recipe.confidence == Confidence::Observed
         && Past::of(
             state,
@@ -203,6 +202,7 @@ fn stopped_since(
     (!may_have_consumer).then_some(since)
 }
 
+/// Returns the highest severity that a long pause or claim at this queue can get. A queue whose stall is worth a warning may also become critical.
 fn ceiling(state: &ClusterState, path: &ZnodePath, queue: &DetectedQueue) -> Severity {
     match stall_severity(state, path, queue) {
         Severity::Info => Severity::Info,
@@ -230,6 +230,7 @@ pub(crate) fn pause_stall(state: &ClusterState, path: &ZnodePath, queue: &Detect
     }
 }
 
+/// Describes a claim that began at `since` as a stall.
 fn claim_stall(
     state: &ClusterState,
     path: &ZnodePath,
@@ -278,11 +279,13 @@ fn crawl(state: &ClusterState, path: &ZnodePath, queue: &DetectedQueue) -> Optio
     let limit = pause_stall(state, path, queue).limit(&state.thresholds);
     let crawl = rhythm.crawl(limit.warn_ms)?;
 
+    // The consumers count as stopped once the present pause is twice as long as the longer of the last two, or has become critical.
     let max_ms = WARN_FACTOR * crawl.pauses_ms[0].max(crawl.pauses_ms[1]);
     let max_ms = max_ms.min(limit.critical_ms.unwrap_or(u64::MAX));
     (rhythm.pause_ms() < max_ms).then_some(crawl)
 }
 
+/// Reports queues that no item has left for too long, and that show no sign of a consumer.
 fn no_consumer(state: &ClusterState, found: &mut Vec<Finding>) {
     for (path, queue, flow) in queues_with_work(state) {
         let since = stopped_since(state, path, queue);
@@ -316,6 +319,7 @@ fn no_consumer(state: &ClusterState, found: &mut Vec<Finding>) {
     }
 }
 
+/// Reports queues whose first item stays for too long while later items leave.
 fn stuck_head(state: &ClusterState, found: &mut Vec<Finding>) {
     for (path, queue, flow) in queues_with_work(state) {
         // The consumers' next batch may still take the first item, so allow it as much time as a
@@ -334,8 +338,7 @@ fn stuck_head(state: &ClusterState, found: &mut Vec<Finding>) {
             continue;
         };
 
-        // A consumer of kazoo 2.11 lists the items once, and works through that list before it
-        // looks again.
+        // A consumer of kazoo 2.11 lists the items once, and works through that list before it looks again. So it may not have seen an item that was put in front of older ones later, as long as no newer item has left.
         let record = state.observations.queues.get(path);
         let may_be_unseen = queue.oldest.is_some_and(|oldest| oldest < item.created)
             && record.is_some_and(|record| record.newest_gone < item.czxid);
@@ -354,6 +357,7 @@ fn stuck_head(state: &ClusterState, found: &mut Vec<Finding>) {
     }
 }
 
+/// Reports queues that keep growing although items leave them.
 fn queue_grows(state: &ClusterState, found: &mut Vec<Finding>) {
     for (path, queue, flow) in queues_with_work(state) {
         // A queue with very slow consumers is reported without waiting for the growth threshold,

@@ -26,11 +26,11 @@ pub(super) const CHECKS: &[Check] = &[
 /// The maximum number of findings of one kind for one lock.
 const MAX_REPORTED: usize = 3;
 
+/// Reports waiters that watch no contender ahead of them, and so will not notice when it is their turn.
 fn never_wakes(state: &ClusterState, found: &mut Vec<Finding>) {
     for lock in state.watched_locks() {
         let path = lock.directory.path;
-        // These watches contradict the assumed recipe, so it is unknown which watches the waiters
-        // should have.
+        // Skip a lock whose holder seems to wait, or that may have several holders. It does not follow the assumed recipe, so it is unknown which watches its waiters should have.
         if state.watch_analysis.waiting_holders(path).next().is_some()
             || state.observations.may_be_shared(path)
         {
@@ -105,6 +105,7 @@ fn silent_waiter_finding(
     ))
 }
 
+/// Reports readers that wait for a writer behind them, which in turn waits for them. This is a bug of kazoo before 2.9.
 fn watches_successor(state: &ClusterState, found: &mut Vec<Finding>) {
     for lock in state.watched_locks() {
         for (reader, writer) in state.stuck_readers(&lock) {
@@ -125,6 +126,7 @@ fn watches_successor(state: &ClusterState, found: &mut Vec<Finding>) {
     }
 }
 
+/// Reports supposed holders whose watches show that they are waiting for another contender.
 fn holder_waits(state: &ClusterState, found: &mut Vec<Finding>) {
     for lock in state
         .watched_locks()
@@ -150,6 +152,7 @@ fn holder_waits(state: &ClusterState, found: &mut Vec<Finding>) {
     }
 }
 
+/// Reports sessions that seem to be still waiting at a lock although their znode was deleted.
 fn phantom_waiter(state: &ClusterState, found: &mut Vec<Finding>) {
     // Clients without a znode may watch a leader just to find it, as Accumulo's tablet servers do.
     let is_followed = |lock: &WatchedLock<'_>| {
