@@ -1,9 +1,8 @@
-//! Records the holders and waiters of each lock, so that the console can show any moment of the
-//! last days.
+//! Records the holders and waiters of each lock, so that the console can show any moment of the last days.
 //!
-//! One thread for each cluster writes the differences between successive revisions to SQLite files
-//! in `history/CLUSTER`. Each file describes its whole period, because it begins with a copy of
-//! everything that existed. So old files can be thinned out or deleted.
+//! One thread for each cluster compares successive revisions (immutable snapshots of the mirrored tree), and writes the differences to SQLite files in `history/CLUSTER`. Each file begins with a copy of every recorded znode that exists at that time, so it can be read without the files before it. When space runs short, old files can therefore be deleted, or *thinned out*: rewritten without their short holds.
+//!
+//! A time in which nothing was recorded is a *gap*. Statistics and other small data are kept longer, in a separate database: see [`Summary`].
 
 mod block;
 mod budget;
@@ -84,6 +83,7 @@ pub(crate) use writer::RecordingThread;
 /// The maximum number of revisions that wait to be recorded. Further revisions are dropped, which
 /// leaves a gap in the recording.
 const MAX_QUEUED_REVISIONS: usize = 1_024;
+/// The maximum number of queries that read the files of one recording at the same time.
 const MAX_READERS: usize = 2;
 
 /// The recording of one cluster.
@@ -101,8 +101,9 @@ pub struct Recorder {
     /// The recording thread adds the holds whose session expired, and the monitor takes them for
     /// its incidents.
     pub(crate) expired: Mutex<Vec<EndedHold>>,
+    /// The znodes that console actions have deleted recently, so that the recording can attribute those deletions to the actions.
     removed: Mutex<Removals>,
-    /// Times each step of the recording thread.
+    /// Times each pass of the recording thread's loop, so that a hanging disk can be detected.
     pub(crate) writes: WriteTimer,
     /// The most recently read revisions.
     cache: Mutex<VecDeque<Arc<Revision>>>,
@@ -112,8 +113,7 @@ pub struct Recorder {
 }
 
 impl Recorder {
-    /// Records the revisions of a mirror from now on. If `keep_days` is 0, it only adds up the
-    /// waits.
+    /// Records the revisions of a mirror from now on. If `keep_days` is 0, no recording files are written, but the contention statistics are still collected.
     pub(crate) fn start(
         options: &Options,
         mirror: &Mirror,
@@ -180,13 +180,12 @@ impl Recorder {
         })
     }
 
-    /// Notes that an action has deleted a znode, in case it is a contender, a claim or an item.
+    /// Notes that a console action has deleted a znode. If the znode was a contender of a lock, a queue item or a consumer's claim on an item, the recording names the action as the cause of its end.
     pub fn record_removal(&self, znode: &ZnodePath, czxid: Zxid, action: ItemAction) {
         self.removed.lock().add(znode, czxid, action);
     }
 
-    /// Like [`Self::record_removal`], for a deletion that is known from a removal marker, which
-    /// names no user. Returns `false` if this console has already recorded the deletion.
+    /// Like [`Self::record_removal`], for a deletion that another console may have made. Such a deletion is known from a removal marker: a znode that a console creates in the same transaction, and that does not name the user. Returns `false` if the deletion was already noted.
     pub(crate) fn record_marked_removal(
         &self,
         znode: &ZnodePath,
@@ -269,8 +268,7 @@ impl Recorder {
             return Ok(cached);
         }
 
-        // The tree at a given time is available before the timelines for that time are recorded, so
-        // the missing recording does not count as a gap.
+        // A data directory is opened in stages, and the recording of its earlier part is computed later. Until then, `gap_at` reports that part as a gap. The tree of such a moment is complete all the same, because it comes from the replay, so that gap is ignored.
         let gap = if at >= files.recorded_since() {
             self.gap_at(at)
         } else {
@@ -312,7 +310,7 @@ impl Recorder {
         }
 
         let gap = self.gap_at(at);
-        // Don't cache a moment that a later file may still cover.
+        // Cache the result only if it cannot change any more: the moment must be within the written part of the file, or within a gap that has ended.
         let is_final = gap
             .as_ref()
             .map_or(file.until >= at, |gap| gap.until.is_some());
@@ -533,8 +531,7 @@ impl Recorder {
             )
     }
 
-    /// Returns the current time for the purpose of expiring saved data. For a data directory, it
-    /// returns the earliest time, so that nothing expires.
+    /// Returns the time from which the age of saved data is measured, to decide what has expired. For a replayed data directory, it returns 1970, so that nothing expires.
     pub(crate) fn retention_time(&self) -> Timestamp {
         match self.files {
             Some(_) => Timestamp::default(),
@@ -553,8 +550,7 @@ impl Recorder {
         self.all_gaps().into_iter().rfind(|gap| gap.contains(at))
     }
 
-    /// Returns the root of the left-out subtree that contained the children of `directory` at the
-    /// time `at`, if there was one.
+    /// Checks whether the setting `leave_out` kept the children of `directory` out of the mirror at the time `at`. If so, returns the root of the subtree that was left out.
     pub fn left_out_top(&self, directory: &ZnodePath, at: Timestamp) -> Option<ZnodePath> {
         self.periods.lock().file_at(at)?.leave_out.top_of(directory)
     }
@@ -607,10 +603,12 @@ impl Recorder {
             .collect()
     }
 
+    /// Returns the part of a replayed data directory whose recording has not been computed yet.
     fn pending_period(&self) -> Option<RecordingGap> {
         self.files.as_ref()?.pending_period()
     }
 
+    /// Runs a query on a blocking thread, once fewer than [`MAX_READERS`] other queries are running.
     async fn read<T: Send + 'static>(
         &self,
         query: impl FnOnce(&Mutex<Periods>) -> rusqlite::Result<T> + Send + 'static,
@@ -655,7 +653,7 @@ pub(crate) fn check_file_version(path: &Path) -> Result<(), VersionError> {
     }
 }
 
-/// Sets a file aside if a read has found it damaged. The result is then `None`.
+/// Handles the result of reading a file. If the error shows that the file is damaged, the file is renamed, its period becomes a gap, and the result is `Ok(None)`. Other errors are passed on.
 fn unless_damaged<T>(
     periods: &Mutex<Periods>,
     file: &RecordedFile,
@@ -670,7 +668,7 @@ fn unless_damaged<T>(
         periods.set_aside(&file.path, error);
     }
 
-    // Another reader may have renamed the file.
+    // The read may also have failed because the file was deleted in the meantime, or renamed as damaged by another reader. Neither is an error for the caller.
     if periods.is_readable(&file.path) {
         read.map(Some)
     } else {

@@ -1,8 +1,8 @@
-//! The rows that describe znodes, and the compressed form in which a file stores many of them.
+//! Defines the rows of a recording, and the compressed blocks in which a file stores many of them.
 //!
-//! A block is a zlib stream of columns, because the values of one column resemble each other. A
-//! hold on a new directory takes about 30 bytes, of which 16 are the UUID in the name of its znode.
-//! A change of this format needs a step in the schema of the files.
+//! A block is one zlib stream. It stores the rows column by column, because the values of one column resemble each other and so compress well. One hold of a lock that has a new directory takes about 30 bytes, of which 16 are the UUID in the name of the holder's znode.
+//!
+//! A change of this format needs a migration step in `file::SCHEMA`.
 
 mod texts;
 
@@ -54,19 +54,21 @@ pub(super) struct Row {
     pub(super) name: Option<i64>,
     pub(super) since: Timestamp,
     pub(super) until: Option<Timestamp>,
+    /// When the console first saw the contender hold its lock.
     pub(super) acquired: Option<Timestamp>,
+    /// `held_since`, `stalled_since` and `timed_out` are copied from the `RecordedZnode`, which explains them.
     pub(super) held_since: Option<Timestamp>,
     pub(super) stalled_since: Option<Timestamp>,
     pub(super) timed_out: u32,
     /// Whether the console saw the znode's creation and its acquisition of the lock.
     pub(super) is_observed: bool,
+    /// Why the znode was deleted, if that is known.
     pub(super) end: Option<ContenderEnd>,
-    /// If this is not 0, the row does not describe a znode, but stores a [`TurnCount`] for the lock
-    /// at `path`.
+    /// If this is not 0, the row does not describe a znode, but stores a count. That is a [`TurnCount`] for the lock at `path` or, with `is_item`, the number of items that passed through the queue at `path` unseen.
     pub(super) missed: u32,
 }
 
-/// The number of turns of one kind that clients took at a lock within about a second.
+/// The number of turns with the same outcome at one lock within about a second. A turn is one client's attempt to get the lock. Turns are counted if their rows cannot show the outcome, for example because the znode was gone before the mirror could read it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct TurnCount {
     /// The time at which the last of these turns was counted.
@@ -93,6 +95,7 @@ impl TurnCount {
         }
     }
 
+    /// Encodes the count as a row. A row has no field for `kind`, so the fields `is_observed` and `timed_out` are reused as a code for it. [`Self::of`] decodes them.
     pub(super) fn row(self, lock: ZnodePath) -> Row {
         let (is_observed, timed_out) = match self.kind {
             CountedTurn::Missed(TurnOutcome::Unknown) => (false, 0),
@@ -129,6 +132,7 @@ impl Row {
         let offset = |at: Option<Timestamp>| at.map_or(0, |at| at.0.wrapping_sub(self.since.0));
         let (end, deleter) = self.end.map_or((0, 0), end_numbers);
 
+        // The index in this array is the number of the bit that `from_numbers` reads.
         let flags = [
             self.record.readable,
             self.is_observed,
@@ -375,6 +379,7 @@ fn take_column<'a>(bytes: &mut &'a [u8]) -> Option<&'a [u8]> {
 fn encode_numbers(numbers: &[i64]) -> io::Result<Vec<u8>> {
     let last = numbers.last();
     let last_other = numbers.iter().rposition(|number| Some(number) != last);
+    // Store the numbers up to and including the first one of the final run of equal values. `take_numbers` repeats that value until the column has its full length.
     let stored = numbers.get(..last_other.map_or(1, |index| index + 2));
 
     postcard::to_stdvec(&(numbers.len(), stored.unwrap_or_default())).map_err(io::Error::other)

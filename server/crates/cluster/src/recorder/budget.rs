@@ -1,8 +1,13 @@
 //! Keeps the recording within `history.max_mib`, and forecasts how far back it will reach.
 //!
-//! While there is room, nothing is thinned out. When space runs short, the order of priority is:
-//! all holds of the last day, the long holds of older days, the contended holds of older days, and
-//! finally the items of queues.
+//! While there is room, everything is kept. When space runs short, data is given up in this order:
+//!
+//! 1. The items that have passed through queues.
+//! 2. In files older than a day, the short holds for which no client waited.
+//! 3. In those files, the remaining short holds.
+//! 4. The short holds of the last day, or whole files from the oldest on.
+//!
+//! Rewriting a file without short holds is called *thinning it out*.
 
 use std::collections::VecDeque;
 use std::path::Path;
@@ -33,6 +38,7 @@ const GROWTH_SAMPLE_MS: u64 = 60_000;
 enum Step {
     /// Removes the queue items from the file with this index.
     DropItems(usize),
+    /// Rewrites the file with this index, so that only these holds remain.
     Thin(usize, KeptHolds),
     DeleteOldest,
 }
@@ -63,6 +69,7 @@ impl Recorder {
     pub(super) fn fit_into_limit(&self, stop: &CancellationToken) {
         let bytes = folder_bytes(&self.folder);
         let periods = self.periods.lock();
+        // The total that was written is the current size plus everything that was freed since the start.
         let written = periods.freed_bytes + bytes;
         let has_files = !periods.files.is_empty();
         drop(periods);
@@ -161,6 +168,8 @@ impl Recorder {
 
     /// Forecasts how far back the recording will reach. Returns `None` until its growth has been
     /// measured.
+    ///
+    /// The forecast has two parts: how long a period fits with all holds, at the measured growth, and how much further the thinned files reach, at their size per recorded day.
     pub(super) fn forecast(&self) -> Option<RecordingForecast> {
         let bytes_per_day = self.growth.lock().bytes_per_day()?;
         let keep_ms = u64::from(self.limits.keep_days) * DAY_MS.unsigned_abs();
@@ -180,8 +189,7 @@ impl Recorder {
         };
         let full_detail_ms = full_detail_beside(thinned_bytes);
 
-        // The forecast uses the most thinned files. Files that still have contended holds can
-        // shrink further, so they only give a lower bound for the reach.
+        // The size per day is taken only from the files that were thinned the most. If even those still have their short contended holds, they can shrink further, and the estimate is too low. The reach is then only reported if it already covers `keep_days`.
         let sparsest = thinned.iter().filter_map(|file| file.kept).min();
         thinned.retain(|file| file.kept == sparsest);
 
@@ -224,6 +232,7 @@ fn next_step(
         return Step::DropItems(index);
     }
 
+    // Finds the oldest intact file that is thinned to exactly this level, and ended by this time.
     let oldest = |kept: Option<KeptHolds>, ended_by: i64| {
         let is_wanted = |file: &RecordedFile| file.kept == kept && file.until.0 <= ended_by;
         closed
@@ -238,8 +247,7 @@ fn next_step(
         return Step::Thin(index, KeptHolds::Long);
     }
 
-    // Not even one day of full detail fits beside the long holds, so thinned files and full files
-    // each get half of the limit.
+    // By now, all files older than a day have only long holds, and the recording is still too large. Files of the last day are thinned out too, until the thinned files fill half of the limit. Beyond that, the oldest file is deleted, so that the other half stays available for recent files with all holds.
     let thinned = closed.iter().filter(|file| file.kept.is_some());
     let thinned_bytes: u64 = thinned.map(size).sum();
     match oldest(None, i64::MAX) {

@@ -95,8 +95,7 @@ pub(super) fn read_changes(
     query: &ChangesQuery,
     is_visible: &impl Fn(&ZnodePath) -> bool,
 ) -> rusqlite::Result<Vec<LockChange>> {
-    /// More rows than changes are read, because not every start or end of a row is a step of a
-    /// client.
+    /// How many rows are read for each wanted change. More than one is needed, because a row can also begin or end without a client arriving or leaving, for example when the znode's data changes.
     const ROWS_PER_CHANGE: usize = 4;
 
     let mut file = open_read_only(file)?;
@@ -189,8 +188,9 @@ fn read_nearest(
     Ok((changes.collect(), times.len() == count))
 }
 
-/// Returns the steps of the contenders in chronological order. Where one row of a znode ends and
-/// its next row begins, the client has neither left nor arrived.
+/// Returns what the clients did, in chronological order: each start of a wait, acquisition, release and give-up.
+///
+/// A znode gets a new row when its data changes. So if one row of a znode ends exactly where its next row begins, the client has neither left nor arrived.
 fn client_steps(contenders: &[ZnodeRecord]) -> Vec<(Timestamp, ContenderStep, &ZnodeRecord)> {
     let key = |row: &ZnodeRecord, at| (row.path.clone(), row.znode.record.stat.creation(), at);
     let starts: HashSet<_> = contenders.iter().map(|row| key(row, row.since)).collect();
@@ -227,6 +227,7 @@ fn client_steps(contenders: &[ZnodeRecord]) -> Vec<(Timestamp, ContenderStep, &Z
         }
     }
 
+    // Within one millisecond, the order is: departures, acquisitions, new waiters.
     steps.sort_by_key(|(at, step, row)| {
         let rank = match step {
             ContenderStep::StoppedHolding { .. } | ContenderStep::StoppedWaiting { .. }

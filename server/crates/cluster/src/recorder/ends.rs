@@ -1,7 +1,8 @@
 //! Determines why the znodes of a live cluster were deleted, which ZooKeeper's events do not say.
 //!
-//! The tree shows whether the session still has other znodes. The servers' session reports show
-//! whether the session is gone, and for a long or contended hold, also why.
+//! There are two sources of evidence. The first is the tree: if the session still has other znodes, it is alive, and if it lost several at once, it has probably ended.
+//!
+//! The second is the session report, which the console compiles by querying the servers. It shows whether the session is gone. For a hold that is long or has waiters, the console already polls the session during the hold (it *follows* the hold). It then knows when the session would expire, and can tell an expiry from a close.
 
 use std::collections::{HashMap, HashSet};
 use std::time::Duration;
@@ -23,10 +24,12 @@ const EXPIRY_TOLERANCE_MS: i64 = 2_000;
 /// How long the last sighting of a session is kept, and how long an ended hold waits for a session
 /// report.
 const MAX_AGE_MS: u64 = 120_000;
+/// The longest interval between two queries for sessions while a hold needs them.
 const MAX_INTERVAL: Duration = Duration::from_secs(60);
 /// The interval between queries grows by this much for each line of `dump`. A large ensemble is
 /// queried less often, because a server is busy while it answers.
 const INTERVAL_PER_DUMP_LINE: Duration = Duration::from_micros(250);
+/// The maximum number of deletions that wait for a session report.
 const MAX_AWAITED: usize = 10_000;
 
 #[derive(Debug, Default)]
@@ -71,6 +74,7 @@ struct Sighting {
     at: Timestamp,
     /// The time at which the session would expire, or `None` if the leader did not answer.
     expires: Option<Timestamp>,
+    /// Whether the client had missed a ping.
     is_silent: bool,
 }
 
@@ -143,6 +147,7 @@ impl EndTracker {
         }
     }
 
+    /// Remembers each session that a report shows to be alive, with the time at which it would expire.
     pub(super) fn observe(&mut self, report: &SessionReport) {
         self.sightings
             .retain(|_, sighting| sighting.at.millis_until(report.at) < MAX_AGE_MS);
@@ -210,8 +215,9 @@ impl EndTracker {
         known
     }
 
-    /// Returns how often the sessions must be queried, which is as often as the tracked holders
-    /// ping. Returns `None` if no hold needs the queries.
+    /// Returns how often the servers must be queried for sessions, or `None` if no hold needs that.
+    ///
+    /// Each ping moves a session's expiry. To keep the expiry of each followed holder up to date, the interval matches the holder's pings, which come every third of its session timeout.
     pub(super) fn session_interval(&self, newest: &Revision, now: Timestamp) -> Option<Duration> {
         let report = &newest.session_report;
         if !report.sources.is_empty() && report.clients.is_empty() && !report.are_sessions_paused()
@@ -277,6 +283,7 @@ impl DeletedZnode {
         }
 
         let is_gone = report.lists_all_sessions && !report.clients.contains_key(&session);
+        // The last sighting can explain the end only if the session was being polled. Otherwise, the expiry in that sighting may be outdated.
         let last = sighting.filter(|_| self.is_followed);
         (is_after_end(report.at) && is_gone)
             .then(|| last.map_or(Verdict::Gone, |last| last.verdict(ended)))
@@ -330,7 +337,7 @@ fn causes_in_tree(
     removed: &HashSet<(ZnodePath, Zxid)>,
     owns_others: impl Fn(SessionId) -> bool,
 ) -> Vec<Option<ContenderEnd>> {
-    // ZooKeeper deletes all znodes of a session in one transaction.
+    // When a session ends, ZooKeeper deletes all its znodes in one transaction, so their parents get the same `pzxid`. Deletions of one session under several parents with the same `pzxid` therefore suggest that the session has ended.
     let mut parents: HashMap<(SessionId, Zxid), HashSet<ZnodePath>> = HashMap::new();
     for znode in deleted {
         if let (Some(session), Some(pzxid), Some(parent)) =

@@ -1,9 +1,8 @@
-//! Defines the tables of a recording file, and writes them.
+//! Defines the SQLite tables of a recording file, and writes them.
 //!
-//! Once a second, the rows that have changed are appended to the table `journal`. When the journal
-//! has grown large enough, the rows that have ended move permanently to the table `block`, and the
-//! journal is rewritten with the remaining rows. So each row is either in one block, or defined by
-//! its last entry in the journal.
+//! In this module, a *row* is a [`Row`], which describes one znode for a period of time. Rows are not stored one by one, but many together in a compressed blob.
+//!
+//! Once a second, the rows that have changed are appended to the table `journal`, which has nothing to do with SQLite's own journal. When that table has grown large enough, the rows that have ended move permanently to the table `block`, and `journal` is rewritten with the remaining rows. So each row is either in one block, or defined by its last entry in `journal`.
 
 #[cfg(test)]
 mod tests;
@@ -70,8 +69,7 @@ CREATE TABLE znode (
 /// table `value`.
 const CLIENT_NAMES: &str = "ALTER TABLE znode ADD COLUMN client_name INTEGER;";
 
-/// The `Location` of each session as JSON. A session belongs to one process, so it has one location
-/// for all its holds.
+/// Adds a table with the `Location` of each session, as JSON. A session belongs to one process, so it has one location for all its holds.
 const LOCATIONS: &str =
     "CREATE TABLE location (session INTEGER PRIMARY KEY, location TEXT NOT NULL) STRICT;";
 
@@ -143,6 +141,7 @@ struct KnownValues {
     bytes: usize,
 }
 
+/// The key by which rows are grouped into blocks, so that a query can skip the blocks that it does not need.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum BlockKind {
     Items {
@@ -156,6 +155,7 @@ enum BlockKind {
 }
 
 impl BlockKind {
+    /// Returns the value for the column `block.kind`; see [`ITEMS`].
     fn code(&self) -> i64 {
         match self {
             Self::Items { .. } => 2,
@@ -322,6 +322,7 @@ impl RecordingFile {
             return Ok(None);
         }
 
+        // The znode needs a new row. If the open row at this path describes the same znode, the new row inherits its acquisition. If it describes an earlier znode, that znode has ended.
         let creation = znode.record.stat.creation();
         let ended = self.end(path, at);
         let replaced = ended
@@ -618,8 +619,11 @@ fn encode(rows: &[&Row]) -> rusqlite::Result<Vec<u8>> {
     block::encode(rows).map_err(|error| rusqlite::Error::ToSqlConversionFailure(error.into()))
 }
 
-/// Returns whether one row can describe both states of a znode. Members of groups rewrite their
-/// data all the time, so only their first value is kept.
+/// Returns whether one row can describe both states of a znode.
+///
+/// A change of data normally needs a new row. The exception is a znode that is neither a lock nor a contender, such as a member of a group: those rewrite their data all the time, so only their first non-empty value is kept.
+///
+/// A row stores only when a hold or a stall began, so the end of either also needs a new row.
 fn is_same_version(before: &RecordedZnode, after: &RecordedZnode) -> bool {
     let old = &before.record;
     let new = &after.record;

@@ -3,6 +3,8 @@
 //! Instead of the item's data, the row holds an [`ItemSummary`] followed by the item's claims,
 //! encoded with postcard. Changing these types requires a migration step in the schema of the
 //! files.
+//!
+//! A *claim* is the znode with which a consumer takes an item. If the claim ends while the item stays in the queue, the item was *returned*.
 
 use std::collections::BTreeMap;
 
@@ -23,7 +25,9 @@ const MAX_CLAIM_LEAD_MS: u64 = 250;
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct ItemSummary {
     pub(super) wait_ms: u64,
+    /// An id that all znodes of one item share, if the item came back under new names.
     pub(super) chain: Option<u64>,
+    /// The number of returns that the stored claims do not show.
     other_returns: u32,
     pub(super) removed_by: Option<StoredAction>,
 }
@@ -53,6 +57,7 @@ pub(super) fn item_row(item: &Departure, removals: &Removals, masks: &[PathPatte
     let stored = |claim: &PastClaim| StoredClaim::new(claim, item, removals, masks);
     let mut claims = Vec::from_iter(item.claims.iter().map(stored));
 
+    // If the last claim ended just before the item left, and no console action was involved, the consumer has finished the item. That end is not stored as a return.
     if let Some(last) = claims.last_mut()
         && last.returned_by.is_none()
         && removed_by.is_none()

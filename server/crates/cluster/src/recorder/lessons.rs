@@ -1,4 +1,4 @@
-//! Saves what the model has learned in the summary database, so that a restart forgets no evidence.
+//! Saves the *lessons* in the summary database, so that they survive a restart. A lesson is what the model has learned from watching one queue or family of locks, such as how long its holds usually take.
 
 use rusqlite::{Connection, Transaction, params};
 use zooscope_model::Lessons;

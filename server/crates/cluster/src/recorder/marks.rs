@@ -1,4 +1,4 @@
-//! Saves the elections and outages of the ensemble in the summary database.
+//! Saves *marks* in the summary database. A mark is an event of the ensemble that charts show on their time axis: an election, an outage, or a period of slow writes.
 
 use rusqlite::{Connection, Transaction, params};
 use zooscope_protocol::Timestamp;

@@ -160,8 +160,7 @@ impl Periods {
         self.periods_with(|file| file.kept)
     }
 
-    /// Like [`Self::thinned`], for the claims of queues. Short claims are dropped together with the
-    /// items.
+    /// Returns the periods that lack the short claims of queue consumers, the oldest first. A file loses those claims together with its queue items, which can happen before it is thinned out.
     pub(super) fn thinned_claims(&self) -> Vec<ThinnedPeriod> {
         self.periods_with(|file| file.item_rows.is_none().then_some(KeptHolds::Long))
     }
@@ -208,8 +207,7 @@ impl Periods {
         without_overlaps(between.chain(within).chain(self.open_gap.clone()).collect())
     }
 
-    /// The times in which the children of a directory were left out. The gap of the newest file has
-    /// no end.
+    /// Returns the periods in which the setting `leave_out` kept the children of a directory out of the mirror, one for each affected file. The period of the newest file has no end.
     pub(super) fn left_out_gaps(&self, directory: &ZnodePath) -> Vec<RecordingGap> {
         let gap = |(index, file): (usize, &RecordedFile)| {
             file.leave_out.top_of(directory)?;
@@ -222,8 +220,9 @@ impl Periods {
         self.files.iter().enumerate().filter_map(gap).collect()
     }
 
-    /// The gap between a file and the one before it. After a jump of the clock, other files may
-    /// cover a part of that time.
+    /// Returns the gap between the file at `index` and the file before it, or `None` if one ends exactly where the other begins.
+    ///
+    /// After the clock was set back, the files are not in the order of their times, so other files may cover a part of that gap. The gap then ends at the first time that a later file covers, and begins at the last time before that which an earlier file covers.
     fn gap_before(&self, index: usize) -> Option<RecordingGap> {
         let (earlier, later) = self.files.split_at(index);
         let before = earlier.last()?;
@@ -244,6 +243,7 @@ impl Periods {
             .map(|file| file.until.min(until))
             .max();
 
+        // Files are numbered consecutively. A missing number means that a file in between is unreadable or gone, so the cause that `after` has stored does not explain this gap.
         let is_next = number(&after.path) <= number(&before.path) + 1;
         let cause = match &after.cause {
             Some(cause) if is_next => cause.clone(),

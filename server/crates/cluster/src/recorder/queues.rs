@@ -1,5 +1,4 @@
-//! Turns the recorded samples of a queue into columns of time. A sample is valid until the next
-//! one.
+//! Builds the charts of a queue from its recorded samples, by dividing a time range into columns of equal width. Each sample counts until the next one. A column shows the highest depth, age and number of consumers in its time, and the mean rates.
 
 use std::path::Path;
 
@@ -166,6 +165,7 @@ impl QueueColumns {
         }
     }
 
+    /// Adds a sample to each column that overlaps the time from `since` to `until`. The age of the oldest item is counted only up to `oldest_seen`.
     fn add_part(
         &mut self,
         sample: &Sample,

@@ -1,5 +1,4 @@
-//! Saves the forcibly released holders whose sessions may still exist. They go into the summary
-//! database, so that a restart of the console does not clear their problems.
+//! Saves the holders whose znodes an operator has deleted, and whose sessions may still exist. Such a client may still believe that it holds the lock, which the console reports as a problem. Saving the holders in the summary database keeps that problem open across a restart of the console.
 
 use rusqlite::{Connection, Transaction};
 use zooscope_model::ReleasedHolder;

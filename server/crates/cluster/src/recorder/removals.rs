@@ -1,5 +1,4 @@
-//! Remembers the znodes that console actions have deleted recently. The recorder looks up here who
-//! ended a hold or moved an item.
+//! Remembers the znodes that console actions have deleted recently. ZooKeeper's events do not say who deleted a znode, so the recorder checks this list to see whether an action ended a hold or removed a queue item.
 
 use std::collections::{HashMap, HashSet, VecDeque};
 
@@ -9,6 +8,7 @@ use zooscope_protocol::{ZnodePath, Zxid};
 /// The number of remembered deletions. It is more than a job can delete in the few seconds before
 /// its items are recorded.
 const MAX_REMOVALS: usize = 50_000;
+/// The number of deletions that [`Removals::newest`] returns.
 const MAX_NEWEST: usize = 1_000;
 
 /// The recent deletions, keyed by path and czxid, because a later znode may have the same path.

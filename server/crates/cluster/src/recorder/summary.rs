@@ -34,8 +34,12 @@ const EXPLAIN_INTERVAL: Duration = Duration::from_secs(30);
 /// A query for contention first saves the newest sums, but at most once in this interval.
 const MIN_SAVE_INTERVAL: Duration = Duration::from_millis(500);
 
-/// The long-term history of a cluster: contention, lessons, released holders, elections, outages
-/// and the states of the servers. Most of it is kept for 14 days.
+/// The long-term history of a cluster, most of which is kept for 14 days. It consists of:
+///
+/// - the statistics of waiting and holding at locks (the contention *sums*),
+/// - what the model has learned about each lock and queue, such as usual hold times (the *lessons*),
+/// - the holders that an operator has released, and that may still be running,
+/// - the states of the servers, and their elections and outages (the *marks*).
 #[derive(Debug)]
 pub struct Summary {
     cluster: String,
@@ -53,9 +57,11 @@ pub struct Summary {
     /// When the contention sums were last saved. The mutex is held during a save, which keeps the
     /// sums in order.
     sums_saved_at: Mutex<Option<Instant>>,
+    /// When [`Self::explain_overloads`] last ran its analysis.
     explained_at: Mutex<Option<Instant>>,
 }
 
+/// The values that the database already has, so that only changes are written.
 #[derive(Debug, Default)]
 struct Saved {
     at: Option<Instant>,

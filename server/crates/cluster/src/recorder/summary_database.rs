@@ -1,5 +1,6 @@
-//! `history/CLUSTER/summary.db`: contention, incidents and the load of the servers, which are small
-//! and therefore kept the longest.
+//! Opens and migrates `history/CLUSTER/summary.db`. This database has the contention statistics, the incidents and the load of the servers, which are small and can therefore be kept for a long time.
+//!
+//! Each SQL constant below is one migration step, and its comment describes the schema as of that step. The current schema is the result of all steps in [`SCHEMA`].
 
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -42,10 +43,13 @@ pub(super) const SCHEMA: DatabaseSchema = DatabaseSchema {
     ],
 };
 
-/// `wait` has one row for each column of the contention map, lock and session. Columns start at
-/// multiples of their width. `damage` has the time at which this file replaced a damaged one.
-/// `mark.server` is empty if the mark has none. `hold.durations` has four bytes for each hold: its
-/// milliseconds, big-endian. `released.holder` is JSON.
+/// Creates the first version of the tables.
+///
+/// - `wait` has one row for each combination of time column, lock and session in the contention map. Time columns start at multiples of their width.
+/// - `damage` has the time at which this file replaced a damaged one.
+/// - `mark` has elections and outages. `server` is empty unless the event concerns one server.
+/// - `hold.durations` has four bytes for each hold: its milliseconds, big-endian.
+/// - `released.holder` is JSON.
 const TABLES: &str = "
 CREATE TABLE place (id INTEGER PRIMARY KEY, path TEXT NOT NULL UNIQUE) STRICT;
 CREATE TABLE wait (
@@ -61,8 +65,7 @@ CREATE TABLE hold (family TEXT PRIMARY KEY, at INTEGER NOT NULL, durations BLOB 
 CREATE TABLE released (id INTEGER PRIMARY KEY, holder TEXT NOT NULL) STRICT;
 ";
 
-/// `ensemble.state` is JSON. `load` has the highest value of each `Metric` in each column of time.
-/// Some files of version 5 have both tables already.
+/// Adds the history of the servers. `ensemble.state` is JSON. `load` has the highest value of each `Metric` in each column of time. Some files of version 5 have both tables already.
 const SERVER_TABLES: &str = "
 CREATE TABLE IF NOT EXISTS ensemble (since INTEGER PRIMARY KEY, until INTEGER NOT NULL, state TEXT NOT NULL) STRICT;
 CREATE TABLE IF NOT EXISTS load (
@@ -148,11 +151,11 @@ UPDATE incident SET record = json_remove(
 ) WHERE json_valid(record);
 ";
 
-/// Replaces the table `hold` by `lesson`, where `lesson.record` is JSON.
+/// Replaces the table `hold` by `lesson`, which stores what the model has learned about each path. `lesson.record` is JSON.
 ///
-/// Earlier versions stored the durations of a queue under made-up paths. The longest of those
-/// durations becomes three peaks at different times of day, so that it still counts as normal. The
-/// longest hold of a lock may have been a hang, so it becomes only one peak.
+/// Earlier versions stored the durations of a queue's claims and pauses under made-up paths that end in `/(claims)` and `/(pauses)`. They also stored a single longest duration, while a lesson has a list of long durations, called peaks.
+///
+/// The longest duration of a queue becomes three peaks, eight hours apart, so that it looks recurrent and still counts as normal. The longest hold of a lock may have been a hang, so it becomes only one peak.
 ///
 /// In the same version, three types of incidents were removed; see `upgrade_findings`.
 const LESSONS: &str = "
@@ -191,8 +194,7 @@ DROP TABLE hold;
 /// `is_ended_by_setting`.
 const SETTINGS: &str = "";
 
-/// The peaks of a lesson become its examples, which the model joins to incidents when it reads
-/// them. Incidents gain the optional fields `gone_at`, `has_recurred` and `lesson`.
+/// Renames the field `peaks` of each lesson to `examples`. In the same version, incidents gained the optional fields `gone_at`, `has_recurred` and `lesson`.
 const EXAMPLES: &str = r#"UPDATE lesson SET record = replace(record, '"peaks":', '"examples":');"#;
 
 /// Adds the table `turns`, which has one row per time column for each lock, or for the remaining
@@ -211,8 +213,7 @@ ALTER TABLE coverage ADD COLUMN has_all_sums INTEGER NOT NULL DEFAULT 0;
 ALTER TABLE coverage ADD COLUMN bytes INTEGER NOT NULL DEFAULT 0;
 ";
 
-/// By default the write-ahead log grows to 1,000 pages, which is more than the database has in its
-/// first days.
+/// The size in pages at which SQLite checkpoints its write-ahead log. With the default of 1,000 pages, the log would be larger than the database itself in its first days.
 const MAX_LOG_PAGES: u32 = 48;
 /// The delay before the cluster restarts to reopen a file that has become usable. It is long enough
 /// for the recorder to retry, and for the incidents about the disk to be resolved.

@@ -1,5 +1,4 @@
-//! Computes the statistics of a lock's timeline from the contention sums, for a range that has too
-//! many turns to read them one by one.
+//! Computes the statistics of a lock's timeline for a range that has too many turns to read them one by one. A turn is one client's attempt to get the lock. The statistics then come from the totals in the summary database, and only the end of the range shows individual contenders.
 
 use zooscope_model::contention::{Cell, ClientName, LockSums, Place, SumsRange};
 use zooscope_protocol::history::{LockDurations, LockThroughput, LockTimeline};
@@ -11,6 +10,7 @@ const MAX_READ_TURNS: u64 = 20_000;
 /// The maximum length of the final part of a wide range for which individual contenders are still
 /// read, so that the current contenders appear in the timeline.
 const MAX_DETAIL_MS: u64 = 60_000;
+/// The approximate number of turns that the final part of a wide range should have.
 const DETAIL_TURNS: u64 = 200;
 
 /// The sums of one lock.

@@ -1,9 +1,8 @@
-//! Chooses the rows that remain when a file is thinned out, and reads moments from such a file.
+//! Chooses the rows that remain when a file is *thinned out* to save space, and reads past moments from such a file.
 //!
-//! If a waiter were kept without its holder, it would look like the holder. So each contender that
-//! is worth keeping, called an *anchor*, also keeps all contenders of its lock that overlap it in
-//! time. A thinned moment shows a lock only if all its contenders are known to be there, or if it
-//! has no waiter.
+//! A contender that is worth keeping, for example because it held its lock for long, is called an *anchor*. If a waiter were kept without the holder ahead of it, the waiter would look like the holder. So each anchor also keeps all contenders of its lock that overlap it in time.
+//!
+//! At a given moment, a lock's contenders are therefore only known to be complete if one of them is an anchor. A lock that has a waiter but no anchor at that moment is not shown.
 
 use std::collections::{BTreeSet, HashSet};
 use std::hash::BuildHasher as _;
@@ -31,7 +30,7 @@ struct Anchors {
     /// The locks at which a client has waited. At other locks, no holder needs to be kept to
     /// explain a waiter.
     contended: HashSet<u64>,
-    /// The anchors that have earlier rows too, because their data has changed.
+    /// The hashes of the anchors that consist of several rows, because their data changed during the hold. Their earlier rows are kept too, however short they are.
     rewritten: HashSet<u64>,
 }
 
@@ -97,6 +96,7 @@ impl Anchors {
         });
     }
 
+    /// Returns whether a row remains in the thinned file. A consumer's claim on a queue item remains only if it is an anchor itself. A lock's directory, and its children that are not contenders, remain if they overlap an anchor of that lock.
     fn keeps(&self, row: &ZnodeRecord, kept: KeptHolds) -> bool {
         if row.znode.queue.is_some() {
             return is_anchor(row, kept);
@@ -113,6 +113,7 @@ impl Anchors {
             || self.contended.contains(&lock) && self.overlaps(lock, row)
     }
 
+    /// Returns whether a row overlaps an anchor of the lock with this hash.
     fn overlaps(&self, lock: u64, row: &ZnodeRecord) -> bool {
         let is_earlier = |window: &Window| (window.lock, window.until) < (lock, row.since);
         let next = self.windows.get(self.windows.partition_point(is_earlier));
@@ -154,6 +155,7 @@ fn has_waited(row: &ZnodeRecord) -> bool {
     row.acquired.is_none_or(|at| at > row.since)
 }
 
+/// Returns whether a contender is worth keeping: it was ended by a console action or an expired session, it lasted long, or it had to wait and `kept` includes contended holds.
 fn is_anchor(row: &ZnodeRecord, kept: KeptHolds) -> bool {
     let was_forced = matches!(
         row.end,

@@ -156,8 +156,7 @@ impl LockRecords {
         self.missed = None;
     }
 
-    /// Prepares the timeline of a queue. Naming a consumer is costly, so only the `limit` longest
-    /// visible claims remain contenders.
+    /// Prepares the timeline of a queue, which shows the consumers' claims on items in place of contenders. Working out the name of a consumer is costly, so only the `limit` longest visible claims are shown. The other visible claims still count in the statistics.
     pub fn select_claims(&mut self, limit: usize, is_visible: impl Fn(&ZnodePath) -> bool) {
         let (from, to) = (self.from, self.to);
         self.thinned = std::mem::take(&mut self.thinned_claims);
@@ -185,14 +184,14 @@ impl LockRecords {
         }
     }
 
-    /// Returns a revision with the lock and all its contenders, as if they had existed at the same
-    /// time. It is used to look up their identities.
+    /// Returns an artificial revision with the lock and all its contenders, as if they had existed at the same time. The model's views can then work out the client behind each contender.
     pub fn revision(&self) -> Revision {
         Revision::recorded(ClusterInfo::default(), self.to, self.moment.clone())
     }
 
-    /// Builds the timeline with at most `limit` contenders. Given a revision, `members_of` returns
-    /// a function that looks up the lock members that the caller may see.
+    /// Builds the timeline. The statistics are computed first, from all visible contenders. Only then is the list cut down to the `limit` contenders that stayed longest.
+    ///
+    /// Given a revision, `members_of` returns a function that describes the client behind a contender's path, or returns `None` if the caller may not see that contender.
     pub fn timeline<F: Fn(&ZnodePath) -> Option<Member>>(
         self,
         limit: usize,
@@ -218,8 +217,7 @@ impl LockRecords {
             moment,
         } = self;
 
-        // The holds that remain in a thinned period are the longest, and would distort the
-        // statistics.
+        // Thinned periods are excluded from the statistics. Mostly long holds remain in them, which would distort the result.
         let is_full = |at: Timestamp| !thinned.iter().any(|period| period.contains(at));
         let is_counted = |tenure: &Tenure| is_full(tenure.ended.unwrap_or(to).min(known_until));
         if let Some(missed) = &mut missed {
@@ -231,8 +229,7 @@ impl LockRecords {
         let is_single_znode = contenders.keys().any(|(path, _)| *path == lock);
         let missed = missed.as_deref().filter(|_| !is_single_znode && !is_queue);
 
-        // All holders of a single-znode lock have the same path, and so do all claims of one item.
-        // Each such client therefore needs its own revision.
+        // A revision has only one znode for each path. But all holders of a single-znode lock have the same path, and so do all claims of one item. Each such client is therefore looked up in a revision of its own, and the results are cached.
         let mut clients = BTreeMap::new();
         let mut single_holder = |record: &ZnodeRecord| {
             let znode = &record.znode.record;
@@ -432,6 +429,7 @@ fn merge_semaphore_znodes(
 
     merged.sort_by_key(|(lease, member)| (lease.since, member.czxid));
     for (lease, member) in &mut merged {
+        // Look for the request of this session that was deleted closest to the time at which the lease was granted or given up. The request must not be newer than the lease.
         let decided = lease.acquired.or(lease.until).unwrap_or(OPEN);
         let key = |offset_ms: i64, czxid: i64| {
             let time = Timestamp(decided.0.saturating_add(offset_ms));
@@ -455,6 +453,7 @@ fn merge_semaphore_znodes(
     merged
 }
 
+/// Returns whether a contender is a request for a semaphore's lease. That is the case if its directory is neither the lock itself nor named `leases`.
 fn is_request(contender: &ZnodePath, lock: &ZnodePath) -> bool {
     let is_part = |parent: ZnodePath| parent != *lock && parent.name() != "leases";
     contender != lock && contender.parent().is_some_and(is_part)

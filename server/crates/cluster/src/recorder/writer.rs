@@ -42,12 +42,12 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(10);
 /// An item is written this long after it has left its queue. By then it is known whether a console
 /// action moved it, or whether it came right back.
 const ITEM_DELAY_MS: i64 = 1_000;
+/// A tick is one call of [`RecordingThread::tick`], which happens every [`COMMIT_INTERVAL`].
 const TICKS_PER_MINUTE: u64 = 60;
 const TICKS_PER_QUEUE_SAMPLE: u64 = 10;
-/// For this many ticks after the start, queues are sampled at every tick, because the charts still
-/// have narrow columns.
+/// For this many ticks after the start, queues are sampled every second. The history is still so short that charts would show the usual ten-second steps.
 const TICKS_WITH_ALL_SAMPLES: u64 = 5 * TICKS_PER_MINUTE;
-/// How many samples of queues are written in each interval.
+/// The maximum number of queues whose samples are written in one regular round of sampling.
 const MAX_SAMPLES: usize = 50;
 /// Each file gets only this fraction of the size limit, because files are thinned out and deleted
 /// as a whole.
@@ -86,10 +86,11 @@ struct Recording {
     file: RecordingFile,
     since: Timestamp,
     until: Timestamp,
+    /// The size of the file right after its initial snapshot, in bytes.
     first_size: i64,
     revision: Arc<Revision>,
     queues: HashMap<ZnodePath, Queue>,
-    /// The turns that were counted since the last commit, with the time of the last one.
+    /// The attempts at locks whose outcome the recorded znodes do not show, by lock and outcome. Each entry has their number since the last commit, and the time of the last one.
     counts: BTreeMap<(ZnodePath, CountedTurn), (u32, Timestamp)>,
 }
 
@@ -192,7 +193,7 @@ impl RecordingThread {
         Ok(())
     }
 
-    /// Records the next revision. Without `ends`, the causes of its deletions are inferred later.
+    /// Records the next revision. For a replayed data directory, `ends` has the cause of each deletion. For a live cluster it is `None`, and the causes are inferred later.
     pub(crate) fn receive(
         &mut self,
         revision: Arc<Revision>,
@@ -248,8 +249,9 @@ impl RecordingThread {
             .then(|| RecordedChanges::between(previous, &self.newest))
     }
 
-    /// Writes the changes since the last recorded revision. The caller passes them in `changes` if
-    /// it has already computed them from the previous revision.
+    /// Writes the changes since the last recorded revision. `missed` is the number of revisions that were dropped before the newest one. The caller passes `changes` if it has already computed them.
+    ///
+    /// If the mirror is not live, this only opens a gap. Otherwise, it first closes any open gap, because the changes right after a gap have no exact time, and must be marked as not observed.
     fn record(
         &mut self,
         missed: u64,
@@ -308,7 +310,7 @@ impl RecordingThread {
             recording.file.add_gap(gap)?;
         }
 
-        // If the tree is unchanged, the lock existed before and was only recognised now.
+        // A change counts as observed only if it happened just now. After a gap, its time is unknown. If the tree is unchanged, the lock existed before and was only recognised now.
         let is_observed = gap.is_none() && !recording.revision.tree.is_same(&newest.tree);
         let changes =
             changes.unwrap_or_else(|| RecordedChanges::between(&recording.revision, &newest));
@@ -316,6 +318,7 @@ impl RecordingThread {
             let (sum, last) = recording.counts.entry((lock.clone(), kind)).or_default();
             (*sum, *last) = (sum.saturating_add(count), at);
         }
+        // These waiters both acquired and released their lock since the previous revision. They must be marked as holders before their rows end below.
         for holder in newest.brief_holders() {
             recording.file.acquire(holder, at, is_observed);
         }
@@ -394,7 +397,7 @@ impl RecordingThread {
             .set_session_interval(interval.filter(|_| is_live));
     }
 
-    /// Writes the causes that have become known since the last call.
+    /// Writes why znodes were deleted, for the deletions whose cause has become known since the last call.
     fn write_causes(&mut self) -> Result<(), Error> {
         if self.newest.info.status != ClusterStatus::Live {
             return Ok(());
@@ -644,8 +647,7 @@ impl RecordingThread {
         }
     }
 
-    /// Ends the file if the mirror has dropped its tree, because the recorded revision would keep
-    /// it in memory.
+    /// Ends the file if the mirror has dropped its tree to free memory. `Recording::revision` refers to that tree, and would otherwise keep it alive.
     fn check_dropped_tree(&mut self) {
         let is_dropped = self.newest.info.status.is_without_tree();
         let is_too_large = self.newest.info.status == ClusterStatus::TooLarge;
@@ -654,8 +656,7 @@ impl RecordingThread {
             recording.file.commit(recording.until).ok();
             Some(recording.until)
         } else if is_too_large && self.cause == Some(GapCause::Reconfigured) {
-            // A change of settings only explains a gap as long as one scan. This gap lasts longer,
-            // because the tree does not fit into memory.
+            // The open gap was attributed to a change of settings, which only explains the time of one scan. The gap now continues because the tree does not fit into memory, so it keeps its start and gets that cause.
             let periods = self.recorder.periods.lock();
             periods.open_gap.as_ref().map(|gap| gap.since)
         } else {

@@ -1,7 +1,6 @@
-//! A column of paths, or of their parts. Each text stores only how it differs from the one before.
+//! Compresses a block's column of paths or znode names. Each text is stored as the length of the prefix that it shares with the previous text, followed by its remaining bytes.
 //!
-//! Clients put UUIDs into names. Those are stored apart as 16 bytes, so that the rest of successive
-//! names is often the same.
+//! Clients put random UUIDs into znode names, which would end the shared prefix early. So each UUID is cut out first, and stored separately as 16 bytes.
 
 /// The formats in which Java and Python write UUIDs. In a stored text, each UUID is replaced by one
 /// byte: the index of its format, starting at 1. No path contains these control characters.

@@ -1,5 +1,4 @@
-//! Feeds the profiler with revisions and with the current time, and splits its sums into time
-//! columns.
+//! Collects contention statistics in memory until they are saved. The model's [`Profiler`] adds up the waits and holds from successive revisions. This module takes those sums from it at the end of each time bucket (*column*), which is usually one second long.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -16,6 +15,7 @@ use crate::options::Options;
 /// The maximum number of columns that wait to be saved. While the database cannot be written, older
 /// columns are dropped, and the charts show a gap.
 const MAX_FINISHED_COLUMNS: usize = 3_600;
+/// The maximum number of per-lock entries in all columns that wait to be saved.
 const MAX_FINISHED_SUMS: usize = 200_000;
 /// If time advances by more than this in one step, the clock was changed or the console was
 /// suspended.
@@ -81,8 +81,7 @@ impl Collector {
         self.restart(None, self.now);
     }
 
-    /// Continues with the newest revision. If the mirror is not live, or a revision was skipped,
-    /// that is a gap.
+    /// Continues with the newest revision. The time since the previous revision is not counted if a revision was skipped, and nothing is counted while the mirror is not live.
     pub(crate) fn update(&mut self, revision: &Arc<Revision>, at: Timestamp) {
         let is_live = revision.info.status == ClusterStatus::Live;
         let has_skipped = |before: &Arc<Revision>| before.id.0 + 1 != revision.id.0;

@@ -12,6 +12,7 @@ use super::columns::{Column, HOUR_MS};
 /// The maximum number of locks with their own counters. The limit applies once to the locks that
 /// `[[metric]]` configures, and once to all other locks.
 const MAX_PLACES: usize = 50;
+/// How long a lock keeps its counters before another lock may replace it.
 const MIN_STAY_MS: u64 = 24 * HOUR_MS as u64;
 /// A lock gets its own counters only after it has had this much waiting time within one second.
 const MIN_WAITING_MS: u64 = 100;
@@ -43,6 +44,7 @@ pub(super) struct Counters {
     others: Places,
 }
 
+/// The locks or family patterns that have their own counters: at most [`MAX_PLACES`] of them.
 #[derive(Debug, Default)]
 struct Places(BTreeMap<ZnodePath, Entry>);
 
@@ -93,6 +95,7 @@ impl Counters {
                 self.configured.add(lock, counters, column.start, true);
             }
 
+            // In an election, standbys wait and the leader holds indefinitely. Those times would swamp the totals.
             if sums.may_be_election {
                 counters.waiting_ms = None;
                 counters.holding_ms = 0;
@@ -100,6 +103,7 @@ impl Counters {
             self.total.add(counters);
 
             let pattern = family_pattern(lock);
+            // Each lock also counts towards the pattern of its family, such as `/locks/order-*`. A configured lock that is its own pattern is skipped, because it was already counted under that path.
             if !is_configured || pattern != *lock {
                 let may_enter = counters.waiting_ms >= Some(MIN_WAITING_MS);
                 self.others.add(&pattern, counters, column.start, may_enter);
@@ -118,6 +122,7 @@ impl Counters {
 }
 
 impl Places {
+    /// Adds to the counters of a path. A path without an entry gets one only if `may_enter` is set and there is room.
     fn add(&mut self, path: &ZnodePath, counters: LockCounters, at: Timestamp, may_enter: bool) {
         if let Some(entry) = self.0.get_mut(path) {
             entry.counters.add(counters);
@@ -132,9 +137,9 @@ impl Places {
         }
     }
 
-    /// Returns whether there is room for a new entry, evicting an old one if necessary. An entry
-    /// can be evicted after one day, if it is unused, or if its average waiting per second is below
-    /// the newcomer's waiting in this second.
+    /// Returns whether there is room for a new entry, evicting an old one if necessary.
+    ///
+    /// Only entries that are at least a day old can be evicted. An entry that was unused for an hour goes first. Otherwise, the entry with the least waiting per second goes, provided that the newcomer has had more waiting in this second.
     fn make_room(&mut self, newcomer: LockCounters, at: Timestamp) -> bool {
         if self.0.len() < MAX_PLACES {
             return true;

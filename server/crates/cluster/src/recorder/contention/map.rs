@@ -1,5 +1,6 @@
-//! Builds the contention map: the waiting time and the acquisitions in each time column, by lock,
-//! client or session.
+//! Builds the contention map, a table with one column for each time bucket, and one row for each lock, client or session. Each cell has the waiting time and the number of acquisitions.
+//!
+//! In this module, a *member* is a lock that belongs to a family, such as `/locks/order-17` in `/locks/order-*`.
 
 use std::cmp::Reverse;
 use std::collections::{HashMap, HashSet};
@@ -88,6 +89,7 @@ pub(crate) fn contention_map(
                 .or_default()
                 .extend(values);
 
+            // An "others" row stands for an unknown number of locks. If it has any activity, it is counted as enough locks to fold its family into one row.
             let has_turns = is_others && cells.iter().any(|cell| !cell.sums.is_empty());
             *lock_counts.entry(pattern).or_default() += match has_turns {
                 true => MAX_UNFOLDED_LOCKS + 1,
@@ -129,6 +131,7 @@ impl Value {
     }
 }
 
+/// Adds the cells of one lock, or of one "others" group, to the rows that `by` selects. With `Holder`, each client is charged the time that others waited during its holds.
 fn add_values(rows: &mut Rows, place: &Place, cells: &[Cell], by: ContentionBy) {
     for cell in cells {
         let mut add = |name: &str, waiting_ms, acquisitions| {
@@ -204,6 +207,7 @@ fn add_rows(
         }));
     map.rows.sort_by_key(|row| Reverse(row.blocked_ms));
 
+    // `others` is the waiting in each column that no listed row accounts for.
     map.others.clone_from(&map.total);
     for row in &map.rows {
         for (rest, listed) in map.others.iter_mut().zip(&row.columns) {
@@ -257,6 +261,7 @@ fn clear_unknown_acquisitions(
     reader: &dyn Reader,
 ) {
     let mut columns = range.columns.iter();
+    // Columns from early versions are recognized by their missing count of queue items.
     let has_old_columns = columns.any(|it| it.recorded_ms > 0 && it.items.is_none());
     let is_complete = |pattern: Option<&ZnodePath>| {
         let parent = pattern.and_then(ZnodePath::parent);

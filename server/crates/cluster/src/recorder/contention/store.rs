@@ -70,20 +70,23 @@ pub(crate) fn save(
     Ok(())
 }
 
-/// Converts each partial column into the cells that are stored. If an application uses a new lock
-/// for each request, the locks without waiting are only counted as part of their family.
+/// Converts each partial column into the cells that are stored, replacing each client by the id of its database row.
+///
+/// Some applications use a new lock for each request, which would need a row for each request. So if a family has more than `MAX_SINGLE_USES` locks that were requested at most once and had no waiting, those locks are only added to the family's "others" row.
 fn stored_cells(database: &Connection, parts: &[Column]) -> rusqlite::Result<Vec<Cells>> {
     const MAX_SINGLE_USES: usize = 100;
     const MAX_SINGLE_CLIENTS: usize = 20;
 
     let mut uses: HashMap<&ZnodePath, u64> = HashMap::new();
     for (lock, sums) in parts.iter().flat_map(|part| &part.locks) {
+        // Any waiting adds at least 2. So a total weight of at most 1 means that the lock had at most one request, and no waiting.
         let weight = sums.total.requests() + 2 * sums.total.waited_ms;
         *uses.entry(lock).or_default() += weight;
     }
 
     let single = uses.into_iter().filter(|(_, weight)| *weight <= 1);
     let single: HashMap<_, _> = single.map(|(it, _)| (it, family_pattern(it))).collect();
+    // For each family, count its single-use locks and collect their clients.
     let mut families: HashMap<&ZnodePath, (usize, HashSet<&Arc<ClientKey>>)> = HashMap::new();
     for pattern in single.values() {
         families.entry(pattern).or_default().0 += 1;
@@ -127,6 +130,7 @@ fn stored_cells(database: &Connection, parts: &[Column]) -> rusqlite::Result<Vec
     Ok(all)
 }
 
+/// Returns the id of a client's database row, which is created if necessary. The hour of its last use is stored, so that [`delete_unused_names`] can expire it.
 pub(super) fn client_id(
     database: &Connection,
     client: &ClientKey,
@@ -160,6 +164,7 @@ fn delete_columns(database: &Connection, level: Level, now: Timestamp) -> rusqli
     Ok(delete("DELETE FROM turns WHERE width = ? AND start < ?")? > 0)
 }
 
+/// Deletes the lock paths that no row refers to, and the clients that were last seen before the oldest column that is kept.
 fn delete_unused_names(database: &Connection, now: Timestamp) -> rusqlite::Result<()> {
     database.execute(
         "DELETE FROM place WHERE id NOT IN (SELECT place FROM turns)",
@@ -190,6 +195,7 @@ fn add_coverage(
     Ok(())
 }
 
+/// Adds sums to the stored rows of one column, and updates the column's size in `coverage.bytes`.
 pub(super) fn add_cells(
     database: &Connection,
     width: i64,
@@ -243,6 +249,7 @@ fn trim_column(
     start: i64,
     limit: usize,
 ) -> rusqlite::Result<()> {
+    // This statement both tests the size and resets it. `add_cells` counts the size again below.
     let sql = "UPDATE coverage SET bytes = 0 WHERE width = ? AND start = ? AND bytes > ?";
     if (database.prepare_cached(sql)?).execute([level.width, start, limit as i64])? == 0 {
         return Ok(());
