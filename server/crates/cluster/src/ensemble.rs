@@ -1,5 +1,4 @@
-//! Watches the health of the ZooKeeper servers. They are asked directly, so this also works while
-//! the mirror has no session.
+//! Watches the health of the ZooKeeper servers. Every two seconds, one *round* of status queries goes to all servers, and the problems that their answers reveal become *findings*. The queries need no ZooKeeper session, so this also works while the console has none.
 
 mod census;
 mod checks;
@@ -58,8 +57,7 @@ pub use quotas::hard_quotas;
 
 const INTERVAL: Duration = Duration::from_secs(2);
 const CONFIG_TIMEOUT: Duration = Duration::from_millis(500);
-/// The pause between two reads of the quotas grows by this much for each request that the last read
-/// needed.
+/// The pause between two reads of the quotas grows by this much for each request that the last read needed. A cluster with many quotas is therefore polled less often.
 const PAUSE_PER_QUOTA_REQUEST: Duration = Duration::from_millis(50);
 const MAX_UNSAVED: usize = 1_000;
 const DISK_INTERVAL: Duration = Duration::from_secs(60);
@@ -87,7 +85,7 @@ struct State {
     hosts: watch::Sender<Option<Arc<HostReport>>>,
 }
 
-/// The state that continues after a restart of the console.
+/// The state that the previous run of the console saved, and with which this run continues.
 #[derive(Debug)]
 pub(crate) struct EarlierRun {
     /// The last state of the ensemble that the earlier run saved.
@@ -134,7 +132,7 @@ impl EnsembleWatcher {
         std::mem::take(&mut self.0.lock().unsaved_marks)
     }
 
-    /// The values of [`Self::current`] since the last call, the oldest first.
+    /// Returns every value that [`Self::current`] has had since the last call, the oldest first.
     pub(crate) fn take_states(&self) -> Vec<Arc<Ensemble>> {
         std::mem::take(&mut self.0.lock().unsaved_states)
     }
@@ -262,10 +260,9 @@ impl EnsembleWatcher {
         }
     }
 
-    /// Looks for ephemeral znodes that their directory does not list, using the `dump` that the
-    /// recorder requests once a minute. A server restart causes this fault, so a `dump` is
-    /// requested right after a reconnect. One is also requested if an operator opens the page
-    /// before the first result.
+    /// Looks for ephemeral znodes that exist, but are missing from their parent's list of children. The candidates come from the answer to `dump`, which the recorder requests once a minute.
+    ///
+    /// This fault arises when a server restarts, so an extra `dump` is requested right after the console reconnects. One is also requested if an operator opens the page before the first result.
     async fn watch_listings(&self, mirror: &Mirror, demand: &Demand) {
         let mut unlisted = UnlistedZnodes::new();
         mirror

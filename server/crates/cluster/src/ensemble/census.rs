@@ -1,5 +1,6 @@
-//! Counts the members that serve clients, and assesses the quorum. A member that the console cannot
-//! see counts as neither available nor lost, unless the other evidence leaves only one possibility.
+//! Counts the members of the ensemble that serve clients, and assesses the quorum.
+//!
+//! The console may be unable to query some members. So it lists every set of servers that could be up (the [`Scenarios`]), and discards the sets that contradict the evidence, such as the leader's count of synced followers. An unseen member counts as neither available nor lost, unless the remaining scenarios agree.
 
 use std::collections::BTreeSet;
 
@@ -74,8 +75,7 @@ impl Census {
         let mut scenarios = from_answers(servers, round, rule, by_leader);
         add_indirect_evidence(&mut scenarios, round, rule, by_leader);
 
-        // The existence of a quorum is used as evidence for the count only if it leaves exactly one
-        // possible number of running servers.
+        // A quorum that is known to exist rules out further scenarios. That knowledge is always used for the number of tolerated losses. For the count of servers, it is used only if it leaves exactly one possible number.
         let mut with_quorum = scenarios.clone();
         if has_quorum(servers, round, rule) {
             with_quorum.require(|up| rule.is_quorum(|id| up.contains(&id)));
@@ -151,9 +151,7 @@ fn from_answers(
     }
     let mut scenarios = Scenarios::new(up, &unseen);
 
-    // Addresses without a server id, such as tunnels, are assumed to lead to the members that have
-    // no row. If there are more such addresses than such members, some addresses lead to
-    // non-members.
+    // An address without a server id, such as a tunnel, is assumed to lead to one of the members that have no entry in `servers`. If there are more such addresses than such members, the surplus must lead to non-members, so it is subtracted from each count below.
     let rows = servers.iter().zip(&round.samples);
     let roles: Vec<ServerRole> = rows
         .filter(|(server, sample)| server.id.is_none() && !sample.is_balanced)

@@ -1,5 +1,4 @@
-//! Keeps findings open while the queries that provide their evidence are paused. The absence of
-//! such a finding proves nothing until the servers have answered the query again.
+//! Keeps a finding (a detected problem) open while the status query that revealed it is paused to spare the server. During such a pause the problem cannot be seen, so its absence proves nothing until the server has answered that query again.
 
 use std::collections::BTreeSet;
 
@@ -17,8 +16,7 @@ pub(super) struct KeptFindings(Vec<KeptFinding>);
 #[derive(Debug)]
 struct KeptFinding {
     finding: Finding,
-    /// The servers whose answers may have caused the finding. Servers with a paused query are not
-    /// added: a finding that arises during a pause is based on `srvr`, so `srvr` can also end it.
+    /// The servers whose answers may have caused the finding. A server whose query was already paused is not added: a finding that arises during a pause must be based on `srvr`, which is never paused, so `srvr` can also end it.
     sources: BTreeSet<String>,
 }
 

@@ -1,4 +1,4 @@
-//! The input of the evaluation, and a counter of successive rounds.
+//! Defines a [`Round`], the answers from querying all servers once, and a [`Streak`], which counts the consecutive rounds in which a condition has held.
 
 use std::time::Duration;
 

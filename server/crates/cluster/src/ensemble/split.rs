@@ -85,8 +85,7 @@ fn suspects(
         let (_, leader) = round.leader()?;
         Some(previous?.statistics_of(&server.name)?.zxid? > leader.zxid?)
     };
-    // A surplus server counts as foreign only if it lags. A removed member also keeps following the
-    // leader, but it stays up to date.
+    // If more servers are serving than the ensemble has members, one without a server id may belong to another ensemble. It counts as foreign only if its zxid lags behind the leader's, because it could also be a removed member, which keeps following the leader and stays up to date.
     let has_surplus = round
         .rule
         .as_ref()

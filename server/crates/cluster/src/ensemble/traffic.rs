@@ -1,4 +1,4 @@
-//! Turns the console's count of bytes into rates.
+//! Computes the console's own network traffic to and from ZooKeeper as rates, from its byte counters.
 
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};

@@ -1,5 +1,4 @@
-//! Finds ephemeral znodes that their directory does not list. The suspects come from `dump`, and
-//! the mirror's session confirms them.
+//! Finds ephemeral znodes that exist, but are missing from their parent's list of children. The suspects are the znodes that `dump` reports and that the mirrored tree lacks. Each suspect is then checked with ordinary reads.
 
 use std::sync::Arc;
 
@@ -73,8 +72,7 @@ impl UnlistedZnodes {
         session: &SessionHandle,
         revision: &Revision,
     ) -> Result<(), Error> {
-        // The fault belongs to one server. If the console moves to another server that lists the
-        // znode, the finding stays.
+        // A confirmed znode is cleared once it appears in the mirrored tree, but only if the console is still connected to the server on which it was found. The fault belongs to that one server, so another server that lists the znode proves nothing.
         let server = session
             .server()
             .map(|server| server.to_string())
@@ -126,7 +124,7 @@ impl UnlistedZnodes {
             problems.any(|problem| problem.code() == SourceProblemCode::WordsNotAllowed);
 
         self.gap = match &report.unmirrored {
-            // An old report was discarded.
+            // The report is empty because it was discarded as too old, so the current suspects are kept.
             None if report.sources.is_empty() => return,
             None if is_refused => Some(CheckGap::NeedsDump),
             None if report.are_sessions_paused() => Some(CheckGap::Paused),

@@ -248,8 +248,7 @@ pub(super) fn sessions<'a>(
 impl EnsembleWatches {
     fn merge(results: Vec<(&ServerAnswer, Result<ServerWatches, QueryError>)>) -> Self {
         let mut merged = Self::default();
-        // When a client moves to another server, the old server keeps listing its connection for a
-        // while, but the client's watches are on the new server.
+        // Collect the sessions that have just arrived at a server, or are connected to a server whose watches are unknown. Their watches do not count as reported, even if another server lists the session: after a client moves, its old server keeps listing the connection for a while, but the watches are on the new server.
         let mut moved = BTreeSet::new();
 
         for (answer, result) in results {
@@ -265,8 +264,7 @@ impl EnsembleWatches {
                     moved.extend(watches.arrived);
                 }
                 Err(error) => {
-                    // A load balancer shows the connections of a server that may also have answered
-                    // at its own address.
+                    // An address that turned out to be a load balancer is skipped. The connections that it showed belong to a server that may also have answered at its own address.
                     if error != QueryError::LoadBalanced {
                         let connections = answer.connections.iter().flatten();
                         moved.extend(connections.map(|connection| connection.session));

@@ -248,8 +248,7 @@ impl Survey {
                 continue;
             };
 
-            // `srvr` counts its own request, so one server never reports the same number twice.
-            // Through the AdminServer, it can.
+            // `srvr` counts its own request, so two equal counts from `srvr` must come from different servers. AdminServer commands are not counted, so there one server can repeat a count. An answer with `needs_whitelist` is known to come from `srvr`.
             let is_srvr = answer.needs_whitelist;
             let others = series
                 .iter()
