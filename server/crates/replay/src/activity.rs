@@ -155,8 +155,7 @@ impl DataDirectory {
         }
     }
 
-    /// Drops the sessions that began in a range, unless they are among the busiest. The changes are
-    /// read backwards, so the sums of those sessions are already complete.
+    /// Frees memory by dropping the totals of the sessions that began between `from` and `until`, except for those that wrote the most. The changes are read from newest to oldest, so once a session's start has been passed, its total is final.
     fn drop_small_writers(
         &self,
         writers: &mut HashMap<SessionId, Sum, RandomState>,

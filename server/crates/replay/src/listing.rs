@@ -407,11 +407,9 @@ fn working_directory(config: &Path, data_dir: &str) -> PathBuf {
         .unwrap_or(folder)
 }
 
-/// Pairs one folder with files and one empty folder as the `dataDir` and `dataLogDir` of a server.
-/// The log folder can be empty, because an observer with `syncEnabled=false` writes no log.
+/// Returns the `dataDir` and `dataLogDir` of a server, if the user named exactly one folder with files and one empty folder.
 ///
-/// If the files include no snapshot, the empty folder is the `dataDir`. Otherwise, an empty folder
-/// with a `myid` belongs to another member.
+/// If the files include no snapshot, the empty folder is the `dataDir`. Otherwise, it is the `dataLogDir`, which can be empty because an observer with `syncEnabled=false` writes no log. An empty folder with a `myid` is not paired in that case, because it is the `dataDir` of another member.
 fn pair_with_empty(
     folders: &BTreeMap<PathBuf, Listing>,
     empty: &[PathBuf],

@@ -91,8 +91,7 @@ impl<'a> Outline<'a> {
             Moment::End => options.until,
             _ => Zxid(zxid.0.saturating_add(margin.into())),
         };
-        // If the margin reaches into the previous epoch, no steps are dropped, because the length
-        // of that epoch is unknown.
+        // Normally, only the last `margin` transactions before the moment are kept. If the margin reaches into the previous epoch, that start cannot be computed, because the length of that epoch is unknown. No steps are dropped then.
         let kept_from = if counter(zxid) > margin {
             Zxid(zxid.0 - i64::from(margin))
         } else {
@@ -269,8 +268,7 @@ impl DataDirectory {
 
         match self.certainty(position) {
             Certainty::Fuzzy => Some(snapshot) == self.index.first_replacement(),
-            // Only one other snapshot is tried, because the server's character set can make all
-            // digests differ.
+            // After a wrong digest, only one earlier snapshot is tried. The server's character set can make all digests differ, and then no snapshot would help.
             Certainty::WrongDigest => !has_tried_another,
             _ => false,
         }

@@ -246,9 +246,7 @@ impl TransactionStream {
             return None;
         }
 
-        // A snapshot between the two zxids means that the member missed transactions. The exception
-        // is a snapshot of another member that is named after transaction 0 of an epoch, as a new
-        // leader's snapshot can be.
+        // If a snapshot is named after a zxid between the two, further transactions existed, and this member's log has missed them. The exception is another member's snapshot that is named after transaction 0 of an epoch. A new leader can write such a snapshot without any transaction in between.
         let id = member.id(&self.listing)?;
         let mut between = self
             .listing
