@@ -48,8 +48,7 @@ pub struct Source {
     pub with_acl: bool,
 }
 
-/// `expected` is the stat of the znode when the change was planned. The change is skipped if the
-/// znode has changed since.
+/// The operation of a [`Change`]. In each variant, `expected` is the stat of the znode when the change was planned. The change is skipped if the znode has changed since.
 #[derive(Debug, Clone)]
 pub enum ChangeKind {
     Create {
@@ -312,7 +311,7 @@ pub fn batch_len<'a>(
     limit: RequestLimit,
     max_changes: usize,
 ) -> usize {
-    // ZooKeeper has no transactions for ACLs.
+    // ZooKeeper's `multi` cannot contain `setACL`, so ACL changes never share a batch with other changes.
     let sets_acl = |change: &Change| change.permission() == Permission::SetAcl;
 
     let mut count = 0;

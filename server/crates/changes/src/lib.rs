@@ -38,7 +38,7 @@ pub use undo::{LiveTree, UndoInput, UndoneTransfer, plan_undo, undo_scopes};
 
 use zooscope_protocol::ZnodePath;
 
-/// The directory in which each transaction of the console creates its commit marker.
+/// Returns the directory for commit markers. A commit marker is a znode that the console creates as part of each of its transactions, and that shows afterwards that the transaction was committed.
 pub fn marker_directory() -> ZnodePath {
     ZnodePath::parse("/zooscope/ops").unwrap_or_else(|_| ZnodePath::root())
 }

@@ -1,5 +1,4 @@
-//! Checks whether changes can be undone: with the console's permissions, with complete ACLs, within
-//! quotas, and in requests that ZooKeeper accepts. No other code promises an undo.
+//! Checks whether changes can be undone, before a plan promises that to the operator. An undo needs the necessary permissions, complete ACLs, room in the quotas, and requests that are small enough for ZooKeeper. No other code promises an undo.
 
 use std::collections::HashMap;
 
@@ -54,7 +53,7 @@ pub fn saved_content(plan: &Plan) -> Option<SavedContent> {
     Some(if is_item { SavedContent::Item } else { saved })
 }
 
-/// The warnings and effects that tell whether these steps can be undone.
+/// Checks whether these steps can be undone, and returns the warnings and effects with which the plan tells the reviewer the result.
 ///
 /// # Errors
 /// If the probe fails.
@@ -406,8 +405,7 @@ impl<P: Probe> UndoCheck<'_, P> {
                 return Ok(lacks(is_granted, path, READ).or_else(too_large));
             }
             ChangeKind::SetAcl { acl, .. } => {
-                // To try an ACL, the probe must know a directory in which the console may create
-                // znodes.
+                // The result is not needed here. The probe tests an ACL by trying it out, and this call lets it find a directory in which the console may create a znode for that.
                 self.probe.directory_rights(path).await?;
                 let is_granted = self.probe.grants(acl, ADMIN).await?;
                 return Ok(lacks(is_granted, path, ADMIN));
@@ -442,8 +440,7 @@ impl<P: Probe> UndoCheck<'_, P> {
             claim: None,
         };
 
-        // The default request limit applies here, because even on a server with a raised limit, the
-        // znode may have left no room to spare.
+        // The undo must recreate the znode in one request. That request is measured against ZooKeeper's default limit, even if this server's limit was raised, because the znode may be so close to the raised limit that the undo's request would not fit.
         let limit = self.probe.limit();
         let fits = Change::new(path.clone(), kind).transaction_bytes(limit) <= limit.default_bytes;
         (!fits).then(|| IrreversibleChange::ZnodeTooLarge { path: path.into() })
