@@ -120,7 +120,8 @@ fn App() -> impl IntoView {
     notify_version_change(stream);
 
     let unknown_cluster = unknown_cluster_message(router, stream, known_clusters);
-    // The Settings page shows administrators the state of each cluster, so they need no outage banner there.
+    // The Settings page shows administrators the state of each cluster, so they need no outage
+    // banner there.
     let shows_outage = move || {
         let is_redundant = (is_on_settings(router) || is_first_start())
             && user.is_administrator()

@@ -149,7 +149,9 @@ impl Alerts {
         Ok(())
     }
 
-    /// Whether the console could still reach an operator. Problems must be detected without delay, and either no receiver is failing, or a working receiver would get the alert about that failure.
+    /// Whether the console could still reach an operator. Problems must be detected without delay,
+    /// and either no receiver is failing, or a working receiver would get the alert about that
+    /// failure.
     fn can_alert(&self, detection_stall: Duration, now: Timestamp) -> bool {
         if detection_stall >= MAX_DELAY {
             return false;

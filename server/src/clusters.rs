@@ -359,7 +359,9 @@ impl ClusterManager {
         let added = state.known.clone().add(form.clone())?;
         let replaced = self.check_servers(state, principal, &added).await?;
 
-        // The default cluster, at ZooKeeper's default address, runs only while there is no other cluster. Saving the first cluster would therefore stop it. If it works, it may be in use, so it is saved along with the new cluster.
+        // The default cluster, at ZooKeeper's default address, runs only while there is no other
+        // cluster. Saving the first cluster would therefore stop it. If it works, it may be in use,
+        // so it is saved along with the new cluster.
         let default = match replaced {
             Some(_) => None,
             None => state.running.working_default(),

@@ -19,7 +19,8 @@ use crate::app::App;
 use crate::clusters::ClusterManager;
 use crate::open;
 
-/// The timelines of the last 1/40 of the transactions are shown first, as a preview. The full pass computes that part again, because its problems depend on everything that came before.
+/// The timelines of the last 1/40 of the transactions are shown first, as a preview. The full pass
+/// computes that part again, because its problems depend on everything that came before.
 const PREVIEW_DIVISOR: usize = 40;
 const RECENT: usize = Files::RECENT_TRANSACTIONS as usize;
 const REPORT_INTERVAL: Duration = Duration::from_millis(250);
@@ -206,7 +207,9 @@ impl Stages<'_> {
                 let share = done as f64 / total.max(1) as f64;
                 let seconds_left = started.elapsed().as_secs_f64() * (1.0 - share) / share;
 
-                // Pages use the reported stage to say what the shown cluster still lacks, so the stage changes only when that cluster is replaced. If the work is already in a later stage, the earlier one is reported as 99% done.
+                // Pages use the reported stage to say what the shown cluster still lacks, so the
+                // stage changes only when that cluster is replaced. If the work is already in a
+                // later stage, the earlier one is reported as 99% done.
                 let mirror = self.shown.lock().mirror().clone();
                 let shown = mirror
                     .current()

@@ -1,6 +1,8 @@
-//! The WebSocket stream. A browser subscribes to views, such as the list of locks or one queue. For each view it first gets a snapshot with the whole content, and then deltas with the changes.
+//! The WebSocket stream. A browser subscribes to views, such as the list of locks or one queue. For
+//! each view it first gets a snapshot with the whole content, and then deltas with the changes.
 //!
-//! There is no queue per browser. The server diffs against the last sent content, so a slow browser gets fewer and larger deltas.
+//! There is no queue per browser. The server diffs against the last sent content, so a slow browser
+//! gets fewer and larger deltas.
 
 mod connection;
 mod flow_control;
@@ -42,7 +44,8 @@ pub struct Streams {
     open: Quota<String>,
     views: ViewCache,
     actions: Arc<Actions>,
-    /// The common origin from which all connections compute the times of their updates. Connections with the same interval therefore update at the same moments, and can share the work.
+    /// The common origin from which all connections compute the times of their updates. Connections
+    /// with the same interval therefore update at the same moments, and can share the work.
     epoch: Instant,
 }
 

@@ -143,7 +143,8 @@ async fn lockout_is_announced_only_if_it_would_happen() {
         assert_eq!(ana.lockout_warning("/app", &acl).await, expected, "{acl:?}");
     }
 
-    // To find out whether an ACL would lock it out, the console can try that ACL on a new child. That is impossible here, because an ephemeral znode cannot have children.
+    // To find out whether an ACL would lock it out, the console can try that ACL on a new child.
+    // That is impossible here, because an ephemeral znode cannot have children.
     let own_address = [("ip:127.0.0.1", 31)];
     assert_eq!(ana.lockout_warning("/member", &own_address).await, None);
 
@@ -239,7 +240,9 @@ async fn acls_of_subtree_are_replaced_and_restored() {
 
     assert_lockout_is_refused(console).await;
 
-    // Another client changes two ACLs: one after the plan was made, and one just before the first batch is sent. The job must skip both znodes. It is also stopped during that batch, so the second batch never runs.
+    // Another client changes two ACLs: one after the plan was made, and one just before the first
+    // batch is sent. The job must skip both znodes. It is also stopped during that batch, so the
+    // second batch never runs.
     let other_acl = [
         Acl::new(Permission::ALL, AuthId::anyone()),
         Acl::new(Permission::READ, AuthId::new("ip", "10.0.0.7")),
@@ -346,7 +349,9 @@ async fn assert_lockout_is_refused(console: &Console) {
     );
 }
 
-/// After a crash, the console must find out whether its transaction was committed. Other actions write a marker znode for that purpose. A change of an ACL writes none, so the console looks at the version of the ACL instead.
+/// After a crash, the console must find out whether its transaction was committed. Other actions
+/// write a marker znode for that purpose. A change of an ACL writes none, so the console looks at
+/// the version of the ACL instead.
 #[tokio::test]
 async fn interrupted_change_gets_an_outcome() {
     let mut fixture = Fixture::start().await;

@@ -64,7 +64,8 @@ async fn incomplete_result_has_its_own_exit_code() {
     )
     .await;
 
-    // The console may not read this znode, so ZooKeeper sends it no event about it. Each command must still report the znode as left out.
+    // The console may not read this znode, so ZooKeeper sends it no event about it. Each command
+    // must still report the znode as left out.
     let private = ExactZnode::new("2").with_acl([digest_entry(OWNER, ALL)]);
     trees
         .write("/x/private", &exact_tree([("", private)]))

@@ -128,7 +128,8 @@ async fn reading_works_directly_and_through_console() {
     terminal::check_listings(&fixture).await;
     drop(watch);
 
-    // The large directory is created last. A command that connects directly to ZooKeeper scans the whole tree, so the earlier ones would be slow.
+    // The large directory is created last. A command that connects directly to ZooKeeper scans the
+    // whole tree, so the earlier ones would be slow.
     let writer = fixture.client().await;
     zookeeper::create_children(&writer, "/many", "n", 10_001, b"").await;
     for source in sources {

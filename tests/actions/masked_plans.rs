@@ -156,7 +156,9 @@ async fn digest_cannot_be_computed_from_a_guess() {
         mode: CreateMode::Persistent,
     });
 
-    // The digest of a plan must not reveal masked data. Anybody could start a console with the same cluster name, plan the action for each guess of the data, and compare the digests. So equal plans of two consoles must have different digests.
+    // The digest of a plan must not reveal masked data. Anybody could start a console with the same
+    // cluster name, plan the action for each guess of the data, and compare the digests. So equal
+    // plans of two consoles must have different digests.
     let plan = fixture.console.sign_in("bob").await.plan(&create).await;
     let guess = other.console.sign_in("bob").await.plan(&create).await;
     let [plan, guess] = [plan, guess].map(Result::unwrap);

@@ -452,7 +452,9 @@ async fn undo_does_not_destroy_the_last_copy_unannounced() {
             .has_warning(WarningCode::OriginalsGone)
     );
 
-    // A move leaves a held lock at the source, and an undo never creates znodes inside a held lock. So the plan promises an undo only as long as the move takes no znode out of the lock's directory.
+    // A move leaves a held lock at the source, and an undo never creates znodes inside a held lock.
+    // So the plan promises an undo only as long as the move takes no znode out of the lock's
+    // directory.
     let kazoo = fixture.kazoo().await;
     kazoo.hold_lock("holder", "/app/job").await;
     put_all(&client, "/app", &["/other=1"]).await;

@@ -140,7 +140,8 @@ async fn undos_keep_null_data_and_work_in_any_sequence() {
     );
     assert!(console.try_review(&undo_deletion).await.is_err());
 
-    // One transaction creates both `/v` and `/v/a`, so they have the same czxid. Each of them must still be deleted and restored correctly.
+    // One transaction creates both `/v` and `/v/a`, so they have the same czxid. Each of them must
+    // still be deleted and restored correctly.
     perform(console, &trees, json!({"type": "create", "path": "/v/a"})).await;
     let before = trees.read("/v").await;
     for path in ["/v/a", "/v"] {
@@ -221,7 +222,8 @@ async fn undo_works_around_later_changes_of_clients() {
     trees.write("/from", &tree).await;
     trees.wait_for_mirror(console).await;
 
-    // After the move, a client creates a new `/from/a`. The undo cannot move the old znode back, so it must keep `/to/a`, which is the only copy of that data.
+    // After the move, a client creates a new `/from/a`. The undo cannot move the old znode back, so
+    // it must keep `/to/a`, which is the only copy of that data.
     let moved = transfer("move", "/from", "/to", json!({}));
     let undo = perform(console, &trees, moved).await;
     put(client, "/from/a", b"other").await;

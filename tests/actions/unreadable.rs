@@ -57,7 +57,8 @@ async fn only_an_admin_deletes_the_planned_unreadable_leaf() {
     let masked = operator.plan(&delete("/app/masked").await).await.unwrap();
     assert!(masked.work.unreadable_znode().is_none() && !masked.rules_out_undo());
 
-    // Another client replaces the znode twice: once between the review and the execution, and once in the middle of the execution.
+    // Another client replaces the znode twice: once between the review and the execution, and once
+    // in the middle of the execution.
     let leaf = delete("/app/leaf").await;
     let recreate = async || {
         let options = private::options(CreateMode::Persistent);

@@ -105,7 +105,8 @@ fn assert_misses(scores: &[(String, Score)], expected: &[&str]) {
             let (trial, _) = miss.split_once(": ").unwrap();
             missed.push(format!("{name}: {trial}"));
 
-            // A stuck lock may be reported as "held for long, or an election". That is weaker than the expected problem, but it is not a false alarm.
+            // A stuck lock may be reported as "held for long, or an election". That is weaker than
+            // the expected problem, but it is not a false alarm.
             let doubt = format!("{trial}: {}:", FindingCode::HeldLongOrElection);
             false_alarms.retain(|alarm| !alarm.starts_with(&doubt));
         }
@@ -157,7 +158,9 @@ fn late_console_finds_the_faults_that_go_on() {
     assert_misses(&scores, MISSED);
 }
 
-/// Each answer comes from a new console that has only scanned the tree, as `zooscope problems` does when it connects directly to ZooKeeper. It can find a fault only if the timestamps in the tree show how long the fault has lasted.
+/// Each answer comes from a new console that has only scanned the tree, as `zooscope problems` does
+/// when it connects directly to ZooKeeper. It can find a fault only if the timestamps in the tree
+/// show how long the fault has lasted.
 #[test]
 fn first_look_finds_the_faults_that_the_tree_dates() {
     const MISSED: &[&str] = &[

@@ -156,7 +156,8 @@ impl Tables {
             });
             lines.extend(kept.map(str::to_owned));
 
-            // The sort must be stable, because a name such as "the same: peak memory" refers to the row above.
+            // The sort must be stable, because a name such as "the same: peak memory" refers to the
+            // row above.
             lines.sort_by_key(|line| {
                 order
                     .iter()

@@ -290,7 +290,8 @@ async fn assert_catalogue_is_complete(browser: &Browser, console: &Console) {
     }
 }
 
-/// Each of two locks is held for too long twice in a row. The console learns from that and raises the lock's hold limit, which the operator then undoes.
+/// Each of two locks is held for too long twice in a row. The console learns from that and raises
+/// the lock's hold limit, which the operator then undoes.
 #[tokio::test]
 async fn operator_takes_back_what_an_incident_has_taught() {
     const LOCKS: [&str; 2] = ["/billing/ledger", "/billing/stock"];

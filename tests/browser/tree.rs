@@ -356,7 +356,8 @@ async fn link_reveals_and_focuses_znode_in_large_directory() {
         "the row stays focused when rows are added"
     );
 
-    // Add three rows above the focused one. When rows shift by more than one position, Leptos moves their DOM nodes, which could drop the focus.
+    // Add three rows above the focused one. When rows shift by more than one position, Leptos moves
+    // their DOM nodes, which could drop the focus.
     zookeeper::create_children(&client, "/wide", "b", 3, b"").await;
     browser
         .wait_for_attribute(&linked, "aria-posinset", "15005")

@@ -59,7 +59,9 @@ enum Victim {
 
 /// Returns the combination of operation, failpoint and victim that a round tests.
 fn crash_case(round: u32) -> (Operation, &'static str, Victim) {
-    // The step of 23 has no common factor with the number of combinations, so every combination is visited before one repeats. The index then encodes the victim, the operation and the failpoint.
+    // The step of 23 has no common factor with the number of combinations, so every combination is
+    // visited before one repeats. The index then encodes the victim, the operation and the
+    // failpoint.
     let all = u32::try_from(OPERATIONS.len() * FAILPOINTS.len() * 2).unwrap();
     let index = usize::try_from(round * 23 % all).unwrap();
     let victim = if index % 2 == 0 {

@@ -111,7 +111,8 @@ pub(crate) async fn compare_with_log(
             let shown = locks.find(|lock| lock.path.as_str() == *path);
             assert_matches_log(shown.unwrap_or(&Lock::default()), events, at, margin_ms);
 
-            // The locks of orders don't count as comparisons. They are free nearly all the time, so a match proves little.
+            // The locks of orders don't count as comparisons. They are free nearly all the time, so
+            // a match proves little.
             compared += usize::from(!path.starts_with("/locks/order-"));
         }
     }

@@ -59,7 +59,8 @@ async fn interrupt_move(
     let batches = review.batches.expect("a move is a job");
     assert!(batches >= 3, "{review:?}");
 
-    // `nth` is the transaction in which the console is killed. The term `round / 20` shifts it in long runs, so that a failpoint that is tested again hits another transaction.
+    // `nth` is the transaction in which the console is killed. The term `round / 20` shifts it in
+    // long runs, so that a failpoint that is tested again hits another transaction.
     let nth = 1 + (round / 2 + round / 20) % batches;
     let what = format!("round {round}: {request} is killed at {point} {nth} of {batches}");
     eprintln!("{what}");

@@ -129,7 +129,8 @@ async fn recreate_contender(
             path
         };
         random_pause(500).await;
-        // Half of the holders, chosen at random, stay until they are released by force. That way some forced releases succeed however slow the machine is.
+        // Half of the holders, chosen at random, stay until they are released by force. That way
+        // some forced releases succeed however slow the machine is.
         if random_below(2) == 0 {
             while !stop.load(Ordering::Relaxed) && exists(&client, &contender).await {
                 random_pause(20).await;

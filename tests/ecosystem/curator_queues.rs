@@ -259,7 +259,8 @@ async fn item_with_lock_is_in_flight() {
         "it is taken again immediately"
     );
 
-    // Wait until the console has seen the consumer take this item. Once the queue is empty, the console remembers its lock path only if it saw the lock of the last item.
+    // Wait until the console has seen the consumer take this item. Once the queue is empty, the
+    // console remembers its lock path only if it saw the lock of the last item.
     eventually("it is a new item, and taken", TIMEOUT, async || {
         let items = fixture.console().items(path).await;
         if items.len() == 1 && items[0].sequence > before && items[0].taken_by.is_some() {

@@ -271,7 +271,8 @@ async fn semaphore_has_at_most_one_pending_lease() {
         );
     }
 
-    // Curator lists the first waiter as a participant too, because that waiter has already created its lease znode.
+    // Curator lists the first waiter as a participant too, because that waiter has already created
+    // its lease znode.
     assert_eq!(
         fixture.library_state(&names[0]).await["participants"]
             .as_array()

@@ -193,7 +193,9 @@ async fn saved_cluster_survives_restart_and_guards_its_password() {
     }
 }
 
-/// Without the ADMIN permission, ZooKeeper hides the password hashes in an ACL, so the console cannot compare them with its own. A password is then confirmed only by reading a znode that needs it, as `/private` does and `/public` does not.
+/// Without the ADMIN permission, ZooKeeper hides the password hashes in an ACL, so the console
+/// cannot compare them with its own. A password is then confirmed only by reading a znode that
+/// needs it, as `/private` does and `/public` does not.
 #[tokio::test]
 async fn hidden_hash_confirms_password_only_if_it_is_needed() {
     let server = zookeeper::start(options()).await;

@@ -141,7 +141,8 @@ async fn persistent_waiters_and_processes_raise_no_alarm() {
     zookeeper::put(&waiter, &first, b"first").await;
     zookeeper::put(&waiter, &last, b"last").await;
 
-    // A phantom waiter is a client that still watches a contender although its own znode is gone. The console suspects one only if a contender has left the lock, so create and delete one.
+    // A phantom waiter is a client that still watches a contender although its own znode is gone.
+    // The console suspects one only if a contender has left the lock, so create and delete one.
     let lost = format!("{path}/{:032x}__lock__{:010}", 2, 2);
     zookeeper::put(&stranger, &lost, b"lost").await;
     stranger.delete(&lost, None).await.unwrap();

@@ -194,7 +194,8 @@ async fn semaphore_deadlock_needs_all_holders_blocked() {
     let p2_lock = create_object(&peer, "p2", "Lock", "/lock", json!({})).await;
     acquire_in(&fixture, &peer, &p2_lock, "/lock", 2).await;
 
-    // p1 now waits for the semaphore, which closes a cycle with p2. That is no deadlock yet, because p3 is not blocked and may return its lease.
+    // p1 now waits for the semaphore, which closes a cycle with p2. That is no deadlock yet,
+    // because p3 is not blocked and may return its lease.
     let p1_semaphore = create_object(&peer, "p1", "Semaphore", "/semaphore", leases()).await;
     acquire_in(&fixture, &peer, &p1_semaphore, "/semaphore-__lock__", 1).await;
     assert_no_deadlock(&fixture, &[(&p2, &p1), (&p1, &p2), (&p1, &p3)]).await;

@@ -330,7 +330,8 @@ async fn recording_is_thinned_out_when_it_is_too_large() {
     let has_hold = |family: &FamilyStatistics| family.acquisitions == 1 && family.held.is_some();
     console.wait_for_json(family_url, has_hold).await;
 
-    // Make the recording grow quickly. It stores the names of ephemeral znodes, and long random names do not compress.
+    // Make the recording grow quickly. It stores the names of ephemeral znodes, and long random
+    // names do not compress.
     let noisy = seeded_zookeeper::client(&zookeeper.connect()).await;
     zookeeper::put(&noisy, "/noisy", b"").await;
     let random = RandomState::new();

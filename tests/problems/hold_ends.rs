@@ -165,7 +165,8 @@ async fn short_holds_without_waiters_cause_no_queries() {
         .create_client("brief", "Lock", "/brief", json!({}))
         .await;
 
-    // The recorder decides for each hold whether to ask the servers about its session. A hold appears in the timeline only after that decision, so wait for each one before releasing it.
+    // The recorder decides for each hold whether to ask the servers about its session. A hold
+    // appears in the timeline only after that decision, so wait for each one before releasing it.
     for count in 1..=4 {
         let url = "/clusters/test/history/lock?path=/brief";
         kazoo.hold("brief").await;

@@ -426,7 +426,8 @@ async fn eviction_is_shown_only_at_its_locks() {
         actions.map(|event| event.path.clone()).collect()
     };
 
-    // The action appears among the events only after the mirror has seen its deletion, so wait for it.
+    // The action appears among the events only after the mirror has seen its deletion, so wait for
+    // it.
     let events_url = "/clusters/test/events?limit=1000";
     let has_action = |page: &JournalPage| !action_paths(&page.events).is_empty();
     bob.wait_for_json(events_url, has_action).await;

@@ -197,7 +197,8 @@ async fn files_follow_the_rules_of_the_configuration() {
         ("files/changes?limit=1000".to_owned(), masked),
         ("files/changes?limit=1000".to_owned(), "heartbeat"),
         ("files/totals".to_owned(), "heartbeat"),
-        // This number is the growth of `/shop`. It must not reach the viewer, because it includes `/shop/jobs`.
+        // This number is the growth of `/shop`. It must not reach the viewer, because it includes
+        // `/shop/jobs`.
         ("files/activity".to_owned(), r#""znodes":42"#),
         ("files/deletions?q=SERVICE".to_owned(), "service-3"),
         (format!("children?path=/shop&at={at}"), "heartbeat"),

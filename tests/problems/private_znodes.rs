@@ -159,7 +159,10 @@ async fn private_holder_shows_in_a_recreated_directory() {
             tighten(&owner, lock).await;
         }
 
-        // Replace the directory and its child in one transaction. The console gets one event about a child, and the new directory's stat shows one change of its children, so nothing seems to be missing. But that event is about the old directory, and the private holder in the new one has caused none.
+        // Replace the directory and its child in one transaction. The console gets one event about
+        // a child, and the new directory's stat shows one change of its children, so nothing seems
+        // to be missing. But that event is about the old directory, and the private holder in the
+        // new one has caused none.
         let mut all = owner.new_multi_writer();
         all.add_delete(&earlier, None).unwrap();
         all.add_delete(lock, None).unwrap();
@@ -320,14 +323,17 @@ async fn many_locks_get_watches_that_survive_a_new_acl() {
     holders.commit().await.unwrap();
     wait_for_child_watches(&fixture, WATCHED).await;
 
-    // While the directory is private, the new child triggers the console's one-time watch on it. The server removes that watch, but sends no event.
+    // While the directory is private, the new child triggers the console's one-time watch on it.
+    // The server removes that watch, but sends no event.
     tighten(&owner, &lock(0)).await;
     owner.create(&member(0, 1), b"", &EPHEMERAL).await.unwrap();
     loosen(&owner, &lock(0)).await;
     wait_for_order(console, &lock(0), &[member(0, 0), member(0, 1)]).await;
     wait_for_child_watches(&fixture, WATCHED).await;
 
-    // Both the old and the new holder are private, so this handover causes no event. It leaves no other trace either: the visible write in the same transaction explains its zxid, and the number of znodes stays the same.
+    // Both the old and the new holder are private, so this handover causes no event. It leaves no
+    // other trace either: the visible write in the same transaction explains its zxid, and the
+    // number of znodes stays the same.
     tighten(&owner, &member(1, 0)).await;
     let secret = private::options(CreateMode::Ephemeral);
     let mut hand_over = owner.new_multi_writer();

@@ -169,7 +169,8 @@ async fn fixed_problem_keeps_its_blocker() {
     const KEY: &str = "lock:/locks/pay";
     const VICTIMS: [&str; 3] = ["ok-1", "ok-2", "ok-3"];
 
-    // With these thresholds, the clients that queue behind the long hold wait for too long, but their own holds are not reported as long.
+    // With these thresholds, the clients that queue behind the long hold wait for too long, but
+    // their own holds are not reported as long.
     let thresholds = "[thresholds]\nheld_s = [4, 4, 3600]\nwaiting_s = [1, 4, 3600]\n";
     let mask = "[[mask]]\npath = '/locks/**'\nunless = 'operator'\n";
     let fixture = Fixture::start_with_rules(&format!("{thresholds}{mask}")).await;
@@ -184,7 +185,8 @@ async fn fixed_problem_keeps_its_blocker() {
     let holder = ann.wait_for_holder(LOCK).await;
     ann.execute_action(&release_action(&holder)).await;
 
-    // After the release, the problem stays open for a moment, because the clients that had to wait for the long hold are still in the line.
+    // After the release, the problem stays open for a moment, because the clients that had to wait
+    // for the long hold are still in the line.
     kazoo.wait_for_state("ok-1", ObjectState::Holding).await;
     let aftermath = wait_for_problem(&ann, KEY, |row| !row.blockers.is_empty()).await;
     assert!(

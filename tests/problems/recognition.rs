@@ -29,7 +29,9 @@ async fn unknown_lock_is_found_by_its_watches() {
         zookeeper::wait_for_children(&observer, path, index + 1).await;
     }
 
-    // Listing the locks makes the console ask the server for its watches. The contenders count as a group until two of these reports agree. The timeout is long because the console may have asked just before the last watch was set, and then asks again only after 30 seconds.
+    // Listing the locks makes the console ask the server for its watches. The contenders count as a
+    // group until two of these reports agree. The timeout is long because the console may have
+    // asked just before the last watch was set, and then asks again only after 30 seconds.
     let lock = eventually("the lock is listed", TIMEOUT * 3, async || {
         let locks = console.locks().await;
         locks
@@ -93,7 +95,8 @@ async fn unknown_layouts_are_found_by_their_shape() {
         .await;
     }
 
-    // The timeout is long because the console may have asked the server for its watches just before the watch was set. It then asks again only after 30 seconds.
+    // The timeout is long because the console may have asked the server for its watches just before
+    // the watch was set. It then asks again only after 30 seconds.
     let single = eventually("the lock is listed", TIMEOUT * 3, async || {
         let mut locks = console.locks().await.into_iter();
         locks

@@ -62,7 +62,8 @@ async fn operator_changes_only_the_limits_of_own_locks() {
         403
     );
 
-    // The pattern `/numbered/*` matches not only numbered locks but also `/numbered/billing`, so it does not stand for a single family.
+    // The pattern `/numbered/*` matches not only numbered locks but also `/numbered/billing`, so it
+    // does not stand for a single family.
     for path in ["/numbered/42", "/numbered/billing"] {
         block_lock(&clients, path).await;
         bob.wait_for_holder(path).await;

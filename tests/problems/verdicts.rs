@@ -178,7 +178,9 @@ async fn late_console_tells_a_stuck_lock_from_a_crash_loop() {
     }
     kazoo.queue_for_lock(&observer, LOCK, &["ann", "bob"]).await;
 
-    // In the election, a standby crashes as many times as the lock above was acquired, and then takes over. Both directories have then seen many contenders, but in the election most of them never became the holder.
+    // In the election, a standby crashes as many times as the lock above was acquired, and then
+    // takes over. Both directories have then seen many contenders, but in the election most of them
+    // never became the holder.
     let end = async |client: &str| kazoo.command(json!({"do": "end", "client": client})).await;
     let start = async |client: &str, count| {
         kazoo

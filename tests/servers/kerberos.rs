@@ -138,7 +138,8 @@ async fn lock_is_released_before_and_after_key_rotation() {
 
     // Give the mirror's user, the user of actions and the server new keys. This tests three things:
     //
-    // - `ktremove` deletes the old keys from the mirror's keytab. That leaves holes in the file, which the console must skip.
+    // - `ktremove` deletes the old keys from the mirror's keytab. That leaves holes in the file,
+    //   which the console must skip.
     // - The keytab for actions keeps its old keys, so the console must pick the new ones.
     // - The server drops its old key and restarts, so the console needs new tickets for it.
     for (name, _) in &keytabs {

@@ -263,7 +263,8 @@ async fn unreached_server_is_named_and_not_judged() {
         .expect("the holder's server has not reported");
     assert!(warning.contains("does not report its watches"), "{warning}");
 
-    // `srvr` is ignored, because the console sends it to check the server's health, on a schedule of its own.
+    // `srvr` is ignored, because the console sends it to check the server's health, on a schedule
+    // of its own.
     let mut received: BTreeSet<Vec<u8>> = std::iter::from_fn(|| requests.try_recv().ok()).collect();
     received.remove(b"srvr".as_slice());
     assert_eq!(received, [b"cons".to_vec(), b"dump".to_vec()].into());

@@ -392,7 +392,9 @@ async fn restore_of_a_running_server_is_reported() {
 
 #[tokio::test]
 async fn move_from_a_new_leader_to_a_follower_is_no_rollback() {
-    // After an election, the leader reports a zxid of the new epoch, but a follower reports an older one until the first write. Local sessions preserve that difference, because opening one writes no transaction.
+    // After an election, the leader reports a zxid of the new epoch, but a follower reports an
+    // older one until the first write. Local sessions preserve that difference, because opening one
+    // writes no transaction.
     let options = Options {
         extra: vec!["localSessionsEnabled=true".to_owned()],
         ..Ensemble::options()

@@ -295,7 +295,8 @@ async fn paused_queries_end_no_incident_and_blame_no_client() {
     stand_in.answer("dump", Answer::Silence);
     wait_for_watch_error(&console, Some(QueryError::Paused)).await;
 
-    // Wait for eight more rounds of queries. If the console took the cause to be gone, it would end the incident after five.
+    // Wait for eight more rounds of queries. If the console took the cause to be gone, it would end
+    // the incident after five.
     stand_in.wait_for_more("mntr", 8).await;
     let has_ended = |page: &IncidentPage| page.items.iter().all(|it| it.until.is_some());
     assert!(!has_ended(&console.get_json(INCIDENTS).await));

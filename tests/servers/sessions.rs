@@ -433,7 +433,8 @@ async fn servers_are_queried_only_on_demand() {
         assert_eq!(get_sources(&console).await.len(), 1);
     }
 
-    // The console sends one `srvr` to find out whether the server is standalone. After that it sends one `cons` and one `dump` at most every five seconds.
+    // The console sends one `srvr` to find out whether the server is standalone. After that it
+    // sends one `cons` and one `dump` at most every five seconds.
     let count = request_count().await;
     let rounds = 1 + start.elapsed().as_secs() / 5;
     assert!(

@@ -411,7 +411,8 @@ async fn member_with_another_tree_is_found_and_repaired() {
     rename_newest_snapshot(&ensemble.servers[outlier], missed.czxid);
     ensemble.restart(outlier).await;
 
-    // The console connects to the server with the wrong tree. When that server is repaired later, the console must not mistake the change for a rollback.
+    // The console connects to the server with the wrong tree. When that server is repaired later,
+    // the console must not mistake the change for a rollback.
     let console = start_console(&ensemble.servers[outlier].connect(), NO_ADMIN).await;
     let sentence = wait_for_problem(&console, FindingCode::ServersDisagree).await;
     let verdict = format!("disagrees with {}.", ensemble.servers[outlier].connect());

@@ -112,7 +112,9 @@ fn verdicts_and_fixes_hold_for_zookeeper() {
                 StartVerdict::Starts => actual,
                 _ => loader.start(&directory, &apply_fixes(&directory, &check)),
             };
-            // The result is compared with the healthy tree only if that tree is still in epoch 0, which is the upper half of its zxid. With several epochs, the files cannot show that the last transactions of one are missing.
+            // The result is compared with the healthy tree only if that tree is still in epoch 0,
+            // which is the upper half of its zxid. With several epochs, the files cannot show that
+            // the last transactions of one are missing.
             let comparable = healthy.filter(|tree| tree.last.0 >> 32 == 0);
             assert_loss(&check, fixed.expect(&context), comparable, &context);
         }
@@ -120,7 +122,8 @@ fn verdicts_and_fixes_hold_for_zookeeper() {
 
     print_line(&format!("startup: all verdicts and fixes hold: {counts:?}"));
 
-    // This cause cannot occur with the directory of a single server, so it is added by hand. All other causes must have occurred above.
+    // This cause cannot occur with the directory of a single server, so it is added by hand. All
+    // other causes must have occurred above.
     causes.insert(StartCauseCode::ServersDiffer);
     assert_eq!(causes, StartCauseCode::iter().collect());
 }

@@ -93,9 +93,11 @@ fn is_empty(changes: &NearbyChanges) -> bool {
     changes.before.is_empty() && changes.after.is_empty()
 }
 
-/// Whether the list of changes reaches into one of the `periods`, from which short holds were removed.
+/// Whether the list of changes reaches into one of the `periods`, from which short holds were
+/// removed.
 ///
-/// The list covers the time from its first change to its last. If it has fewer than [`MAX_CHANGES`] on one side of the shown moment, it covers all time on that side.
+/// The list covers the time from its first change to its last. If it has fewer than [`MAX_CHANGES`]
+/// on one side of the shown moment, it covers all time on that side.
 fn covers_any(changes: &NearbyChanges, periods: &[ThinnedPeriod]) -> bool {
     let first = changes.before.iter().rev().nth(MAX_CHANGES - 1);
     let last = changes.after.get(MAX_CHANGES - 1);

@@ -50,7 +50,8 @@ pub(crate) fn unless_left_out(
     .into_any()
 }
 
-/// Like [`unless_left_out`], but also works for a moment from the recording. It then checks whether the path was left out at that moment, not whether it is left out now.
+/// Like [`unless_left_out`], but also works for a moment from the recording. It then checks whether
+/// the path was left out at that moment, not whether it is left out now.
 pub(crate) fn unless_lock_left_out(path: ZnodePath, absence: fn() -> AnyView) -> AnyView {
     let clock = expect_context::<Stream>().clock;
     let is_recorded =
@@ -63,7 +64,9 @@ pub(crate) fn unless_lock_left_out(path: ZnodePath, absence: fn() -> AnyView) ->
     .into_any()
 }
 
-/// Implements [`unless_lock_left_out`] for a moment from the recording. The recording has no tree, so this requests the lock at that moment. The server refuses that request with `LeftOut` if the path was left out.
+/// Implements [`unless_lock_left_out`] for a moment from the recording. The recording has no tree,
+/// so this requests the lock at that moment. The server refuses that request with `LeftOut` if the
+/// path was left out.
 fn unless_left_out_then(path: ZnodePath, absence: fn() -> AnyView) -> AnyView {
     let moment = expect_context::<Stream>().clock.moment;
     let lock = use_request(move || {

@@ -103,7 +103,8 @@ pub(crate) fn review_dialog(review: Review) -> AnyView {
     }
 
     let action_kind = review.kind().to_string();
-    // The job's content is built even for a single action, because the server may answer an action with the plan of a job.
+    // The job's content is built even for a single action, because the server may answer an action
+    // with the plan of a job.
     let job = job::content(dialog);
     let content = match review {
         Review::Action(review) => action::content(dialog, review, job),

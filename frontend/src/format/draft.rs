@@ -109,7 +109,9 @@ impl Draft {
         };
 
         let is_binary = text.contains(|c: char| c.is_control() && !matches!(c, '\n' | '\r' | '\t'));
-        // The data is edited as text only if saving it would give the same bytes. That is not the case if some bytes are invalid in the character set. Nor is it if a character has two encodings and the data uses the one that the editor would not write.
+        // The data is edited as text only if saving it would give the same bytes. That is not the
+        // case if some bytes are invalid in the character set. Nor is it if a character has two
+        // encodings and the data uses the one that the editor would not write.
         (!is_binary && draft.uncompressed_data().ok()? == plain).then_some(draft)
     }
 

@@ -1,11 +1,14 @@
-//! Chooses the rows of the Overview's contention map, which shows for each lock when clients waited.
+//! Chooses the rows of the Overview's contention map, which shows for each lock when clients
+//! waited.
 
 use zooscope_protocol::Timestamp;
 use zooscope_protocol::stream::view::Overview;
 
 use crate::lists::{LockLine, is_in_use};
 
-/// Returns at most `limit` rows, in the same order as the list of locks: first the locks with a problem, then the `ranked` rows, then the overview's families, and then other locks that are in use. `ranked` is the ranking of locks and families by their waiting time.
+/// Returns at most `limit` rows, in the same order as the list of locks: first the locks with a
+/// problem, then the `ranked` rows, then the overview's families, and then other locks that are in
+/// use. `ranked` is the ranking of locks and families by their waiting time.
 pub fn contention_lines(
     overview: &Overview,
     ranked: &[LockLine],

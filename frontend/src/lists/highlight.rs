@@ -5,7 +5,8 @@
 /// `--fade` in the style sheet.
 const MIN_QUIET_MS: i64 = 600;
 
-/// The highlight state of one value. `count` increases each time a highlight begins, so that the page can restart its animation.
+/// The highlight state of one value. `count` increases each time a highlight begins, so that the
+/// page can restart its animation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Highlight {
     pub count: u32,
@@ -20,7 +21,8 @@ impl Highlight {
         }
     }
 
-    /// Records a change of the value. The change starts a highlight only if the value had not changed for [`MIN_QUIET_MS`], and the page is not busy with many updates.
+    /// Records a change of the value. The change starts a highlight only if the value had not
+    /// changed for [`MIN_QUIET_MS`], and the page is not busy with many updates.
     #[must_use]
     pub fn changed(self, now: i64, is_page_busy: bool) -> Self {
         let was_quiet = !is_page_busy && !(0..MIN_QUIET_MS).contains(&(now - self.changed_at));

@@ -74,7 +74,9 @@ impl HistoryEntry {
 
 /// Merges the summary and the actions into one list, the newest first. Denied actions are left out.
 ///
-/// `filter` is applied only to elections and gaps here, because the server has already applied it to incidents and actions. A job has an audit entry for each of its batches, and only one of them is kept for each outcome.
+/// `filter` is applied only to elections and gaps here, because the server has already applied it
+/// to incidents and actions. A job has an audit entry for each of its batches, and only one of them
+/// is kept for each outcome.
 pub fn history_entries(
     summary: HistorySummary,
     mut actions: Vec<AuditEntry>,

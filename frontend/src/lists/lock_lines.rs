@@ -1,6 +1,8 @@
 //! Lays out the list of locks as lines: the headings of its groups, and the rows below them.
 //!
-//! A *family* is a set of locks with a common name pattern, such as `/locks/order-*`, and is shown as one row. Its single locks are called *keys* or *members*. The user can open one family at a time, which lists its most contended keys below its row.
+//! A *family* is a set of locks with a common name pattern, such as `/locks/order-*`, and is shown
+//! as one row. Its single locks are called *keys* or *members*. The user can open one family at a
+//! time, which lists its most contended keys below its row.
 
 use std::collections::{HashMap, HashSet};
 
@@ -26,7 +28,8 @@ pub enum LockGroup {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum LockLine {
     Heading(LockGroup),
-    /// The row of a lock. The value does not name the lock's group. A lock that changes its group therefore remains the same line, and only moves to another position.
+    /// The row of a lock. The value does not name the lock's group. A lock that changes its group
+    /// therefore remains the same line, and only moves to another position.
     Lock(ZnodePath),
     Family(ZnodePath),
     /// One lock of the open family, shown below the family's row.
@@ -51,11 +54,13 @@ pub struct ListParts {
     pub open_family: Option<ZnodePath>,
     /// The locks of the open family that had the most contention, according to the recording.
     pub keys: Vec<ZnodePath>,
-    /// The ranking by recorded waiting time, which supplies the first rows of [`LockGroup::Ranked`]. A ranked lock may be missing from the live rows.
+    /// The ranking by recorded waiting time, which supplies the first rows of
+    /// [`LockGroup::Ranked`]. A ranked lock may be missing from the live rows.
     pub ranked: Vec<LockLine>,
     /// Locks that are in use, and may be missing from the live rows.
     pub in_use: Vec<ZnodePath>,
-    /// The time to pass to [`is_in_use`]. If it is set, the locks and families that are in use move from [`LockGroup::Other`] to [`LockGroup::Ranked`]. With `None` they stay where they are.
+    /// The time to pass to [`is_in_use`]. If it is set, the locks and families that are in use move
+    /// from [`LockGroup::Other`] to [`LockGroup::Ranked`]. With `None` they stay where they are.
     pub in_use_at: Option<Timestamp>,
 }
 
@@ -94,9 +99,12 @@ fn is_family_in_use(family: &LockFamily) -> bool {
 impl LockLayout {
     /// Lays out the list.
     ///
-    /// It first assigns a group to each live row, which is a row of `list`. It then adds the ranked and used locks that `list` lacks, and counts the locks of each group. Finally it writes the heading of each group, and the rows of the open groups.
+    /// It first assigns a group to each live row, which is a row of `list`. It then adds the ranked
+    /// and used locks that `list` lacks, and counts the locks of each group. Finally it writes the
+    /// heading of each group, and the rows of the open groups.
     ///
-    /// A row that is in the earlier layout `pinned` stays in its old group, so that it does not move away from under the pointer.
+    /// A row that is in the earlier layout `pinned` stays in its old group, so that it does not
+    /// move away from under the pointer.
     pub fn of(list: &LockList, parts: &ListParts, pinned: Option<&Self>) -> Self {
         let ranked: HashSet<&LockLine> = parts.ranked.iter().collect();
         let families = list.families.iter().map(|family| {
@@ -185,7 +193,9 @@ impl LockLayout {
 
     /// Adds the locks that the server has counted but not sent to the sizes of their groups.
     ///
-    /// A row of `ranked` that the server has not sent is shown in [`LockGroup::Ranked`] anyway. It is assumed to be one of the unsent locks of [`LockGroup::Other`], so that group's size is reduced by one.
+    /// A row of `ranked` that the server has not sent is shown in [`LockGroup::Ranked`] anyway. It
+    /// is assumed to be one of the unsent locks of [`LockGroup::Other`], so that group's size is
+    /// reduced by one.
     fn add_unloaded(&mut self, list: &LockList, ranked: &[&LockLine]) {
         for group in LockGroup::ALL {
             self.sizes[group as usize] += unloaded(list, group);
@@ -205,7 +215,9 @@ impl LockLayout {
             return;
         }
 
-        // The most contended keys of the recording are preferred. The keys that have waiters right now are only a fallback, because they change all the time and would keep shifting the rows below them.
+        // The most contended keys of the recording are preferred. The keys that have waiters right
+        // now are only a fallback, because they change all the time and would keep shifting the
+        // rows below them.
         let mut keys = parts.keys.clone();
         if keys.is_empty() {
             let family = list.families.iter().filter(|it| it.pattern == *pattern);

@@ -5,7 +5,8 @@ use zooscope_protocol::{Timestamp, ZnodePath};
 
 pub const MAX_BOOKMARKS: usize = 50;
 const MAX_VISITS: usize = 12;
-/// If the user goes from a directory to a znode below it within this time, they were only passing through. The directory is then removed from the recent paths.
+/// If the user goes from a directory to a znode below it within this time, they were only passing
+/// through. The directory is then removed from the recent paths.
 const PASSING_MS: i64 = 10_000;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -36,7 +36,8 @@ impl QueueGroup {
 
     /// Returns the number of rows in this group, or `None` if some of them may not be loaded.
     pub fn size(self, list: &QueueList) -> Option<usize> {
-        // The groups are loaded in their order, so this one is complete if the last loaded row belongs to a later group.
+        // The groups are loaded in their order, so this one is complete if the last loaded row
+        // belongs to a later group.
         let is_complete =
             list.rows.len() >= list.total as usize || list.rows.last().map(Self::of) > Some(self);
         let members = queues_with_own_row(&list.rows).filter(|queue| Self::of(queue) == self);
@@ -74,7 +75,8 @@ pub fn dead_letter_count(queues: &[Queue], path: &ZnodePath) -> u32 {
 
 /// Returns the lines of the list. Only the default sort order has groups with headings.
 ///
-/// `pinned` holds the lines that were shown before. A queue that is among them stays in its old group, so that it does not move away from under the pointer.
+/// `pinned` holds the lines that were shown before. A queue that is among them stays in its old
+/// group, so that it does not move away from under the pointer.
 pub fn queue_lines(list: &QueueList, pinned: &[QueueLine]) -> Vec<QueueLine> {
     let line = |queue: &Queue| QueueLine::Queue(queue.path.clone());
     if list.sort != QueueSort::Worst {

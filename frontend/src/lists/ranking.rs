@@ -15,9 +15,12 @@ pub struct Ranking {
 }
 
 impl Ranking {
-    /// Returns the ranking for new `weights`. These are the names with their waiting times, the highest first.
+    /// Returns the ranking for new `weights`. These are the names with their waiting times, the
+    /// highest first.
     ///
-    /// Without `keeps_order`, the ranking takes the order of `weights`. With it, the ranking starts from its previous order, and a name overtakes another only if it has clearly more waiting. A name keeps its colour while it is among the first four.
+    /// Without `keeps_order`, the ranking takes the order of `weights`. With it, the ranking starts
+    /// from its previous order, and a name overtakes another only if it has clearly more waiting. A
+    /// name keeps its colour while it is among the first four.
     #[must_use]
     pub fn next(&self, weights: &[(String, u64)], keeps_order: bool) -> Self {
         let mut order = Vec::from_iter(weights);
@@ -25,7 +28,8 @@ impl Ranking {
             let places: HashMap<&String, usize> = self.names.iter().zip(0..).collect();
             order.sort_by_key(|(name, _)| places.get(name).copied().unwrap_or(usize::MAX));
 
-            // This is an insertion sort with a tolerance. Each name moves in front of the first name above it that has less than 7/8 of its waiting time.
+            // This is an insertion sort with a tolerance. Each name moves in front of the first
+            // name above it that has less than 7/8 of its waiting time.
             for end in 1..order.len() {
                 let least = order[end].1 - order[end].1 / 8;
                 let overtaken = order[..end].iter().position(|(_, weight)| *weight < least);
@@ -37,7 +41,8 @@ impl Ranking {
         let least = weights.iter().map(|(_, weight)| weight).sum::<u64>() / 100;
         let first = order.iter().take(COLOURS.len()).filter(|it| it.1 > least);
         let first = Vec::from_iter(first.map(|(name, _)| name));
-        // Names that no longer qualify give up their colour, and the new ones take the free colours.
+        // Names that no longer qualify give up their colour, and the new ones take the free
+        // colours.
         let mut owners = (self.owners.clone()).map(|it| it.filter(|name| first.contains(&name)));
         for name in first {
             if !owners.iter().flatten().any(|owner| owner == name)

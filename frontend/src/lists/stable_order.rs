@@ -3,8 +3,10 @@
 //! Rows are added and removed at once, but changes of their order are delayed:
 //!
 //! - Nothing is reordered while the pointer or the focus is in the list.
-//! - A reordering happens at most once a second, and less often after one that has replaced many visible rows.
-//! - A reordering is spread over several animation frames. Each step brings only a few rows into view, because new rows are slow to draw.
+//! - A reordering happens at most once a second, and less often after one that has replaced many
+//!   visible rows.
+//! - A reordering is spread over several animation frames. Each step brings only a few rows into
+//!   view, because new rows are slow to draw.
 
 use std::collections::{HashMap, HashSet};
 use std::hash::Hash;
@@ -13,7 +15,8 @@ use std::ops::Range;
 const REORDER_INTERVAL_MS: i64 = 1_000;
 /// The pause after a reordering, for each row that it brought into the visible part.
 const PAUSE_PER_ENTERING_ROW_MS: i64 = 125;
-/// The pause between the steps of a reordering on a page that receives many updates. With a step in every frame, a slow browser would have no time left to process those updates.
+/// The pause between the steps of a reordering on a page that receives many updates. With a step in
+/// every frame, a slow browser would have no time left to process those updates.
 const BUSY_STEP_PAUSE_MS: i64 = 400;
 
 /// Rows that may enter the visible part per frame.
@@ -34,7 +37,9 @@ pub struct OrderInput<'a, K, S> {
     /// The indexes of the rows on the screen.
     pub visible: Range<usize>,
     pub now: i64,
-    /// A counter that the caller increases each time it runs the update that [`StableOrder::next_update_ms`] has asked for. A reordering takes at most one step for each value, however often new keys arrive in between.
+    /// A counter that the caller increases each time it runs the update that
+    /// [`StableOrder::next_update_ms`] has asked for. A reordering takes at most one step for each
+    /// value, however often new keys arrive in between.
     pub tick: u32,
 }
 
@@ -45,12 +50,14 @@ pub struct StableOrder<K, S> {
     /// When to update again, in milliseconds; 0 means with the next frame.
     pub next_update_ms: Option<i64>,
     source: S,
-    /// The order that the running reordering is heading for, or `None` if no reordering is in progress.
+    /// The order that the running reordering is heading for, or `None` if no reordering is in
+    /// progress.
     target: Option<Vec<K>>,
     last_change: Reordering,
 }
 
-/// The time and the tick of the last step of a reordering, and the pause before the next reordering may begin.
+/// The time and the tick of the last step of a reordering, and the pause before the next reordering
+/// may begin.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Reordering {
     at: i64,
@@ -69,7 +76,9 @@ impl Reordering {
 impl<K: Clone + Eq + Hash, S: PartialEq> StableOrder<K, S> {
     /// Computes the order to show from the previous one, `before`.
     ///
-    /// It first adds and removes rows without reordering the others. If the result is not the wanted order, it either waits for the current pause to end, or takes one step towards that order. In both cases, `next_update_ms` says when to call it again.
+    /// It first adds and removes rows without reordering the others. If the result is not the
+    /// wanted order, it either waits for the current pause to end, or takes one step towards that
+    /// order. In both cases, `next_update_ms` says when to call it again.
     pub fn next(before: Option<&Self>, input: OrderInput<'_, K, S>) -> Self {
         let before = before.filter(|before| before.source == input.source);
         let OrderInput {
@@ -121,7 +130,8 @@ impl<K: Clone + Eq + Hash, S: PartialEq> StableOrder<K, S> {
             None => last.remaining_ms(last.pause_ms, now),
         };
 
-        // New keys can arrive several times within one tick. If this tick has already had its step, the next step waits for the next frame.
+        // New keys can arrive several times within one tick. If this tick has already had its step,
+        // the next step waits for the next frame.
         let wait = wait.or((target.is_some() && tick == last.tick).then_some(0));
         if wait.is_some() {
             return Self {
@@ -145,7 +155,8 @@ impl<K: Clone + Eq + Hash, S: PartialEq> StableOrder<K, S> {
         let keys = step_towards(&keys, &target, visible);
 
         if keys == target {
-            // The target is reached. If the order has changed again since this reordering began, another one is scheduled for after the pause.
+            // The target is reached. If the order has changed again since this reordering began,
+            // another one is scheduled for after the pause.
             let next_update = (keys != new_keys).then_some(pause_ms);
             return Self {
                 next_update_ms: next_update,
@@ -212,7 +223,9 @@ fn merge_in_place<K: Clone + Eq + Hash>(old_keys: &[K], new_keys: &[K]) -> Vec<K
 
 /// Returns the next step on the way from `shown` to `target`.
 ///
-/// The result is the target order, except that at most [`MAX_ENTERING_ROWS`] rows enter the visible part. Each further row that should enter swaps places with a row that should leave, so that the leaving row stays visible for now.
+/// The result is the target order, except that at most [`MAX_ENTERING_ROWS`] rows enter the visible
+/// part. Each further row that should enter swaps places with a row that should leave, so that the
+/// leaving row stays visible for now.
 fn step_towards<K: Clone + Eq + Hash>(shown: &[K], target: &[K], visible: Range<usize>) -> Vec<K> {
     let length = shown.len().min(target.len());
     let visible = visible.start.min(length)..visible.end.min(length);

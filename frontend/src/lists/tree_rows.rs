@@ -1,6 +1,9 @@
-//! Flattens the tree of znodes into a list of rows. The first row is the root, and the children of each open directory follow that directory's row.
+//! Flattens the tree of znodes into a list of rows. The first row is the root, and the children of
+//! each open directory follow that directory's row.
 //!
-//! A directory may have a million children, of which only a *window* of a few hundred is loaded. The rows are therefore not stored one by one, but as *runs*. A run is a range of siblings whose rows are adjacent. It ends at an open directory, because that directory's children come next.
+//! A directory may have a million children, of which only a *window* of a few hundred is loaded.
+//! The rows are therefore not stored one by one, but as *runs*. A run is a range of siblings whose
+//! rows are adjacent. It ends at an open directory, because that directory's children come next.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -98,9 +101,12 @@ impl TreeRows {
         tree
     }
 
-    /// Returns the rows to show after new children have arrived. `loaded` has the loaded children of each open directory, by its path.
+    /// Returns the rows to show after new children have arrived. `loaded` has the loaded children
+    /// of each open directory, by its path.
     ///
-    /// `pointed` is the path of the row under the mouse pointer. That row must keep its position, so all rows above it are pinned, which means that they are neither moved nor removed. The rows below it are free to change.
+    /// `pointed` is the path of the row under the mouse pointer. That row must keep its position,
+    /// so all rows above it are pinned, which means that they are neither moved nor removed. The
+    /// rows below it are free to change.
     #[must_use]
     pub fn next(
         &self,
@@ -128,7 +134,8 @@ impl TreeRows {
             return None;
         }
 
-        // If the pointed row is not inside this directory, all rows of the directory are above it. Otherwise only the children up to the one that leads to the pointed row are.
+        // If the pointed row is not inside this directory, all rows of the directory are above it.
+        // Otherwise only the children up to the one that leads to the pointed row are.
         let Some(below) = pointed.strip_prefix(&join_path(directory, "")) else {
             return Some(Pinned::All);
         };
@@ -157,7 +164,8 @@ impl TreeRows {
         }
     }
 
-    /// Appends the runs for the children of `path`, if that directory is open. Each open child ends a run, and is followed by the runs of its own children.
+    /// Appends the runs for the children of `path`, if that directory is open. Each open child ends
+    /// a run, and is followed by the runs of its own children.
     fn append_children(&mut self, path: &str) {
         let Some(directory) = self.directories.get(path) else {
             return;
@@ -210,7 +218,8 @@ impl TreeRows {
         self.length == 0
     }
 
-    /// Returns the runs that overlap a range of rows. Each run comes with the part of it that lies in the range, given as indexes among the children of its directory.
+    /// Returns the runs that overlap a range of rows. Each run comes with the part of it that lies
+    /// in the range, given as indexes among the children of its directory.
     fn runs_in(&self, range: Range<usize>) -> impl Iterator<Item = (&Run, Range<usize>)> {
         self.runs
             .iter()
@@ -331,9 +340,12 @@ impl TreeRows {
     }
 }
 
-/// Decides which children of a directory to load next. The current window has up to `limit` of the `total` children, from the index `start` on. `shown` has the indexes of the children on the screen.
+/// Decides which children of a directory to load next. The current window has up to `limit` of the
+/// `total` children, from the index `start` on. `shown` has the indexes of the children on the
+/// screen.
 ///
-/// Returns the start of a new window that is centred on those children, or `None` if the current window already includes them.
+/// Returns the start of a new window that is centred on those children, or `None` if the current
+/// window already includes them.
 pub fn next_window_start(
     shown: &Range<usize>,
     start: usize,

@@ -5,7 +5,8 @@ use std::ops::Range;
 /// Extra rows above and below the visible ones, so that fast scrolling shows no gaps.
 const OVERSCAN: usize = 8;
 
-/// Returns the indexes of the rows to render, out of `count`. `top` is the scroll position and `height` is the height of the scrolling container, both in pixels.
+/// Returns the indexes of the rows to render, out of `count`. `top` is the scroll position and
+/// `height` is the height of the scrolling container, both in pixels.
 pub fn visible(count: usize, row_height: f64, top: f64, height: f64) -> Range<usize> {
     if count == 0 || row_height <= 0.0 {
         return 0..0;

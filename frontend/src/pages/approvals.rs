@@ -310,7 +310,8 @@ fn page_of(request: &Operation, plan: Option<&OperationPlan>) -> Page {
 
     match (request.kind, plan.map(|plan| &plan.action)) {
         (_, Some(Action::Evict(owner))) => Page::Session(owner.session.to_string()),
-        // If a deletion has a scope other than its target, it deletes an item, and the scope is that item's queue.
+        // If a deletion has a scope other than its target, it deletes an item, and the scope is
+        // that item's queue.
         (_, Some(Action::Delete(target))) if target.path != request.scope => Page::Queue(scope),
         (ActionKind::Release | ActionKind::Revoke | ActionKind::Fix | ActionKind::Evict, _) => {
             Page::Lock(scope)

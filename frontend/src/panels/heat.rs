@@ -1,6 +1,8 @@
 //! Draws small charts of the waiters over time, such as the coloured strip in the row of a lock.
 //!
-//! Their data is the contention map that [`Rewind`] has loaded, which has a column for each period of time. Each of its rows is named by the path of a lock, the pattern of a family, or the name of a client.
+//! Their data is the contention map that [`Rewind`] has loaded, which has a column for each period
+//! of time. Each of its rows is named by the path of a lock, the pattern of a family, or the name
+//! of a client.
 
 use std::sync::Arc;
 

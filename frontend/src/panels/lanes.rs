@@ -44,7 +44,8 @@ const KEY_STEPS: usize = 100;
 pub(crate) struct LanesOptions {
     /// Whether the user chooses the span.
     pub(crate) has_span_control: bool,
-    /// The marks and the blockers to draw if the timeline illustrates a problem. With `None`, the timeline marks forced releases instead.
+    /// The marks and the blockers to draw if the timeline illustrates a problem. With `None`, the
+    /// timeline marks forced releases instead.
     pub(crate) story: Option<Story>,
 }
 
@@ -166,7 +167,8 @@ pub(crate) fn lanes_panel(state: LockState, path: &ZnodePath, options: LanesOpti
     .into_any()
 }
 
-/// Returns the clients that caused the problem of `story` at this lock, each with the key of its lane. Clients without a lane are left out.
+/// Returns the clients that caused the problem of `story` at this lock, each with the key of its
+/// lane. Clients without a lane are left out.
 fn use_blockers(
     story: Option<Story>,
     lanes: Memo<Vec<Lane>>,

@@ -1,4 +1,6 @@
-//! Loads a *contention profile* and keeps it up to date. The profile comes from the recording, and says how much clients waited in a period, at which locks, and why. It covers all locks, one lock or family, or one client.
+//! Loads a *contention profile* and keeps it up to date. The profile comes from the recording, and
+//! says how much clients waited in a period, at which locks, and why. It covers all locks, one lock
+//! or family, or one client.
 
 use std::time::Duration;
 

@@ -121,7 +121,10 @@ pub(crate) fn share_of(profile: Profile, path: &ZnodePath, shows_waiters: bool) 
             return Some(row.figures.waiting_ms? as f64 / profile.seen_waiting_ms().max(1) as f64);
         }
 
-        // The path has no row, which may mean that nobody waited there, or that its waiting is counted in another row. The recording may group locks into a family where the live data does not, or the other way round. The share is therefore 0 only if no row can include this path.
+        // The path has no row, which may mean that nobody waited there, or that its waiting is
+        // counted in another row. The recording may group locks into a family where the live data
+        // does not, or the other way round. The share is therefore 0 only if no row can include
+        // this path.
         let is_within = |lock: &ZnodePath, pattern: &ZnodePath| {
             let start = pattern.as_str().split_once('*');
             start.is_some_and(|(start, _)| lock.as_str().starts_with(start))

@@ -955,7 +955,8 @@ pub(crate) fn expected_item(item: &Item) -> ExpectedZnode {
         version: item.version,
         session: None,
         created: item.created,
-        // An item has no owning client to name. Its version is enough to detect a change of its data.
+        // An item has no owning client to name. Its version is enough to detect a change of its
+        // data.
         identity: None,
         name_sources: NameSources::default(),
     }

@@ -150,7 +150,8 @@ impl Chart {
 
 /// Returns a clock that advances only when the charts should be reloaded.
 ///
-/// The longer the time since the `start` of the recording, the longer each step is, within fixed limits. The clock stands still in a hidden tab, so that nothing is loaded there.
+/// The longer the time since the `start` of the recording, the longer each step is, within fixed
+/// limits. The clock stands still in a hidden tab, so that nothing is loaded there.
 fn recent_time(clock: Clock, start: StoredValue<Option<Timestamp>>) -> Memo<Timestamp> {
     /// The tolerance for the page's clock, which does not tick at exact intervals.
     const TOLERANCE_MS: i64 = 200;
@@ -161,7 +162,8 @@ fn recent_time(clock: Clock, start: StoredValue<Option<Timestamp>>) -> Memo<Time
             return now;
         };
 
-        // Each step of this clock starts new requests and abandons the running ones. If a request is still running, the server is slow, so the longest interval is used.
+        // Each step of this clock starts new requests and abandons the running ones. If a request
+        // is still running, the server is slow, so the longest interval is used.
         let interval = match start.get_value().filter(|_| !is_loading()) {
             Some(start) => (now.0 - start.0) / REFRESHES_PER_SPAN,
             None => MAX_REFRESH_INTERVAL_MS,

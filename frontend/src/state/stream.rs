@@ -622,7 +622,8 @@ pub(crate) struct Subscription {
     shown_id: RwSignal<Option<SubscriptionId>>,
     /// The newest subscription. It differs from `shown_id` until the server has answered it.
     requested_id: RwSignal<Option<SubscriptionId>>,
-    /// Whether the cluster has no data yet. The field is `None` for the one view from which that flag is computed, because it would depend on itself.
+    /// Whether the cluster has no data yet. The field is `None` for the one view from which that
+    /// flag is computed, because it would depend on itself.
     unavailable: Option<Memo<bool>>,
 }
 

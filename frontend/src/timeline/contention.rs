@@ -1,6 +1,8 @@
 //! Computes averages, rates and colour levels from the contention map.
 //!
-//! The map is a table from the recording. Its columns are equal periods of time, and each row has the total time that clients spent waiting in each column, for example at one lock. Dividing that time by the recorded time of the column gives the average number of waiters.
+//! The map is a table from the recording. Its columns are equal periods of time, and each row has
+//! the total time that clients spent waiting in each column, for example at one lock. Dividing that
+//! time by the recorded time of the column gives the average number of waiters.
 
 use zooscope_protocol::Timestamp;
 use zooscope_protocol::history::ContentionMap;
@@ -11,7 +13,8 @@ use crate::timeline::{RATE_WINDOW_MS, Shape, Steps, TimeRange, columns};
 const MIN_TOP: f64 = 8.0;
 /// The smallest height of a bar, as a share of its row. It keeps short waits visible.
 const MIN_HEIGHT: f64 = 0.1;
-/// The longest time that the newest waits need to reach the map. An unrecorded end of up to this length is a normal delay, not a gap.
+/// The longest time that the newest waits need to reach the map. An unrecorded end of up to this
+/// length is a normal delay, not a gap.
 const MAX_DELAY_MS: u64 = 2_000;
 
 /// One colour level of the contention map.
@@ -31,7 +34,9 @@ pub const HEAT_LEVELS: [HeatLevel; 4] = [
     HeatLevel { class: "heat-4", label: "16+", from: 15.5 },
 ];
 
-/// Returns the time axis for a map: the part of the `requested` range that the map covers. If only the last [`MAX_DELAY_MS`] are not recorded yet, the axis ends with the last recorded column, so that this delay does not look like a gap.
+/// Returns the time axis for a map: the part of the `requested` range that the map covers. If only
+/// the last [`MAX_DELAY_MS`] are not recorded yet, the axis ends with the last recorded column, so
+/// that this delay does not look like a gap.
 pub fn map_axis(map: &ContentionMap, requested: TimeRange) -> TimeRange {
     let recorded = map.recorded_ms.iter().rposition(|millis| *millis > 0);
     let end = recorded.map(|last| Timestamp(map.from.0 + (last as i64 + 1) * map.column_ms as i64));
@@ -49,7 +54,9 @@ pub fn average_waiters(map: &ContentionMap, blocked_ms: &[u64]) -> Steps {
     per_recorded_time(map, blocked_ms, 1, 1.0)
 }
 
-/// Returns the average number of waiters at all locks in each column. The map's total leaves out the locks that may be elections. Their waiters are added here, because the live number of waiters includes them too.
+/// Returns the average number of waiters at all locks in each column. The map's total leaves out
+/// the locks that may be elections. Their waiters are added here, because the live number of
+/// waiters includes them too.
 pub fn all_waiters(map: &ContentionMap) -> Steps {
     let mut blocked_ms = map.total.clone();
     for row in &map.possible_elections {
@@ -70,7 +77,9 @@ pub fn acquisition_rates(map: &ContentionMap, acquisitions: &[u64]) -> Steps {
     per_recorded_time(map, acquisitions, window_ms, 1_000.0)
 }
 
-/// Returns the acquisitions per second in the [`RATE_WINDOW_MS`] before `at`, which is the window that live rates use. Returns `None` if the columns are wider than that window, or if none of it was recorded.
+/// Returns the acquisitions per second in the [`RATE_WINDOW_MS`] before `at`, which is the window
+/// that live rates use. Returns `None` if the columns are wider than that window, or if none of it
+/// was recorded.
 pub fn acquisition_rate_at(
     map: &ContentionMap,
     acquisitions: &[u64],

@@ -20,7 +20,8 @@ const LABELS: [(u64, &str); 9] = [
     (86_400_000, "1d"),
 ];
 
-/// The horizontal scale of a histogram. It is the range of buckets to show, from `first` up to but not including `end`.
+/// The horizontal scale of a histogram. It is the range of buckets to show, from `first` up to but
+/// not including `end`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct HistogramScale {
     first: usize,
@@ -30,7 +31,9 @@ pub struct HistogramScale {
 impl HistogramScale {
     /// Creates a scale from 0.1 s to one minute, plus three buckets of margin on each side.
     ///
-    /// The scale is extended to include all buckets that are not empty in `counts`. It also includes `longest_mark_ms`, the longest duration that is marked on the histogram, such as a hold that is still in progress.
+    /// The scale is extended to include all buckets that are not empty in `counts`. It also
+    /// includes `longest_mark_ms`, the longest duration that is marked on the histogram, such as a
+    /// hold that is still in progress.
     pub fn new(counts: &[u32], longest_mark_ms: u64) -> Self {
         const MARGIN: usize = 3;
 
@@ -61,7 +64,8 @@ impl HistogramScale {
         let labels = LABELS
             .iter()
             .map(|(millis, text)| (self.position(*millis), *text));
-        // Labels within 40 units of an edge of the chart are left out. If too many remain, only every nth is kept.
+        // Labels within 40 units of an edge of the chart are left out. If too many remain, only
+        // every nth is kept.
         let fitting: Vec<_> = labels
             .filter(|(at, _)| (40.0..CHART_WIDTH - 40.0).contains(at))
             .collect();

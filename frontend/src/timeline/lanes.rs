@@ -1,6 +1,9 @@
-//! Builds the lanes of a lock's timeline. A *lane* is the row of one client, with a bar for each of its waits and holds.
+//! Builds the lanes of a lock's timeline. A *lane* is the row of one client, with a bar for each of
+//! its waits and holds.
 //!
-//! The lanes have two sources. The stream delivers the lock's *line*: its current holders and waiters, each of which is a *member*. The recording delivers the *contenders*: the znodes that were in the lock during the time range.
+//! The lanes have two sources. The stream delivers the lock's *line*: its current holders and
+//! waiters, each of which is a *member*. The recording delivers the *contenders*: the znodes that
+//! were in the lock during the time range.
 
 use std::collections::HashMap;
 
@@ -51,7 +54,8 @@ pub struct Place {
     /// The start of the hold or the wait. If the acquisition was not seen, it is the creation of
     /// the znode.
     pub since: Timestamp,
-    /// Whether `since` is an acquisition time from the recording. The live data has that time only for the first holder, so the recording must supply it for any further holders.
+    /// Whether `since` is an acquisition time from the recording. The live data has that time only
+    /// for the first holder, so the recording must supply it for any further holders.
     pub is_acquisition_recorded: bool,
     /// The lane of the member that this client waits for.
     pub waits_for: Option<LaneKey>,
@@ -66,7 +70,8 @@ impl Place {
     }
 }
 
-/// Returns the holders, followed by the waiters in their order. Each member comes with its index among the holders or the waiters, and with the start of its hold or wait.
+/// Returns the holders, followed by the waiters in their order. Each member comes with its index
+/// among the holders or the waiters, and with the start of its hold or wait.
 fn places(line: &LockDetail) -> impl Iterator<Item = (&Member, usize, Timestamp)> {
     let lock = line.lock.as_deref();
     let held_since = lock.and_then(|lock| lock.held_since);
@@ -94,7 +99,9 @@ pub fn auto_range(
     range_since(oldest, recorded_since, now)
 }
 
-/// Returns a range that ends now. It covers the last five minutes, or more if that is needed to show `oldest` and some time before it. The time before `recorded_since` is cut off, because it would be empty.
+/// Returns a range that ends now. It covers the last five minutes, or more if that is needed to
+/// show `oldest` and some time before it. The time before `recorded_since` is cut off, because it
+/// would be empty.
 pub fn range_since(
     oldest: Option<Timestamp>,
     recorded_since: Option<Timestamp>,
@@ -106,7 +113,8 @@ pub fn range_since(
     let start = recorded_since.map_or(now, |since| since.min(now));
     let recorded = TimeRange::ending_at(now, with_context).fitted(Some(start));
 
-    // The cut must not hide the start of a hold or wait that began before the recording. In that case the range goes back to that start, with a margin of a tenth.
+    // The cut must not hide the start of a hold or wait that began before the recording. In that
+    // case the range goes back to that start, with a margin of a tenth.
     let span = match recorded.span_ms() >= age {
         true => recorded.span_ms(),
         false => age + age / 10,
@@ -114,12 +122,14 @@ pub fn range_since(
     TimeRange::ending_at(now, span.max(recorded.span_ms()))
 }
 
-/// Returns a range that zooms in on the effect of an action, such as a forced release, at `acted_at`. The range is twice as long as the time since the action, but at least 20 seconds.
+/// Returns a range that zooms in on the effect of an action, such as a forced release, at
+/// `acted_at`. The range is twice as long as the time since the action, but at least 20 seconds.
 ///
 /// Returns `None` if there was no action, or once this range has grown to the usual five minutes.
 pub fn range_after_action(acted_at: Option<Timestamp>, now: Timestamp) -> Option<TimeRange> {
     const MIN_SPAN_MS: i64 = 20_000;
-    /// How far the time of a new action may be ahead of the page's clock, which ticks only once a second.
+    /// How far the time of a new action may be ahead of the page's clock, which ticks only once a
+    /// second.
     const MAX_LEAD_MS: i64 = 2_000;
 
     let age = now.0 - acted_at?.0;
@@ -139,7 +149,9 @@ pub struct LaneSources<'a> {
     pub now: Timestamp,
 }
 
-/// Builds the lanes. The current holders and waiters come first, in their order. They are followed by the clients that had a long hold, then by those that had a long wait, and then by the rest, sorted by name.
+/// Builds the lanes. The current holders and waiters come first, in their order. They are followed
+/// by the clients that had a long hold, then by those that had a long wait, and then by the rest,
+/// sorted by name.
 pub fn lanes(sources: LaneSources<'_>) -> Vec<Lane> {
     let mut lanes = sources.line.map(present_lanes).unwrap_or_default();
     let present = lanes.len();
@@ -163,7 +175,8 @@ pub fn lanes(sources: LaneSources<'_>) -> Vec<Lane> {
     lanes
 }
 
-/// Builds one lane for each current holder and waiter. Members with the same name are numbered, so that each gets its own lane.
+/// Builds one lane for each current holder and waiter. Members with the same name are numbered, so
+/// that each gets its own lane.
 fn present_lanes(line: &LockDetail) -> Vec<Lane> {
     let mut namesakes: HashMap<String, usize> = HashMap::new();
     let mut key_of = |member: &Member| {
@@ -198,7 +211,8 @@ fn present_lanes(line: &LockDetail) -> Vec<Lane> {
     places(line).zip(&keys).map(lane).collect()
 }
 
-/// Finds the lane that a recorded contender belongs to. All values are indexes into the list of lanes.
+/// Finds the lane that a recorded contender belongs to. All values are indexes into the list of
+/// lanes.
 #[derive(Default)]
 struct LaneIndex {
     by_znode: HashMap<String, usize>,
@@ -207,7 +221,8 @@ struct LaneIndex {
 }
 
 impl LaneIndex {
-    /// Indexes the lanes of the current holders and waiters. If several have the same name or session, the first one wins.
+    /// Indexes the lanes of the current holders and waiters. If several have the same name or
+    /// session, the first one wins.
     fn of_present(lanes: &[Lane]) -> Self {
         let mut index = Self::default();
 
@@ -249,14 +264,19 @@ impl LaneIndex {
     }
 }
 
-/// Adds the recorded waits and holds to the lanes, and adds lanes for the clients that have left the lock.
+/// Adds the recorded waits and holds to the lanes, and adds lanes for the clients that have left
+/// the lock.
 ///
-/// For each contender it finds the lane, decides where its bars end, and adds its wait and then its hold. A contender that left without acquiring the lock may get a mark for a failed attempt instead of a hold. The current hold or wait of a client is not added, because the page draws it from [`Lane::place`].
+/// For each contender it finds the lane, decides where its bars end, and adds its wait and then its
+/// hold. A contender that left without acquiring the lock may get a mark for a failed attempt
+/// instead of a hold. The current hold or wait of a client is not added, because the page draws it
+/// from [`Lane::place`].
 fn add_recording(lanes: &mut Vec<Lane>, timeline: &LockTimeline, sources: LaneSources<'_>) {
     let mut index = LaneIndex::of_present(lanes);
     let limits = Limits::new(timeline, sources);
     let recorded = |span| without_gaps(span, &timeline.gaps);
-    // In a group or a barrier nothing is acquired, so the whole time of a contender is drawn like a hold.
+    // In a group or a barrier nothing is acquired, so the whole time of a contender is drawn like a
+    // hold.
     let is_membership = sources.lock.is_some_and(|lock| !has_holds(lock.kind));
     let kind = sources.lock.map_or(LockKind::Mutex, |lock| lock.kind);
 
@@ -271,7 +291,8 @@ fn add_recording(lanes: &mut Vec<Lane>, timeline: &LockTimeline, sources: LaneSo
         let row = present_row.unwrap_or_else(|| index.row_of(contender, lanes));
         let lane = &mut lanes[row];
 
-        // The stream has no acquisition time for a holder after the first, so it is taken from the recording.
+        // The stream has no acquisition time for a holder after the first, so it is taken from the
+        // recording.
         if present_row.is_some()
             && let Some(place) = &mut lane.place
             && let Some(acquired) = contender
@@ -296,7 +317,8 @@ fn add_recording(lanes: &mut Vec<Lane>, timeline: &LockTimeline, sources: LaneSo
         let acquired = contender
             .acquired
             .or(is_membership.then_some(contender.joined));
-        // If the lock was acquired during a gap of the recording, the wait is known to have lasted only until that gap began.
+        // If the lock was acquired during a gap of the recording, the wait is known to have lasted
+        // only until that gap began.
         let gap_start = contender.acquired_between.map(|bounds| bounds.after);
         let wait = (contender.joined, gap_start.or(acquired).unwrap_or(end));
         if limits.is_long_wait(wait) {
@@ -306,7 +328,9 @@ fn add_recording(lanes: &mut Vec<Lane>, timeline: &LockTimeline, sources: LaneSo
         }
 
         match acquired.map(|acquired| (acquired, end.max(acquired))) {
-            // An empty span means that the bar of the current hold already covers the whole hold. A span remains only if the client acquired the lock earlier, as one of several holders, before it became the first holder.
+            // An empty span means that the bar of the current hold already covers the whole hold. A
+            // span remains only if the client acquired the lock earlier, as one of several holders,
+            // before it became the first holder.
             Some((start, end)) if is_present && start == end => {}
             Some(hold) if limits.is_long_hold(hold) => lane.long_holds.extend(recorded(hold)),
             Some(hold) => lane.holds.extend(recorded(hold)),
@@ -362,7 +386,8 @@ struct Limits {
     /// The time after which nothing is known about a contender, unless it is a current holder or
     /// waiter.
     known_until: Timestamp,
-    /// The time at which the current holder acquired the lock, if that holder excludes all others. A contender whose end is not recorded yet is drawn only up to this time.
+    /// The time at which the current holder acquired the lock, if that holder excludes all others.
+    /// A contender whose end is not recorded yet is drawn only up to this time.
     taken_over: Option<Timestamp>,
     /// The duration from which a wait counts as long, or `None` if the waiters may be standbys.
     long_wait_ms: Option<u64>,
@@ -409,7 +434,9 @@ impl Limits {
             .is_some_and(|threshold| start.millis_until(end) >= threshold)
     }
 
-    /// Whether a hold made another client wait for too long. The hold must last at least twice as long as usual, and its overlap with one wait must by itself reach the threshold for a long wait.
+    /// Whether a hold made another client wait for too long. The hold must last at least twice as
+    /// long as usual, and its overlap with one wait must by itself reach the threshold for a long
+    /// wait.
     fn is_long_hold(&self, (start, end): Span) -> bool {
         let has_caused =
             |(joined, left): &Span| self.is_long_wait((start.max(*joined), end.min(*left)));
@@ -436,9 +463,12 @@ fn has_waiters(lock: &Lock) -> bool {
     takes_turns && lock.kind_evidence != KindEvidence::Missing
 }
 
-/// Whether the lock changes hands so quickly that its lanes would jump around if they were sorted by the current holder and waiters. That is the case for a mutex without a problem whose usual hold and current hold are both short.
+/// Whether the lock changes hands so quickly that its lanes would jump around if they were sorted
+/// by the current holder and waiters. That is the case for a mutex without a problem whose usual
+/// hold and current hold are both short.
 ///
-/// The result is `false` if there are more lanes than fit on the screen. Those must be sorted anyway, to keep the holder in view.
+/// The result is `false` if there are more lanes than fit on the screen. Those must be sorted
+/// anyway, to keep the holder in view.
 pub fn is_line_fleeting(lock: &Lock, lane_count: usize, now: Timestamp) -> bool {
     const SHORT_HOLD_MS: u64 = 3_000;
     const VISIBLE_LANES: usize = 8;
@@ -461,7 +491,8 @@ pub fn is_line_fleeting(lock: &Lock, lane_count: usize, now: Timestamp) -> bool 
 /// Returns the lane that best matches a client. Several lanes can match, because clients can share
 /// a session or a name.
 pub fn lane_of_client(lanes: &[Lane], name: &str, session: Option<SessionId>) -> Option<LaneKey> {
-    // A matching name counts more than a matching session. Among equal matches, the first lane wins.
+    // A matching name counts more than a matching session. Among equal matches, the first lane
+    // wins.
     let likeness = |lane: &&Lane| {
         (
             lane.key.0 == name,

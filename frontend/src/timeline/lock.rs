@@ -1,4 +1,5 @@
-//! Computes figures from the recorded timeline of a lock, such as its worst hold or its state at one moment. A wait or hold that is still in progress is treated as if it ended at `now`.
+//! Computes figures from the recorded timeline of a lock, such as its worst hold or its state at
+//! one moment. A wait or hold that is still in progress is treated as if it ended at `now`.
 
 use std::cmp::Reverse;
 
@@ -174,7 +175,8 @@ pub fn lock_at(timeline: &LockTimeline, at: Timestamp) -> Option<LockMoment> {
     Some(moment)
 }
 
-/// Returns the middle of the period in which the most clients waited at once, or `None` if no client waited.
+/// Returns the middle of the period in which the most clients waited at once, or `None` if no
+/// client waited.
 pub fn busiest_moment(timeline: &LockTimeline, now: Timestamp) -> Option<Timestamp> {
     /// The start or the end of a wait. Changes sort by time, and at the same time an end comes
     /// before a start.

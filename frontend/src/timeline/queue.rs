@@ -1,6 +1,8 @@
 //! Computes the two charts of a queue's timeline.
 //!
-//! The first has one lane for each consumer, with a bar for each *claim*: a period in which that consumer had taken an item. The second has one dot for each item that has left the queue, at the height of its waiting time.
+//! The first has one lane for each consumer, with a bar for each *claim*: a period in which that
+//! consumer had taken an item. The second has one dot for each item that has left the queue, at the
+//! height of its waiting time.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
@@ -79,7 +81,8 @@ pub fn consumer_lanes(sources: ConsumerSources<'_>) -> Vec<ConsumerLane> {
     lanes
 }
 
-/// Returns the lane of a consumer, and creates it if necessary. A lane is identified by its session, or by its name if the session is unknown.
+/// Returns the lane of a consumer, and creates it if necessary. A lane is identified by its
+/// session, or by its name if the session is unknown.
 fn lane_of(
     lanes: &mut HashMap<String, ConsumerLane>,
     session: Option<SessionId>,
@@ -96,7 +99,8 @@ fn lane_of(
     lane
 }
 
-/// Adds the recorded claims to the lanes, and computes each consumer's rate. The recording stores a claim like the hold of a lock, so the claims are the timeline's contenders.
+/// Adds the recorded claims to the lanes, and computes each consumer's rate. The recording stores a
+/// claim like the hold of a lock, so the claims are the timeline's contenders.
 fn add_recorded_claims(
     lanes: &mut HashMap<String, ConsumerLane>,
     timeline: &LockTimeline,
@@ -169,7 +173,8 @@ const WAIT_LABELS: [(u64, &str); 8] = [
     (86_400_000, "1 day"),
 ];
 
-/// The vertical scale of the dots, which shows how long each item waited. The scale is logarithmic: `bottom` and `top` are base-10 logarithms of milliseconds.
+/// The vertical scale of the dots, which shows how long each item waited. The scale is logarithmic:
+/// `bottom` and `top` are base-10 logarithms of milliseconds.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct WaitScale {
     bottom: f64,
@@ -204,9 +209,11 @@ impl WaitScale {
             .collect()
     }
 
-    /// Returns the SVG shapes of the dots. The dots of an item that came back to the queue have the same `chain` number, and are joined by a line.
+    /// Returns the SVG shapes of the dots. The dots of an item that came back to the queue have the
+    /// same `chain` number, and are joined by a line.
     ///
-    /// Each dot is drawn as a very short line with round ends, so that it stays round in a stretched chart.
+    /// Each dot is drawn as a very short line with round ends, so that it stays round in a
+    /// stretched chart.
     pub fn shapes(self, range: TimeRange, dots: &[ItemDot]) -> Vec<Shape> {
         let mut plain = String::new();
         let mut chains: BTreeMap<u64, Vec<String>> = BTreeMap::new();
@@ -237,9 +244,11 @@ fn decades(millis: u64) -> f64 {
     (millis.max(1) as f64).log10()
 }
 
-/// Finds the earlier dots of a poison item, which is an item that keeps coming back to the queue as a new znode. The dots of such an item share a `chain` number.
+/// Finds the earlier dots of a poison item, which is an item that keeps coming back to the queue as
+/// a new znode. The dots of such an item share a `chain` number.
 ///
-/// Returns the number of the chain in which a znode left at about the time when the current znode was `added`. Returns `None` unless exactly one chain fits.
+/// Returns the number of the chain in which a znode left at about the time when the current znode
+/// was `added`. Returns `None` unless exactly one chain fits.
 pub fn continued_chain(dots: &[ItemDot], added: Timestamp) -> Option<u64> {
     const MAX_DISTANCE_MS: u64 = 2_000;
 

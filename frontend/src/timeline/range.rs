@@ -151,7 +151,8 @@ impl TimeRange {
         // The first tick is the next multiple of the interval in local time, converted back to UTC.
         let first = ((self.from.0 + offset).div_euclid(interval) + 1) * interval - offset;
 
-        // A label is a part of a text such as `2026-03-04 05:06:07.089`. Depending on the interval, it is the month and day, the time, or the time with seconds.
+        // A label is a part of a text such as `2026-03-04 05:06:07.089`. Depending on the interval,
+        // it is the month and day, the time, or the time with seconds.
         let part = match interval {
             DAY_MS.. => 5..10,
             MINUTE_MS.. => 11..16,

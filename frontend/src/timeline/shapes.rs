@@ -10,7 +10,8 @@ use crate::timeline::range::{CHART_WIDTH, TimeRange};
 pub(super) const HEIGHT: f64 = 20.0;
 const BAR_TOP: f64 = 4.0;
 const BAR_BOTTOM: f64 = 16.0;
-/// A bar that is narrower than this is merged with the narrow bars before it, if the space between them is also narrower than this.
+/// A bar that is narrower than this is merged with the narrow bars before it, if the space between
+/// them is also narrower than this.
 const MIN_WIDTH: f64 = 2.5;
 /// The space that separates a wide bar from the next one. It is also the smallest width of a bar.
 const SPACE: f64 = 1.0;
@@ -114,7 +115,9 @@ pub fn thinned_shape(range: TimeRange, periods: &[ThinnedPeriod]) -> Shape {
     ("thinned", visible.map(frame).collect())
 }
 
-/// Returns the shape that covers the ends of `range` that lie outside the `loaded` range. An end of less than 2.5% of the chart is not covered, because a thin unloaded strip is normal at the right end while time passes.
+/// Returns the shape that covers the ends of `range` that lie outside the `loaded` range. An end of
+/// less than 2.5% of the chart is not covered, because a thin unloaded strip is normal at the right
+/// end while time passes.
 pub fn unloaded_shape(range: TimeRange, loaded: TimeRange) -> Shape {
     const MIN_WIDTH: f64 = 25.0;
 

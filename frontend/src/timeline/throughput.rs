@@ -50,7 +50,8 @@ impl Throughput {
         };
         let recorded: Vec<Vec<Span>> = (0..column_count).map(recorded).collect();
 
-        // A column is clear of a gap if it ends before the gap begins, or begins after the console has caught up.
+        // A column is clear of a gap if it ends before the gap begins, or begins after the console
+        // has caught up.
         let is_clear_of_gaps = |column: usize| {
             let start = Timestamp(counts.from.0 + column as i64 * column_ms as i64);
             gaps.iter().all(|gap| {
@@ -60,7 +61,10 @@ impl Throughput {
                         .is_some_and(|until| until.millis_until(start) >= CATCH_UP_MS)
             })
         };
-        // A sample is the number of acquisitions in a column, with its recorded milliseconds. A column in a gap or just after one has no sample, because its count is unreliable. The exception is a column with at least a whole window of recorded time, which a gap hardly affects.
+        // A sample is the number of acquisitions in a column, with its recorded milliseconds. A
+        // column in a gap or just after one has no sample, because its count is unreliable. The
+        // exception is a column with at least a whole window of recorded time, which a gap hardly
+        // affects.
         let sample = |(column, parts): (usize, &Vec<Span>)| {
             let millis: u64 = parts
                 .iter()
@@ -75,7 +79,9 @@ impl Throughput {
         let column = |(last, parts): (usize, &Vec<Span>)| {
             let span = (parts.first()?.0, parts.last()?.1);
 
-            // The window normally ends with this column. The first columns have too few before them, and an average over a few seconds would only show noise. Their window therefore reaches forwards until it has a third of its usual length.
+            // The window normally ends with this column. The first columns have too few before
+            // them, and an average over a few seconds would only show noise. Their window therefore
+            // reaches forwards until it has a third of its usual length.
             let first = (last + 1).saturating_sub(window);
             let length = (last + 1 - first).max(window / 3);
             let averaged = samples.iter().skip(first).take(length).flatten();

@@ -1,6 +1,8 @@
-//! Computes the bar chart of waiting clients, and parses the period that the user has selected in it.
+//! Computes the bar chart of waiting clients, and parses the period that the user has selected in
+//! it.
 //!
-//! Each bar covers the same length of time. A parameter named `millis` has the total waiting time in each bar. Dividing it by the bar's recorded time gives the average number of waiting clients.
+//! Each bar covers the same length of time. A parameter named `millis` has the total waiting time
+//! in each bar. Dividing it by the bar's recorded time gives the average number of waiting clients.
 
 use std::ops::Range;
 
@@ -120,7 +122,9 @@ pub fn waiting_top(chart: &WaitingChart, millis: &[u64]) -> f64 {
         return 2.0;
     }
 
-    // `scale_top` never returns less than 2, so it is applied to hundredths of a waiter. Above one waiter, four more upper ends are possible, such as 1.2 or 16, which also have a round number in the middle. The lowest upper end that has room is used.
+    // `scale_top` never returns less than 2, so it is applied to hundredths of a waiter. Above one
+    // waiter, four more upper ends are possible, such as 1.2 or 16, which also have a round number
+    // in the middle. The lowest upper end that has room is used.
     let top = scale_top(highest * 100.0) / 100.0;
     let power = 10_f64.powi(highest.log10() as i32);
     let mut finer = [1.2, 1.6, 3.0, 8.0].into_iter().map(|it| it * power);

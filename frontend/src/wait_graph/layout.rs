@@ -16,7 +16,9 @@ pub fn compute_layout(diagram: &Diagram, previous: Option<&Layout>) -> Layout {
     let column = columns(&topological, &outgoing, &back_edges);
 
     let mut grid = Grid::default();
-    // Known nodes are placed first, so that new nodes don't move them. The previous layout is ignored if it has more than twice as many rows as there are nodes now, because most rows would stay empty.
+    // Known nodes are placed first, so that new nodes don't move them. The previous layout is
+    // ignored if it has more than twice as many rows as there are nodes now, because most rows
+    // would stay empty.
     let is_dense = |previous: &&Layout| previous.rows <= 2 * diagram.nodes.len().max(4);
 
     if let Some(previous) = previous.filter(is_dense) {
@@ -75,7 +77,9 @@ struct Traversal<'a> {
     back_edges: BTreeSet<&'a Edge>,
 }
 
-/// Walks the diagram from blockers to waiters, starting at the deadlocks and then at the roots. An edge to a node on the current path closes a cycle, and is returned as a back edge. The stack holds each node of that path with the index of its next edge.
+/// Walks the diagram from blockers to waiters, starting at the deadlocks and then at the roots. An
+/// edge to a node on the current path closes a cycle, and is returned as a back edge. The stack
+/// holds each node of that path with the index of its next edge.
 fn depth_first<'a>(diagram: &'a Diagram, outgoing: &OutgoingEdges<'a>) -> Traversal<'a> {
     let mut preorder = Vec::new();
     let mut topological = Vec::new();

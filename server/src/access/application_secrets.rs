@@ -76,7 +76,11 @@ impl ClusterSecrets {
             return self.remembered.clone();
         };
 
-        // While the applications are unknown, every path at which one could keep secrets is masked. That is needed in three cases: during the first scan, when a znode can be read from ZooKeeper before its application is found; while the files of a data directory are still being replayed; and for a tree that is too large to mirror, whose data may be in the audit log.
+        // While the applications are unknown, every path at which one could keep secrets is masked.
+        // That is needed in three cases: during the first scan, when a znode can be read from
+        // ZooKeeper before its application is found; while the files of a data directory are still
+        // being replayed; and for a tree that is too large to mirror, whose data may be in the
+        // audit log.
         let info = &mirror.current().info;
         let is_unknown = matches!(
             info.status,

@@ -411,7 +411,8 @@ impl Authorizer {
         })
     }
 
-    /// Returns whether a rule of `policy` explicitly allows the permission at this path. Protected znodes, such as those of a known application, may be changed only with such a rule.
+    /// Returns whether a rule of `policy` explicitly allows the permission at this path. Protected
+    /// znodes, such as those of a known application, may be changed only with such a rule.
     pub fn allows_by_name(
         &self,
         policy: &Policy,
@@ -537,7 +538,9 @@ impl Authorizer {
         Ok(permits)
     }
 
-    /// Returns a permit for `paths` in place of one that was given for other paths. This is needed when an item has a new path since it was authorized, because it was requeued. Fails unless the user has the same permissions, with the same requirements, at the new paths.
+    /// Returns a permit for `paths` in place of one that was given for other paths. This is needed
+    /// when an item has a new path since it was authorized, because it was requeued. Fails unless
+    /// the user has the same permissions, with the same requirements, at the new paths.
     pub fn transfer_permit(
         &self,
         principal: &Principal,

@@ -21,9 +21,12 @@ type Guesses = HashMap<[u8; 32], Instant>;
 pub struct PasswordGuesses(Mutex<HashMap<String, Guesses>>);
 
 impl PasswordGuesses {
-    /// Counts a guess of a digest ID, which is a user name with a password hash. A repeated ID counts once, so that a script can set one ACL on many znodes.
+    /// Counts a guess of a digest ID, which is a user name with a password hash. A repeated ID
+    /// counts once, so that a script can set one ACL on many znodes.
     ///
-    /// At the limit, even a repeated ID is refused. Copying znodes counts the IDs in their ACLs as guesses, and one of those may be the console's real ID. If repeated IDs still passed, the user could go on guessing and recognise the real one, because only it would not be refused.
+    /// At the limit, even a repeated ID is refused. Copying znodes counts the IDs in their ACLs as
+    /// guesses, and one of those may be the console's real ID. If repeated IDs still passed, the
+    /// user could go on guessing and recognise the real one, because only it would not be refused.
     pub fn count(&self, subject: &str, digest_id: &str) -> Result<(), AccessRefusal> {
         let mut by_subject = self.0.lock();
         let now = Instant::now();

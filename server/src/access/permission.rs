@@ -145,7 +145,10 @@ fn step_paths(step: &Step) -> Vec<&ZnodePath> {
     }
 }
 
-/// Adds the parent of each path, because creating or deleting a znode changes its parent. The exception is a path that is an ancestor of other listed paths, such as a queue that is listed with its items. Only the znodes below it are created or deleted, so its own parent is not affected.
+/// Adds the parent of each path, because creating or deleting a znode changes its parent. The
+/// exception is a path that is an ancestor of other listed paths, such as a queue that is listed
+/// with its items. Only the znodes below it are created or deleted, so its own parent is not
+/// affected.
 fn with_parents<'a>(paths: impl IntoIterator<Item = &'a ZnodePath>) -> BTreeSet<ZnodePath> {
     let mut paths: BTreeSet<ZnodePath> = paths.into_iter().cloned().collect();
     let mut containers = BTreeSet::new();

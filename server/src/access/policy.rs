@@ -146,9 +146,13 @@ impl Policy {
         requirements.any(|required| required.approvals > 0)
     }
 
-    /// Returns whether declaring a recipe at or below `top` could change whether removing a znode there needs a second person's approval. That is possible because the permission depends on the kind of znode: a lock's holder needs `release`, but the same znode without the recipe needs `delete`, and a rule may require approval for only one of them.
+    /// Returns whether declaring a recipe at or below `top` could change whether removing a znode
+    /// there needs a second person's approval. That is possible because the permission depends on
+    /// the kind of znode: a lock's holder needs `release`, but the same znode without the recipe
+    /// needs `delete`, and a rule may require approval for only one of them.
     ///
-    /// Also returns true if a rule requires approval for declaring recipes, because the console has no way to approve a change of settings.
+    /// Also returns true if a rule requires approval for declaring recipes, because the console has
+    /// no way to approve a change of settings.
     pub fn kind_decides_approval(&self, cluster: Option<&str>, top: &ZnodePath) -> bool {
         use Permission::{DeadLetter, Delete, Evict, Fix, GiveBack, Release, Replay, Requeue};
         let removals = BTreeSet::from([
@@ -224,9 +228,13 @@ impl Policy {
             .unwrap_or_default())
     }
 
-    /// Returns whether a rule for this path allows the permission explicitly. `*` allows all permissions, but does not count as explicit.
+    /// Returns whether a rule for this path allows the permission explicitly. `*` allows all
+    /// permissions, but does not count as explicit.
     ///
-    /// A rule that is too broad does not count either, because it was evidently written for other znodes. If the path belongs to a known application, `application_top` is the root of that application, and a rule is too broad if it also covers the parent of this root. For any other path, a rule is too broad if a more specific rule with `allow` matches too.
+    /// A rule that is too broad does not count either, because it was evidently written for other
+    /// znodes. If the path belongs to a known application, `application_top` is the root of that
+    /// application, and a rule is too broad if it also covers the parent of this root. For any
+    /// other path, a rule is too broad if a more specific rule with `allow` matches too.
     pub fn allows_by_name(
         &self,
         role: Role,
@@ -266,14 +274,18 @@ impl Policy {
         rules.max_by_key(|rule| rule.specificity())
     }
 
-    /// Returns sample paths for checking permissions on a whole family of locks, such as `/locks/order-*`, including locks that don't exist yet.
+    /// Returns sample paths for checking permissions on a whole family of locks, such as
+    /// `/locks/order-*`, including locks that don't exist yet.
     ///
-    /// Rules may treat some locks of the family differently. So the result has the pattern itself, and one sibling path for each segment of a rule's path that could match a lock of the family.
+    /// Rules may treat some locks of the family differently. So the result has the pattern itself,
+    /// and one sibling path for each segment of a rule's path that could match a lock of the
+    /// family.
     pub fn examples_of(&self, family: &ZnodePath) -> Vec<ZnodePath> {
         fn ends(glob: &str) -> Option<(&str, &str)> {
             Some((glob.split_once('*')?.0, glob.rsplit_once('*')?.1))
         }
-        // Two patterns can match the same name only if their texts before the first `*` are compatible, and also their texts after the last `*`.
+        // Two patterns can match the same name only if their texts before the first `*` are
+        // compatible, and also their texts after the last `*`.
         let may_overlap = |glob: &&str| match (ends(family.name()), ends(glob)) {
             (None, _) => false,
             (_, None) => glob_matches(family.name(), glob),

@@ -13,7 +13,8 @@ pub fn load_digest_key(data_dir: &Path) -> Secret {
     Secret::load_or_create(&data_dir.join(FILE))
 }
 
-/// Derives the digest that a plan gets if it cannot be undone. The digest differs from the normal one, so that reviewing or approving a plan that promises an undo does not authorize one without.
+/// Derives the digest that a plan gets if it cannot be undone. The digest differs from the normal
+/// one, so that reviewing or approving a plan that promises an undo does not authorize one without.
 pub(super) fn without_undo(digest: &str) -> String {
     sha256_hex(format!("{digest} without undo").as_bytes())
 }

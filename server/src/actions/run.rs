@@ -1,4 +1,5 @@
-//! Executes reviewed plans. A single action runs as one [`Execution`]. A job is split into batches, and runs one `Execution` for each batch. No other module changes znodes.
+//! Executes reviewed plans. A single action runs as one [`Execution`]. A job is split into batches,
+//! and runs one `Execution` for each batch. No other module changes znodes.
 
 mod acl;
 mod commit_marker;
@@ -89,7 +90,10 @@ impl Runner {
             .pop();
         let permit = permit.ok_or(Refusal::from(ExecutionRefusal::PermitForOtherPaths))?;
 
-        // The audit ID also names the commit marker, a znode that the transaction creates. The ID is derived from the idempotency key, so a repeated request runs into the existing marker and cannot commit twice. The user's subject is included because two users may choose the same key.
+        // The audit ID also names the commit marker, a znode that the transaction creates. The ID
+        // is derived from the idempotency key, so a repeated request runs into the existing marker
+        // and cannot commit twice. The user's subject is included because two users may choose the
+        // same key.
         let key = format!("{}/{}", caller.principal.subject, request.idempotency_key);
         let audit_id = commit_marker::execution_id(caller.name(), &plan.digest, &key);
         let mut execution = Execution::new(caller, plan, permit, request, &audit_id);

@@ -312,7 +312,8 @@ impl Channel {
         // which shows when the receiver works again.
         let is_kept = error.is_some_and(|error| error.is_temporary() || !outbox.has_several());
         if let Some(failure) = outbox.failure.filter(|_| is_kept) {
-            // The delay is as long as the receiver has been failing, so it about doubles with each attempt, up to the limit.
+            // The delay is as long as the receiver has been failing, so it about doubles with each
+            // attempt, up to the limit.
             let failing = Duration::from_millis(failure.since.millis_until(now));
             return failing.clamp(MIN_RETRY_DELAY, REPEAT_INTERVAL);
         }

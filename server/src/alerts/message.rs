@@ -103,7 +103,9 @@ pub(super) struct Message<'a> {
     /// `until`.
     #[serde(skip_serializing_if = "Option::is_none")]
     ended_after: Option<Timestamp>,
-    /// The time limit that the console has raised after this incident, because it has learned that such durations are normal here. Only the message about the end of an incident can have this field.
+    /// The time limit that the console has raised after this incident, because it has learned that
+    /// such durations are normal here. Only the message about the end of an incident can have this
+    /// field.
     #[serde(skip_serializing_if = "Option::is_none")]
     lesson: Option<Lesson>,
     pub(super) url: String,

@@ -1,6 +1,9 @@
-//! The outbox of one receiver: the alerts that the receiver considers open, and the notifications that wait for delivery. A notification is queued whenever the current alerts differ from what the receiver was told. It is an opening, an escalation to a higher severity, or an ending.
+//! The outbox of one receiver: the alerts that the receiver considers open, and the notifications
+//! that wait for delivery. A notification is queued whenever the current alerts differ from what
+//! the receiver was told. It is an opening, an escalation to a higher severity, or an ending.
 //!
-//! In a group of consoles, one console is the sender. The others are standbys, which track the alerts so that they can take over.
+//! In a group of consoles, one console is the sender. The others are standbys, which track the
+//! alerts so that they can take over.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -125,7 +128,10 @@ impl Outbox {
                 self.pending.push_back(notification().with_event(event));
                 known = severity;
             } else if !may_page && !receiver.is_subject_of(alert) {
-                // This console may not page for the alert now, for example because the alert is muted or the console is a standby. But the receiver may know the alert from another console, or from before its settings changed. Recording the alert as `Info` makes sure that the receiver at least gets the ending.
+                // This console may not page for the alert now, for example because the alert is
+                // muted or the console is a standby. But the receiver may know the alert from
+                // another console, or from before its settings changed. Recording the alert as
+                // `Info` makes sure that the receiver at least gets the ending.
                 known = known.or(severity.and(Some(Severity::Info)));
             }
             if known.is_some() {

@@ -44,7 +44,9 @@ pub(super) fn archive(store: &Store, before: Timestamp) -> Result<Option<PathBuf
 }
 
 fn last_archivable(connection: &Connection, before: Timestamp) -> rusqlite::Result<Option<Link>> {
-    // Archiving stops at the first entry that is too new, even if older times follow it, as they can after the clock was set back. It also stops at the first intent that has no final outcome before that entry.
+    // Archiving stops at the first entry that is too new, even if older times follow it, as they
+    // can after the clock was set back. It also stops at the first intent that has no final outcome
+    // before that entry.
     let first_new = "SELECT min(seq) FROM log WHERE at >= ?";
     let first_new: Option<i64> = connection.query_row(first_new, [before.0], |row| row.get(0))?;
     let first_open = "SELECT min(seq) FROM log AS intent WHERE phase = 'intent' AND NOT EXISTS (

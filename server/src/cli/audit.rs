@@ -69,7 +69,8 @@ pub(crate) fn set_aside(folder: &Path) -> Result<(), Failure> {
     check_damaged(folder)?;
     audit::request_set_aside(folder).map_err(anyhow::Error::from)?;
 
-    // If no console has locked the data folder, this process handles the request itself: opening the log sets it aside.
+    // If no console has locked the data folder, this process handles the request itself: opening
+    // the log sets it aside.
     if private::is_own(folder)
         && let Ok(_lock) = data_dir::open(folder)
     {

@@ -163,7 +163,9 @@ fn clients(profile: &ContentionProfile) -> String {
         ]
     };
 
-    // The row for all other clients appears only if they have used the lock, or account for more than 0.5% of the waiting time. Each handover leaves a few milliseconds of waiting that belong to no client, and that alone is not worth a row.
+    // The row for all other clients appears only if they have used the lock, or account for more
+    // than 0.5% of the waiting time. Each handover leaves a few milliseconds of waiting that belong
+    // to no client, and that alone is not worth a row.
     let others = Some(&profile.other_clients).filter(|others| {
         let waiting_ms = others.caused_ms.max(others.waited_ms);
         others.acquisitions + others.gave_up > 0 || Some(200 * waiting_ms) > whole.waiting_ms

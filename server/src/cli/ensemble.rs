@@ -47,7 +47,8 @@ pub(super) async fn show(flags: &EnsembleFlags) -> Result<(), Failure> {
         client.wait_for_mirror().await?;
     }
 
-    // Rates and lag are computed from two samples of the servers. Without a running console, this process has only just begun to sample, so it waits for the second one.
+    // Rates and lag are computed from two samples of the servers. Without a running console, this
+    // process has only just begun to sample, so it waits for the second one.
     let samples = if client.is_direct() { 2 } else { 1 };
     let body = wait_for_samples(&client, samples).await?;
 

@@ -122,9 +122,11 @@ fn choose_widths<const N: usize>(
     cheapest.map_or_else(|| vec![0; N], |layout| layout.widths)
 }
 
-/// Returns the widths that a column can have, each with its cost. `heading` and `cells` are the widths of the column's texts, and `columns` is the width of the terminal.
+/// Returns the widths that a column can have, each with its cost. `heading` and `cells` are the
+/// widths of the column's texts, and `columns` is the width of the terminal.
 ///
-/// The cost of a width is the sum of the penalties for the cells that don't fit into it. A cell of the first column has the lowest penalty, and a short cell of another column the highest.
+/// The cost of a width is the sum of the penalties for the cells that don't fit into it. A cell of
+/// the first column has the lowest penalty, and a short cell of another column the highest.
 fn choices(
     heading: usize,
     cells: impl Iterator<Item = usize>,

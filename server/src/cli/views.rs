@@ -148,7 +148,8 @@ pub(super) async fn render(
                 failure = problems::check(&parsed, &start, *threshold);
             }
             format(list, as_json, |list| {
-                // The start checks say whether ZooKeeper can start from the files. A command that reads the files itself has already printed them.
+                // The start checks say whether ZooKeeper can start from the files. A command that
+                // reads the files itself has already printed them.
                 let verdicts = if client.is_direct() { &[][..] } else { &start };
                 problems::describe_start(verdicts)
                     + &problems::describe(&list, &start, *explain, client.now())
@@ -250,7 +251,9 @@ fn consumers(QueueBody { queue, claims, .. }: &QueueBody, now: Timestamp) -> Str
     format!("{}\n{rows}", Stream::Output.wrap(&title))
 }
 
-/// Reads all pages of the list of locks, and merges them into one. Without `family`, each family of locks such as `/locks/order-*` is one entry in the added field `families`, instead of a row for each of its locks.
+/// Reads all pages of the list of locks, and merges them into one. Without `family`, each family of
+/// locks such as `/locks/order-*` is one entry in the added field `families`, instead of a row for
+/// each of its locks.
 async fn read_locks(
     client: &Client,
     family: Option<&ZnodePath>,

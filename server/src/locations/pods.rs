@@ -257,7 +257,9 @@ impl PodList {
 }
 
 impl Owner {
-    /// Combines two answers about who had the address at the same moment. If they name different pods, the owner is ambiguous. Otherwise a pod from the first answer remains the owner, even if it has ended and the later answer no longer lists it.
+    /// Combines two answers about who had the address at the same moment. If they name different
+    /// pods, the owner is ambiguous. Otherwise a pod from the first answer remains the owner, even
+    /// if it has ended and the later answer no longer lists it.
     pub(super) fn and(self, later: Self) -> Self {
         match (self, later) {
             (Self::Pod(first, _), Self::Pod(second, _))

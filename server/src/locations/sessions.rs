@@ -223,7 +223,10 @@ impl Sessions {
         let session = self.all.entry(id).or_default();
         let is_known = session.at(address).is_some();
 
-        // The session was already seen at this address, so no new look-up is needed. The results are stored in the first sighting that `at` finds, and `at` tries `written` first. So if the address now comes from a znode, the existing sighting moves to `written` with its results, and the new, empty one takes its place.
+        // The session was already seen at this address, so no new look-up is needed. The results
+        // are stored in the first sighting that `at` finds, and `at` tries `written` first. So if
+        // the address now comes from a znode, the existing sighting moves to `written` with its
+        // results, and the new, empty one takes its place.
         if is_known {
             if source == AddressSource::Znode
                 && let Some(mut first) = session.connection.take()
@@ -424,7 +427,9 @@ impl Sighting {
     fn creation(&self, list: &PodList, asked: Instant) -> Option<RangeInclusive<i64>> {
         let millis = |duration: Duration| i64::try_from(duration.as_millis()).ok();
 
-        // The znode was created before the console first saw it, and after the mirror last lacked it. Both moments are converted to the API server's clock by counting back from the time of its answer, always so that the range gets wider.
+        // The znode was created before the console first saw it, and after the mirror last lacked
+        // it. Both moments are converted to the API server's clock by counting back from the time
+        // of its answer, always so that the range gets wider.
         let latest = list.date.0 + ROUNDING_MS - millis(asked.duration_since(self.seen))?;
         let earliest = self.absent.and_then(|absent| {
             let age = list.received.duration_since(absent) + MAX_MIRROR_LAG;

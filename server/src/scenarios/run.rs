@@ -275,7 +275,10 @@ impl Run {
                                 is_recent(until, Timestamp(incident.since.0 - limit))
                             })
                         });
-                    // The incident has ended but its alert is still open, which is allowed only for a while after a problem has recurred. The allowance includes the time that the problem needs to come back: it must reach its time limit again, and then last ten more seconds to become an incident.
+                    // The incident has ended but its alert is still open, which is allowed only for
+                    // a while after a problem has recurred. The allowance includes the time that
+                    // the problem needs to come back: it must reach its time limit again, and then
+                    // last ten more seconds to become an incident.
                     let is_cooling =
                         has_returned && is_recent(until, timestamp(self.now - limit - 15 * SECOND));
                     assert!(is_cooling, "its alert has not ended: {incident:?}");

@@ -246,7 +246,9 @@ impl<'a> Connection<'a> {
         }
     }
 
-    /// Applies all messages that have already arrived, and then sends the first content of new subscriptions. That content is computed only after the last message, because a later message may cancel a subscription that an earlier one has made.
+    /// Applies all messages that have already arrived, and then sends the first content of new
+    /// subscriptions. That content is computed only after the last message, because a later message
+    /// may cancel a subscription that an earlier one has made.
     async fn on_messages(&mut self, first: tungstenite::Message) -> Result<(), Disconnect> {
         self.apply(first).await?;
 
@@ -286,7 +288,9 @@ impl<'a> Connection<'a> {
             Ok(ClientMessage::Subscribe) => self.has_new_subscription = true,
             Ok(ClientMessage::Unsubscribe) => {}
             Ok(ClientMessage::Drawn { frames }) => self.flow.acknowledge(frames),
-            // The browser answers each heartbeat with a pong. Treating the pong as a change rechecks all views about once a second, which catches content that changes without a new revision, such as the health of the servers.
+            // The browser answers each heartbeat with a pong. Treating the pong as a change
+            // rechecks all views about once a second, which catches content that changes without a
+            // new revision, such as the health of the servers.
             Ok(ClientMessage::Pong) => {
                 self.changed_at.get_or_insert(self.last_received);
             }
@@ -311,7 +315,9 @@ impl<'a> Connection<'a> {
         Ok(())
     }
 
-    /// Computes the updates of all subscriptions, schedules the next round, and then sends the updates. The pause until the next round grows with the time that the computation took. It is scheduled before sending, so that a slow network does not count as computation.
+    /// Computes the updates of all subscriptions, schedules the next round, and then sends the
+    /// updates. The pause until the next round grows with the time that the computation took. It is
+    /// scheduled before sending, so that a slow network does not count as computation.
     async fn on_update_due(&mut self) -> Result<(), Disconnect> {
         let started = Instant::now();
         let newest = revision_sum(self.app);
@@ -335,7 +341,9 @@ impl<'a> Connection<'a> {
         }
 
         if time_since(self.changed_at) > HEARTBEAT_INTERVAL {
-            // This change has waited so long that a heartbeat has reported the browser's data as stale. Send the next heartbeat right after this update, so that the browser learns at once that it has caught up.
+            // This change has waited so long that a heartbeat has reported the browser's data as
+            // stale. Send the next heartbeat right after this update, so that the browser learns at
+            // once that it has caught up.
             self.heartbeats.reset_immediately();
         }
 
@@ -518,7 +526,9 @@ async fn open_socket(upgrade: OnUpgrade) -> Result<Socket, hyper::Error> {
     Ok(WebSocketStream::from_raw_socket(upgraded, Role::Server, Some(config)).await)
 }
 
-/// Sends one message, split into WebSocket frames of at most [`MAX_FRAME_BYTES`]. The split saves memory, because a socket keeps a buffer as large as its longest WebSocket frame. The socket is unusable if this future is cancelled.
+/// Sends one message, split into WebSocket frames of at most [`MAX_FRAME_BYTES`]. The split saves
+/// memory, because a socket keeps a buffer as large as its longest WebSocket frame. The socket is
+/// unusable if this future is cancelled.
 async fn send_in_frames(
     socket: &mut Socket,
     codec: Codec,
@@ -580,7 +590,8 @@ fn request_session_details(app: &App, subscriptions: &Subscriptions) {
     }
 }
 
-/// Waits for a new revision in any cluster. With `includes_events`, a new event in a cluster's journal also ends the wait.
+/// Waits for a new revision in any cluster. With `includes_events`, a new event in a cluster's
+/// journal also ends the wait.
 async fn changed(clusters: &mut [ChangeReceiver], includes_events: bool) {
     let changes = clusters
         .iter_mut()
@@ -617,7 +628,8 @@ fn heartbeat(app: &App, clusters: &[MirroredCluster], held_back: Duration) -> Se
         ClusterHeartbeat { revision, stale_ms }
     });
 
-    // `notice` tells the browser that the user's permissions may have changed, through a freeze or a new policy. Both counts only grow, so their sum changes whenever one of them does.
+    // `notice` tells the browser that the user's permissions may have changed, through a freeze or
+    // a new policy. Both counts only grow, so their sum changes whenever one of them does.
     let notice = app
         .authorizer
         .freeze

@@ -1,18 +1,28 @@
-//! Keeps a browser from getting more updates than it can draw. There are two mechanisms: the next update waits until the browser reports that it has drawn the previous one, and a rate limit slows down a page that changes constantly. A browser therefore gets fewer and newer states, never a backlog.
+//! Keeps a browser from getting more updates than it can draw. There are two mechanisms: the next
+//! update waits until the browser reports that it has drawn the previous one, and a rate limit
+//! slows down a page that changes constantly. A browser therefore gets fewer and newer states,
+//! never a backlog.
 //!
-//! The rate limit works like a token bucket. Each update takes one token, and one token is added in each `SUSTAINED_INTERVAL`, up to `BURST_UPDATES`.
+//! The rate limit works like a token bucket. Each update takes one token, and one token is added in
+//! each `SUSTAINED_INTERVAL`, up to `BURST_UPDATES`.
 
 use tokio::time::{Duration, Instant};
 
-/// The flow control of one connection. It has no effect on a client that never reports how many frames it has drawn. A frame here is one snapshot or one delta.
+/// The flow control of one connection. It has no effect on a client that never reports how many
+/// frames it has drawn. A frame here is one snapshot or one delta.
 #[derive(Debug)]
 pub(super) struct FlowControl {
-    /// The origin of a time grid with a tick every [`Self::SUSTAINED_INTERVAL`]. All connections share this grid, so rate-limited pages are updated at the same moments, and can share their deltas.
+    /// The origin of a time grid with a tick every [`Self::SUSTAINED_INTERVAL`]. All connections
+    /// share this grid, so rate-limited pages are updated at the same moments, and can share their
+    /// deltas.
     epoch: Instant,
     sent_frames: u64,
-    /// The total number of frames that the browser has reported as drawn, or `None` before its first report.
+    /// The total number of frames that the browser has reported as drawn, or `None` before its
+    /// first report.
     drawn_frames: Option<u64>,
-    /// The time at which the token bucket will be full again, so that the page may get [`Self::BURST_UPDATES`] updates without delay. Each update moves this time one [`Self::SUSTAINED_INTERVAL`] later.
+    /// The time at which the token bucket will be full again, so that the page may get
+    /// [`Self::BURST_UPDATES`] updates without delay. Each update moves this time one
+    /// [`Self::SUSTAINED_INTERVAL`] later.
     recovered_at: Instant,
 }
 
@@ -48,7 +58,9 @@ impl FlowControl {
             now.duration_since(self.epoch).as_nanos() % Self::SUSTAINED_INTERVAL.as_nanos();
         let tick = now - Duration::from_nanos(u64::try_from(past_tick).unwrap_or_default());
 
-        // The first content of a new subscription is sent even if the bucket is empty. `latest` is when an empty bucket would be full again, and this cap keeps such updates from running up a debt.
+        // The first content of a new subscription is sent even if the bucket is empty. `latest` is
+        // when an empty bucket would be full again, and this cap keeps such updates from running up
+        // a debt.
         let latest = tick + Self::SUSTAINED_INTERVAL * Self::BURST_UPDATES;
         self.recovered_at = latest.min(self.recovered_at.max(tick) + Self::SUSTAINED_INTERVAL);
         self.sent_frames += frames as u64;
@@ -66,7 +78,8 @@ impl FlowControl {
             return due;
         }
 
-        // The bucket has one token again this long before it is full. The result is that moment, or `due` if `due` is later.
+        // The bucket has one token again this long before it is full. The result is that moment, or
+        // `due` if `due` is later.
         let allowance = Self::SUSTAINED_INTERVAL * (Self::BURST_UPDATES - 1);
         due + self.recovered_at.saturating_duration_since(due + allowance)
     }

@@ -37,7 +37,9 @@ pub(super) trait ViewSource {
         status.is_some()
     }
 
-    /// Returns a number that changes whenever the content of the view may have changed. This avoids needless work for a view that the [`ViewCache`] does not hold, such as the list of operations. Returns `None` if the view has no such number.
+    /// Returns a number that changes whenever the content of the view may have changed. This avoids
+    /// needless work for a view that the [`ViewCache`] does not hold, such as the list of
+    /// operations. Returns `None` if the view has no such number.
     fn version(&self, _: &View) -> Option<u64> {
         None
     }
@@ -64,7 +66,8 @@ pub(super) enum Update {
     },
 }
 
-/// A subscription to a view as it was at the past moment `at`. That content never changes, so it is sent once, without deltas.
+/// A subscription to a view as it was at the past moment `at`. That content never changes, so it is
+/// sent once, without deltas.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct PastView {
     pub(super) id: SubscriptionId,
@@ -303,13 +306,15 @@ impl Update {
     }
 }
 
-/// The newest content of the views that browsers have subscribed to. Users for whom the same znodes are hidden and masked share one entry.
+/// The newest content of the views that browsers have subscribed to. Users for whom the same znodes
+/// are hidden and masked share one entry.
 #[derive(Debug, Default)]
 pub(super) struct ViewCache {
     views: Mutex<HashMap<ViewKey, CachedView>>,
 }
 
-/// The key of a cached view. It consists of the cluster's instance number, which changes when the cluster is restarted, the rules by which the content was redacted, and the view itself.
+/// The key of a cached view. It consists of the cluster's instance number, which changes when the
+/// cluster is restarted, the rules by which the content was redacted, and the view itself.
 pub(super) type ViewKey = (u64, Arc<Visibility>, View);
 
 #[derive(Debug)]
@@ -353,7 +358,8 @@ impl ViewCache {
             Some(cached) if cached.revision > id => {
                 return (id, SharedView::new(content, None));
             }
-            // The content is unchanged. Keep the cached `Arc`, so that `delta_since` sees the same pointer and does not have to compare the contents for each browser.
+            // The content is unchanged. Keep the cached `Arc`, so that `delta_since` sees the same
+            // pointer and does not have to compare the contents for each browser.
             Some(cached) if cached.view.content.value == content => {
                 cached.revision = id;
                 cached.created_at = now;
@@ -448,7 +454,8 @@ impl<T: Serialize> EncodedValue<T> {
 
 const MAX_QUERY_BYTES: usize = 1_000;
 
-/// Checks that a subscription stays within the limits on paths, rows and queries. If it asks for the past moment `at`, this also checks that the cluster keeps a history of this kind of view.
+/// Checks that a subscription stays within the limits on paths, rows and queries. If it asks for
+/// the past moment `at`, this also checks that the cluster keeps a history of this kind of view.
 fn validate(view: &View, at: Option<Timestamp>, capabilities: Capabilities) -> Result<(), Refusal> {
     let is_recorded = match view {
         View::Children(_)

@@ -5,7 +5,8 @@ use tokio::time::{Duration, Instant};
 
 #[derive(Debug)]
 pub(super) struct UpdateInterval {
-    /// The origin from which [`Self::next_shared_tick`] counts. All connections have the same epoch, so those with the same interval update at the same moments.
+    /// The origin from which [`Self::next_shared_tick`] counts. All connections have the same
+    /// epoch, so those with the same interval update at the same moments.
     epoch: Instant,
     interval: Duration,
     due: Instant,
@@ -16,7 +17,8 @@ pub(super) struct UpdateInterval {
 impl UpdateInterval {
     const MIN: Duration = Duration::from_millis(5);
     const MAX: Duration = Duration::from_millis(50);
-    /// Each connected browser adds this much to the shortest interval. That exceeds [`Self::MIN`] with more than 50 browsers, which then count as many.
+    /// Each connected browser adds this much to the shortest interval. That exceeds [`Self::MIN`]
+    /// with more than 50 browsers, which then count as many.
     const PER_BROWSER: Duration = Duration::from_micros(100);
     /// The longest interval, however many browsers there are. Ten updates a second still look
     /// smooth.
@@ -81,9 +83,12 @@ impl UpdateInterval {
         };
     }
 
-    /// Returns how old a cached view may be for this connection to use it although a newer revision exists.
+    /// Returns how old a cached view may be for this connection to use it although a newer revision
+    /// exists.
     ///
-    /// With many browsers, the age is a little less than the shortest interval. A view that the first connection computes at a tick then serves all other connections at that tick, but has expired by the next tick.
+    /// With many browsers, the age is a little less than the shortest interval. A view that the
+    /// first connection computes at a tick then serves all other connections at that tick, but has
+    /// expired by the next tick.
     pub(super) fn max_view_age(&self) -> Duration {
         if self.has_many_browsers() {
             self.min_interval * 4 / 5
@@ -96,7 +101,8 @@ impl UpdateInterval {
         self.min_interval > Self::MIN
     }
 
-    /// Returns the next tick of a fixed time grid that starts at `epoch` and has the current interval as its step.
+    /// Returns the next tick of a fixed time grid that starts at `epoch` and has the current
+    /// interval as its step.
     fn next_shared_tick(&self, now: Instant) -> Instant {
         let interval = self.interval.as_nanos().max(1);
         let elapsed = now.duration_since(self.epoch).as_nanos() % interval;

@@ -48,7 +48,8 @@ impl ViewSource for UserViews<'_> {
         // operations do not need it.
         let revision = LazyCell::new(|| visible.revision());
 
-        // Gets the view from the shared cache, which calls `content` only if it has no usable version. `newest` is the ID that up-to-date content has.
+        // Gets the view from the shared cache, which calls `content` only if it has no usable
+        // version. `newest` is the ID that up-to-date content has.
         let cached = |newest: RevisionId, content: &dyn Fn() -> Content| {
             let key = (
                 mirrored.instance,
@@ -61,7 +62,9 @@ impl ViewSource for UserViews<'_> {
             }
             (id, shared)
         };
-        // Problems can change without a new revision of the tree, so their ID also includes a version of their own. Both numbers only grow, so the sum changes whenever one of them does.
+        // Problems can change without a new revision of the tree, so their ID also includes a
+        // version of their own. Both numbers only grow, so the sum changes whenever one of them
+        // does.
         let problems_id = || RevisionId(revision.id().0 + mirrored.problems_version());
 
         Some(match ContentSource::of(view) {

@@ -384,7 +384,9 @@ fn record(line: &ZnodeLine, data: Data, number: Zxid) -> Result<Record, FileDefe
     let counter = i32::try_from(line.children_created).map_err(|_| FileDefect::InvalidCounter)?;
     let stat = Stat {
         czxid: number,
-        // ZooKeeper counts both creations and deletions of children in `cversion`, so `children_created()` is half the sum of `cversion` and `num_children`. This stat has no children, so `cversion` must be twice the counter.
+        // ZooKeeper counts both creations and deletions of children in `cversion`, so
+        // `children_created()` is half the sum of `cversion` and `num_children`. This stat has no
+        // children, so `cversion` must be twice the counter.
         cversion: counter.wrapping_mul(2),
         ephemeral_owner: line.session.map_or(0, |session| session.0),
         ..Stat::default()
@@ -419,7 +421,9 @@ fn record(line: &ZnodeLine, data: Data, number: Zxid) -> Result<Record, FileDefe
             readable: false,
             ..empty
         },
-        // The export could not read this znode, so its stat and its number of children are unknown. `UNKNOWN_VERSION` marks that, as it does in a mirror for a znode that the console may not read.
+        // The export could not read this znode, so its stat and its number of children are unknown.
+        // `UNKNOWN_VERSION` marks that, as it does in a mirror for a znode that the console may not
+        // read.
         Data::Unread => Record {
             stat: Stat {
                 version: Stat::UNKNOWN_VERSION,

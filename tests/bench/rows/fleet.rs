@@ -181,7 +181,8 @@ async fn measure_idle_and_busy(
     fleet: Fleet<'_>,
     busy_period: Duration,
 ) -> Result<([Costs; 2], Load), Box<dyn Error>> {
-    // The console queries the servers for their sessions once a minute. A shorter period would contain either no such query or one, and so understate or overstate their cost.
+    // The console queries the servers for their sessions once a minute. A shorter period would
+    // contain either no such query or one, and so understate or overstate their cost.
     let idle = fleet.measure_idle(fleet.span).await?;
     print_costs("idle", &idle);
 

@@ -95,7 +95,8 @@ async fn wait_for_suggestion(console: &Console) -> Vec<String> {
     .await
 }
 
-/// Waits up to 90 seconds for a problem at `lock`, and returns whether one appeared. With the default thresholds, a waiter becomes a warning after 30 seconds.
+/// Waits up to 90 seconds for a problem at `lock`, and returns whether one appeared. With the
+/// default thresholds, a waiter becomes a warning after 30 seconds.
 async fn reports_problem(console: &Console, lock: &str) -> bool {
     let url = format!("/clusters/{CLUSTER}/problems?open=true&severity=warn&path={lock}");
     for _ in 0..90 {

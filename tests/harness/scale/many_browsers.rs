@@ -311,7 +311,9 @@ impl ContendedLocks {
         Self::create_with(connect, LOCKS, false).await
     }
 
-    /// Creates `count` locks whose contenders have `worker-N` as their data, where N counts all contenders. After the initial contenders have left, the successor of contender N at its lock is contender N + `count`.
+    /// Creates `count` locks whose contenders have `worker-N` as their data, where N counts all
+    /// contenders. After the initial contenders have left, the successor of contender N at its lock
+    /// is contender N + `count`.
     pub(super) async fn create_named(connect: &str, count: usize) -> Self {
         Self::create_with(connect, count, true).await
     }

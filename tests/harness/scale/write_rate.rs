@@ -45,7 +45,8 @@ pub async fn measure(connect: &str, console: &Console, span: Duration) -> WriteR
         .expect("the directory is created");
 
     let writers = connect_writers(connect).await;
-    // This channel is read only after the measurement, so it must be large enough for hours of updates.
+    // This channel is read only after the measurement, so it must be large enough for hours of
+    // updates.
     let (update_sender, mut updates) = mpsc::channel(1 << 20);
     let mut stream = StreamClient::open(console).await;
     let path = ZnodePath::parse(PROBE).expect("a path");
@@ -141,7 +142,9 @@ async fn write_probes(probe: &Client, stop: &CancellationToken) -> Vec<(i32, Ins
 }
 
 async fn wait_for_complete_mirror(console: &Console, probe: &Client) {
-    // The writers delete each znode that they create, so the directory should be empty by now. Count its znodes in ZooKeeper anyway, and wait until the mirror agrees. The count includes the directory itself, hence the `- 1` below.
+    // The writers delete each znode that they create, so the directory should be empty by now.
+    // Count its znodes in ZooKeeper anyway, and wait until the mirror agrees. The count includes
+    // the directory itself, hence the `- 1` below.
     let znodes = zookeeper::walk(probe, ROOT).await.len();
 
     let is_complete = async || match console.node(ROOT).await {

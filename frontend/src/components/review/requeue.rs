@@ -31,7 +31,8 @@ mod places;
 /// The highest position in the queue that is shown as a number. An item further back is shown
 /// without its position.
 const MAX_POSITION: u32 = 200;
-/// How many times the dialog may plan again because the item's state has changed. Without a limit, an item that changes hands quickly would keep it planning forever.
+/// How many times the dialog may plan again because the item's state has changed. Without a limit,
+/// an item that changes hands quickly would keep it planning forever.
 const MAX_CORRECTIONS: u8 = 3;
 
 #[derive(Clone, Copy)]
@@ -44,7 +45,8 @@ struct Requeue {
     queue: ViewHandle<QueueDetail>,
     consumer: Memo<Option<Member>>,
     is_gone: Memo<bool>,
-    /// How many more times the dialog may correct `state` and plan again after a refusal. The number drops to 0 once the user has seen a plan.
+    /// How many more times the dialog may correct `state` and plan again after a refusal. The
+    /// number drops to 0 once the user has seen a plan.
     corrections: StoredValue<u8>,
     reviewed_claim: StoredValue<Option<Zxid>>,
     /// Whether the review was interrupted. The flag stays set until the user asks for a new review.
@@ -183,7 +185,9 @@ impl Requeue {
     fn react(self, stage: Stage, was_ready: bool, is_gone: bool) {
         let refusal = match stage {
             Stage::Ready(body) => {
-                // Each new plan, such as one for another place, must be about the same claim as the plan that the user has seen. The claim is the consumer's ephemeral znode, so a different czxid interrupts the review.
+                // Each new plan, such as one for another place, must be about the same claim as the
+                // plan that the user has seen. The claim is the consumer's ephemeral znode, so a
+                // different czxid interrupts the review.
                 let claim = body
                     .plan
                     .transaction()

@@ -118,7 +118,9 @@ impl Printer<'_> {
         Some(())
     }
 
-    /// Prints the `count` entries of a list, a set or a map. `keys` is `None` except for a map, and an empty map has no types at all. Returns the text that is left to print: the closing bracket, or `[]` if there are no entries.
+    /// Prints the `count` entries of a list, a set or a map. `keys` is `None` except for a map, and
+    /// an empty map has no types at all. Returns the text that is left to print: the closing
+    /// bracket, or `[]` if there are no entries.
     fn entries(
         &mut self,
         count: i32,

@@ -75,7 +75,8 @@ fn comparison(
         }
     });
 
-    // The name of the znode's client is left out of the comparison, because the version already shows whether the data has changed.
+    // The name of the znode's client is left out of the comparison, because the version already
+    // shows whether the data has changed.
     let before = ExpectedZnode {
         identity: None,
         name_sources: NameSources::default(),

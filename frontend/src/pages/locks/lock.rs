@@ -34,7 +34,8 @@ use crate::state::{CHART_SPANS, Rewind};
 use crate::text;
 use crate::timeline::{HOUR_MS, TimeRange, is_long_hold, is_long_wait};
 
-/// The timeline has two forms. Up to this time span it always shows single *turns*, each of which is one client's wait and hold. Over a longer span it may show the summed waiting time instead.
+/// The timeline has two forms. Up to this time span it always shows single *turns*, each of which
+/// is one client's wait and hold. Over a longer span it may show the summed waiting time instead.
 const MAX_NARROW_SPAN_MS: i64 = HOUR_MS / 6;
 /// With fewer turns than this, the timeline never shows sums, because the turns can be told apart
 /// in any range.
@@ -60,7 +61,8 @@ impl Slowness {
         let rewind = expect_context::<Rewind>();
         let span = memo(move |_| router.option(LOCK_SPAN, &LOCK_SPANS));
 
-        // The profile supplies the explanation of the slowness. It ignores a zoom to a short span, so that the explanation stays while the user looks at single turns.
+        // The profile supplies the explanation of the slowness. It ignores a zoom to a short span,
+        // so that the explanation stays while the user looks at single turns.
         let profile = Profile::follow(move || {
             let zoom = rewind
                 .zoom
@@ -186,7 +188,8 @@ fn kind_question(state: LockState, path: ZnodePath) -> AnyView {
             _ if blame.doubt == Some(HoldDoubt::Guess) => {
                 Some((HoldDoubt::Guess.sentence(), Some(DeclaredKind::Mutex)))
             }
-            // The console has seen signs that several clients share this lock. No buttons are offered, because declaring the lock a mutex would overrule that observation.
+            // The console has seen signs that several clients share this lock. No buttons are
+            // offered, because declaring the lock a mutex would overrule that observation.
             _ if blame.doubt == Some(HoldDoubt::Sharing) => None,
             _ if lock.kind_evidence == KindEvidence::Declaration => None,
             LockKind::Election if lock.confidence == Confidence::Likely => {

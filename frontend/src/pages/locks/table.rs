@@ -33,7 +33,8 @@ pub(super) const SORTS: [UrlOption<LockSort>; 4] = [
 
 #[derive(Clone, Copy)]
 pub(super) enum TableScope {
-    /// The table lists all locks. It loads only the first rows of the list, so it takes further locks that are in use from this subscription to the overview.
+    /// The table lists all locks. It loads only the first rows of the list, so it takes further
+    /// locks that are in use from this subscription to the overview.
     All(ViewHandle<Box<Overview>>),
     /// The table lists the keys of one family.
     Family,
@@ -149,7 +150,9 @@ impl LockTable {
         shown
     }
 
-    /// Whether the table may be missing locks that are in use. Beyond its loaded rows, the table knows only the overview's top ten locks. More may exist if all ten are in use, and the overview counts more held locks than the list has.
+    /// Whether the table may be missing locks that are in use. Beyond its loaded rows, the table
+    /// knows only the overview's top ten locks. More may exist if all ten are in use, and the
+    /// overview counts more held locks than the list has.
     fn lacks_held_locks(self, list: &LockList) -> bool {
         const MAX_TOP_LOCKS: usize = 10;
 
@@ -222,7 +225,8 @@ fn follow_parts(
             Vec::from_iter(used.map(|lock| lock.path.clone()))
         });
 
-        // The ranking leaves out locks that may be elections. The profile lists those that have had waiters, and they count as in use.
+        // The ranking leaves out locks that may be elections. The profile lists those that have had
+        // waiters, and they count as in use.
         let elections = profile.with(|it| {
             Some(Vec::from_iter(
                 it.possible_elections.iter().map(|it| it.path.clone()),

@@ -144,7 +144,8 @@ impl Fact {
     /// Returns the most important fact about a child.
     pub(super) fn of(child: &Child, context: RowContext) -> Option<Self> {
         if let Some(mark) = &child.mark {
-            // The row of a holder or waiter normally shows no problem, because the row of its lock does. But a lock that consists of a single znode has only this one row.
+            // The row of a holder or waiter normally shows no problem, because the row of its lock
+            // does. But a lock that consists of a single znode has only this one row.
             let problems = context.problems.filter(|_| child.recipe.is_some());
             let level = problems.map_or(Level::Ok, |found| found.worst);
             return Some(Self::of_mark(mark).with_level(level));

@@ -10,7 +10,8 @@ use crate::panels::charts::ensemble_mark;
 use crate::panels::lanes::recording::Recording;
 use crate::timeline::CHART_WIDTH;
 
-/// The additions to a timeline that illustrate a problem: a mark for each of its steps, and the holders that caused it.
+/// The additions to a timeline that illustrate a problem: a mark for each of its steps, and the
+/// holders that caused it.
 #[derive(Clone, Copy)]
 pub(crate) struct Story {
     pub(crate) marks: Memo<Vec<ChartMark>>,

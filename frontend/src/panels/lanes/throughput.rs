@@ -102,7 +102,8 @@ pub(super) fn line_figures(state: LockState, throughput: Memo<Throughput>) -> An
     let rewind = expect_context::<Rewind>();
 
     let rate = memo(move |_| {
-        // No rate is shown if the lock may have several holders at once. The count would be too low, because it misses clients that leave before those ahead of them.
+        // No rate is shown if the lock may have several holders at once. The count would be too
+        // low, because it misses clients that leave before those ahead of them.
         if state.may_be_shared() {
             return None;
         }

@@ -109,7 +109,8 @@ impl SampledQueue {
     }
 }
 
-/// Everything that the page and the timeline of a queue show: its current state, its recorded past and its problem.
+/// Everything that the page and the timeline of a queue show: its current state, its recorded past
+/// and its problem.
 #[derive(Clone, Copy)]
 pub(crate) struct QueuePicture {
     pub(crate) sampled: SampledQueue,

@@ -48,7 +48,8 @@ pub struct Source {
     pub with_acl: bool,
 }
 
-/// The operation of a [`Change`]. In each variant, `expected` is the stat of the znode when the change was planned. The change is skipped if the znode has changed since.
+/// The operation of a [`Change`]. In each variant, `expected` is the stat of the znode when the
+/// change was planned. The change is skipped if the znode has changed since.
 #[derive(Debug, Clone)]
 pub enum ChangeKind {
     Create {
@@ -311,7 +312,8 @@ pub fn batch_len<'a>(
     limit: RequestLimit,
     max_changes: usize,
 ) -> usize {
-    // ZooKeeper's `multi` cannot contain `setACL`, so ACL changes never share a batch with other changes.
+    // ZooKeeper's `multi` cannot contain `setACL`, so ACL changes never share a batch with other
+    // changes.
     let sets_acl = |change: &Change| change.permission() == Permission::SetAcl;
 
     let mut count = 0;

@@ -1,6 +1,9 @@
-//! Decides which sequence counters a job raises. A copied or restored directory starts with a lower counter than the original had, so its next sequential child could get a number that was already used.
+//! Decides which sequence counters a job raises. A copied or restored directory starts with a lower
+//! counter than the original had, so its next sequential child could get a number that was already
+//! used.
 //!
-//! ZooKeeper numbers a sequential child by how many children its parent has ever had. That count cannot be set, but creating and deleting a child raises it by one (`PrepRequestProcessor`).
+//! ZooKeeper numbers a sequential child by how many children its parent has ever had. That count
+//! cannot be set, but creating and deleting a child raises it by one (`PrepRequestProcessor`).
 
 use std::collections::HashMap;
 

@@ -1,4 +1,5 @@
-//! Defines a job: a list of changes to znode trees that is executed in batches, one transaction after another. The changes are grouped into parts, each of which concerns one cluster.
+//! Defines a job: a list of changes to znode trees that is executed in batches, one transaction
+//! after another. The changes are grouped into parts, each of which concerns one cluster.
 
 use sha2::{Digest as _, Sha256};
 use zooscope_model::RequestLimit;

@@ -1,4 +1,6 @@
-//! Checks whether changes can be undone, before a plan promises that to the operator. An undo needs the necessary permissions, complete ACLs, room in the quotas, and requests that are small enough for ZooKeeper. No other code promises an undo.
+//! Checks whether changes can be undone, before a plan promises that to the operator. An undo needs
+//! the necessary permissions, complete ACLs, room in the quotas, and requests that are small enough
+//! for ZooKeeper. No other code promises an undo.
 
 use std::collections::HashMap;
 
@@ -53,7 +55,8 @@ pub fn saved_content(plan: &Plan) -> Option<SavedContent> {
     Some(if is_item { SavedContent::Item } else { saved })
 }
 
-/// Checks whether these steps can be undone, and returns the warnings and effects with which the plan tells the reviewer the result.
+/// Checks whether these steps can be undone, and returns the warnings and effects with which the
+/// plan tells the reviewer the result.
 ///
 /// # Errors
 /// If the probe fails.
@@ -405,7 +408,8 @@ impl<P: Probe> UndoCheck<'_, P> {
                 return Ok(lacks(is_granted, path, READ).or_else(too_large));
             }
             ChangeKind::SetAcl { acl, .. } => {
-                // The result is not needed here. The probe tests an ACL by trying it out, and this call lets it find a directory in which the console may create a znode for that.
+                // The result is not needed here. The probe tests an ACL by trying it out, and this
+                // call lets it find a directory in which the console may create a znode for that.
                 self.probe.directory_rights(path).await?;
                 let is_granted = self.probe.grants(acl, ADMIN).await?;
                 return Ok(lacks(is_granted, path, ADMIN));
@@ -440,7 +444,9 @@ impl<P: Probe> UndoCheck<'_, P> {
             claim: None,
         };
 
-        // The undo must recreate the znode in one request. That request is measured against ZooKeeper's default limit, even if this server's limit was raised, because the znode may be so close to the raised limit that the undo's request would not fit.
+        // The undo must recreate the znode in one request. That request is measured against
+        // ZooKeeper's default limit, even if this server's limit was raised, because the znode may
+        // be so close to the raised limit that the undo's request would not fit.
         let limit = self.probe.limit();
         let fits = Change::new(path.clone(), kind).transaction_bytes(limit) <= limit.default_bytes;
         (!fits).then(|| IrreversibleChange::ZnodeTooLarge { path: path.into() })

@@ -11,7 +11,8 @@ use crate::acl::Acl;
 pub struct SavedTransaction {
     pub audit_id: String,
     pub cluster: String,
-    /// The saved znodes in the order in which they are undone. Entries of the kinds [`SavedChange::Landmark`] and [`SavedChange::DeletedEphemeral`] are not included.
+    /// The saved znodes in the order in which they are undone. Entries of the kinds
+    /// [`SavedChange::Landmark`] and [`SavedChange::DeletedEphemeral`] are not included.
     pub znodes: Vec<ZnodeSnapshot>,
     /// The znodes that an earlier undo has written.
     pub undone: HashSet<ZnodePath>,

@@ -102,7 +102,8 @@ async fn finish<P: Probe>(
         draft.add_promise(promise.statements(saved));
     }
 
-    // The action in the audit log is an empty `Action::Batch`. It need not list anything, because the steps of each transaction already name the affected znodes.
+    // The action in the audit log is an empty `Action::Batch`. It need not list anything, because
+    // the steps of each transaction already name the affected znodes.
     let action = Action::Batch(Batch {
         actions: Vec::new(),
     });

@@ -224,7 +224,9 @@ impl<'a, P: Probe> TransferPlanner<'a, P> {
         self.draft.leave_out(path, reason.into());
     }
 
-    /// Lists a subtree as left out of the plan, because the mirror or the file lacks its contents, so it could not be compared. If its root exists only in the target, it is treated as surplus instead, and is not listed here.
+    /// Lists a subtree as left out of the plan, because the mirror or the file lacks its contents,
+    /// so it could not be compared. If its root exists only in the target, it is treated as surplus
+    /// instead, and is not listed here.
     fn leave_out_subtree(&mut self, top: &ZnodePath) {
         if self.source_znode(top).is_some() {
             let refusal = TreeRefusal::SubtreeLeftOut { path: top.into() };
@@ -458,7 +460,10 @@ impl<'a, P: Probe> TransferPlanner<'a, P> {
         for top in surplus.into_iter().filter(is_top) {
             let side = &self.target.side;
             let checked = deletions(side, top, deletable_tree, delete).and_then(|subtree| {
-                // Deleting the znodes of a protected application, such as Kafka, needs an explicit policy rule. If a surplus subtree contains such an application and the rule is missing, only that subtree is left out. If the subtree lies inside an application, the rule is checked later for the whole job.
+                // Deleting the znodes of a protected application, such as Kafka, needs an explicit
+                // policy rule. If a surplus subtree contains such an application and the rule is
+                // missing, only that subtree is left out. If the subtree lies inside an
+                // application, the rule is checked later for the whole job.
                 let parent = top.parent().unwrap_or_default();
                 if self.target.application_warning(&parent).is_none() {
                     side.access.check_protected(subtree.protected.as_slice())?;
@@ -484,7 +489,8 @@ impl<'a, P: Probe> TransferPlanner<'a, P> {
         Ok(())
     }
 
-    /// Walks through the source tree, and notes each directory's sequence counter as the value that its copy must reach. Returns the number of ephemeral znodes in the source.
+    /// Walks through the source tree, and notes each directory's sequence counter as the value that
+    /// its copy must reach. Returns the number of ephemeral znodes in the source.
     fn walk_source(&mut self) -> u32 {
         let source = self.compared.source;
         let mut ephemerals = 0;

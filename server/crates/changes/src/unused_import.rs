@@ -12,7 +12,8 @@ use zooscope_protocol::{ZnodePath, Zxid};
 
 use crate::marker_directory;
 
-/// Returns the revision as it would be without the znodes at or below `top` that the console has created. Returns `None` if a client has changed one of those znodes, or their children.
+/// Returns the revision as it would be without the znodes at or below `top` that the console has
+/// created. Returns `None` if a client has changed one of those znodes, or their children.
 pub(crate) fn without_imports(revision: &Revision, top: &ZnodePath) -> Option<Revision> {
     let markers = revision.tree.get(&marker_directory())?.children();
     let own: HashSet<Zxid> = markers.map(|(_, marker)| marker.stat().czxid).collect();

@@ -144,7 +144,9 @@ impl Cluster {
         );
         tasks.spawn_until_stop("ensemble", watching);
 
-        // The mirror starts only after the summary has restored what earlier runs learned about the usual durations of holds, claims and pauses. That way the learned limits already apply to the first tree.
+        // The mirror starts only after the summary has restored what earlier runs learned about the
+        // usual durations of holds, claims and pauses. That way the learned limits already apply to
+        // the first tree.
         let stop_mirror = stop.child_token();
         tasks.spawn_lasting(
             "mirror",
@@ -174,7 +176,8 @@ impl Cluster {
         Ok(cluster)
     }
 
-    /// Records the znodes that operators delete through other consoles, for example to release a lock. These deletions are treated like this console's own, except that the user is unknown.
+    /// Records the znodes that operators delete through other consoles, for example to release a
+    /// lock. These deletions are treated like this console's own, except that the user is unknown.
     async fn follow_removals(self) {
         let (sender, mut removals) = mpsc::channel(MAX_QUEUED_REMOVALS);
         self.mirror.send_removals_to(sender);

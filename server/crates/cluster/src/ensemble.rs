@@ -1,4 +1,6 @@
-//! Watches the health of the ZooKeeper servers. Every two seconds, one *round* of status queries goes to all servers, and the problems that their answers reveal become *findings*. The queries need no ZooKeeper session, so this also works while the console has none.
+//! Watches the health of the ZooKeeper servers. Every two seconds, one *round* of status queries
+//! goes to all servers, and the problems that their answers reveal become *findings*. The queries
+//! need no ZooKeeper session, so this also works while the console has none.
 
 mod census;
 mod checks;
@@ -57,7 +59,8 @@ pub use quotas::hard_quotas;
 
 const INTERVAL: Duration = Duration::from_secs(2);
 const CONFIG_TIMEOUT: Duration = Duration::from_millis(500);
-/// The pause between two reads of the quotas grows by this much for each request that the last read needed. A cluster with many quotas is therefore polled less often.
+/// The pause between two reads of the quotas grows by this much for each request that the last read
+/// needed. A cluster with many quotas is therefore polled less often.
 const PAUSE_PER_QUOTA_REQUEST: Duration = Duration::from_millis(50);
 const MAX_UNSAVED: usize = 1_000;
 const DISK_INTERVAL: Duration = Duration::from_secs(60);
@@ -260,9 +263,12 @@ impl EnsembleWatcher {
         }
     }
 
-    /// Looks for ephemeral znodes that exist, but are missing from their parent's list of children. The candidates come from the answer to `dump`, which the recorder requests once a minute.
+    /// Looks for ephemeral znodes that exist, but are missing from their parent's list of children.
+    /// The candidates come from the answer to `dump`, which the recorder requests once a minute.
     ///
-    /// This fault arises when a server restarts, so an extra `dump` is requested right after the console reconnects. One is also requested if an operator opens the page before the first result.
+    /// This fault arises when a server restarts, so an extra `dump` is requested right after the
+    /// console reconnects. One is also requested if an operator opens the page before the first
+    /// result.
     async fn watch_listings(&self, mirror: &Mirror, demand: &Demand) {
         let mut unlisted = UnlistedZnodes::new();
         mirror

@@ -16,7 +16,8 @@ use zooscope_protocol::cluster::memory::{LimitSource, MemoryLimit, MemoryUse};
 const SCAN_PERCENT: u64 = 75;
 /// The percentage of the limit that may be in use once a mirror has a tree.
 const LIVE_PERCENT: u64 = 85;
-/// Above this percentage of the limit, the mirror that [`State::first_to_stop`] chooses drops its tree at once, and the other large mirrors stop reading.
+/// Above this percentage of the limit, the mirror that [`State::first_to_stop`] chooses drops its
+/// tree at once, and the other large mirrors stop reading.
 const EMERGENCY_PERCENT: u64 = 92;
 /// If all mirrors together use less than this percentage of the limit, they are not the cause of a
 /// shortage.
@@ -135,7 +136,10 @@ impl State {
 
     /// Chooses the mirror that must drop its tree when memory is short.
     ///
-    /// A mirror in its first scan is chosen first, so that a new cluster does not push out a working one. Otherwise it is the mirror that has grown most since its scan. Mirrors with less than a tenth of the largest one's size are skipped, because they would free too little. `asking` is the id of the mirror that is about to allocate `upcoming_bytes`.
+    /// A mirror in its first scan is chosen first, so that a new cluster does not push out a
+    /// working one. Otherwise it is the mirror that has grown most since its scan. Mirrors with
+    /// less than a tenth of the largest one's size are skipped, because they would free too little.
+    /// `asking` is the id of the mirror that is about to allocate `upcoming_bytes`.
     fn first_to_stop(&self, asking: u64, upcoming_bytes: u64) -> Option<u64> {
         let sizes = self.mirrors.iter().map(|(&id, mirror)| {
             let bytes = mirror.bytes + if id == asking { upcoming_bytes } else { 0 };
@@ -165,7 +169,9 @@ impl MemoryShare {
 
     /// Decides whether the mirror may go on, given that the process uses `used` bytes.
     ///
-    /// If memory is short, only the mirror that [`State::first_to_stop`] chooses has to wait. It must drop its tree if the shortage lasts, unless another tree has just been dropped and its memory may still come back.
+    /// If memory is short, only the mirror that [`State::first_to_stop`] chooses has to wait. It
+    /// must drop its tree if the shortage lasts, unless another tree has just been dropped and its
+    /// memory may still come back.
     fn judge(&self, need: MemoryNeed, used: u64, now: Instant) -> Verdict {
         let budget = &self.budget;
         let mut state = budget.state.lock();
@@ -180,7 +186,9 @@ impl MemoryShare {
             && state.total_bytes() + need.upcoming_bytes > negligible
             && state.first_to_stop(self.id, need.upcoming_bytes) == Some(self.id);
 
-        // In an emergency, every large mirror stops reading, and drops its tree if the shortage lasts. Relying on the chosen mirror alone is not safe, because it may be disconnected, and would then never run this check.
+        // In an emergency, every large mirror stops reading, and drops its tree if the shortage
+        // lasts. Relying on the chosen mirror alone is not safe, because it may be disconnected,
+        // and would then never run this check.
         let is_emergency = used > budget.percent(EMERGENCY_PERCENT);
         let must_give_way = is_first || (is_emergency && need.bytes > negligible);
         let is_releasing = state
@@ -209,9 +217,12 @@ impl MemoryShare {
         own.scanned_bytes = bytes;
     }
 
-    /// Returns the *capacity*: the memory that the trees of all mirrors may use together without making a scan fail. That is the ceiling for scans, minus the memory that the process uses for other things.
+    /// Returns the *capacity*: the memory that the trees of all mirrors may use together without
+    /// making a scan fail. That is the ceiling for scans, minus the memory that the process uses
+    /// for other things.
     ///
-    /// Call this while the mirror still holds the znodes that `own_bytes` estimates. Comparing the estimate with the resident set then corrects most of its error.
+    /// Call this while the mirror still holds the znodes that `own_bytes` estimates. Comparing the
+    /// estimate with the resident set then corrects most of its error.
     pub(crate) fn measure_capacity(&self, own_bytes: u64) -> u64 {
         let ceiling = self.budget.percent(SCAN_PERCENT);
         let used = resident_memory().unwrap_or_default();

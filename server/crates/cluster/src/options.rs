@@ -35,7 +35,8 @@ pub struct Options {
     pub leave_out: LeaveOut,
     /// The address of the AdminServer, or `None` if it must not be used.
     pub admin: Option<AdminUrl>,
-    /// Whether session details may be queried with `cons` and `dump`, and with `wchp` if the server has only few watches.
+    /// Whether session details may be queried with `cons` and `dump`, and with `wchp` if the server
+    /// has only few watches.
     pub four_letter_words: bool,
     /// Whether the ensemble's servers are also queried at the addresses in `/zookeeper/config`, in
     /// addition to those in the connect string.

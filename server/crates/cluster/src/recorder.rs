@@ -1,8 +1,14 @@
-//! Records the holders and waiters of each lock, so that the console can show any moment of the last days.
+//! Records the holders and waiters of each lock, so that the console can show any moment of the
+//! last days.
 //!
-//! One thread for each cluster compares successive revisions (immutable snapshots of the mirrored tree), and writes the differences to SQLite files in `history/CLUSTER`. Each file begins with a copy of every recorded znode that exists at that time, so it can be read without the files before it. When space runs short, old files can therefore be deleted, or *thinned out*: rewritten without their short holds.
+//! One thread for each cluster compares successive revisions (immutable snapshots of the mirrored
+//! tree), and writes the differences to SQLite files in `history/CLUSTER`. Each file begins with a
+//! copy of every recorded znode that exists at that time, so it can be read without the files
+//! before it. When space runs short, old files can therefore be deleted, or *thinned out*:
+//! rewritten without their short holds.
 //!
-//! A time in which nothing was recorded is a *gap*. Statistics and other small data are kept longer, in a separate database: see [`Summary`].
+//! A time in which nothing was recorded is a *gap*. Statistics and other small data are kept
+//! longer, in a separate database: see [`Summary`].
 
 mod block;
 mod budget;
@@ -101,7 +107,8 @@ pub struct Recorder {
     /// The recording thread adds the holds whose session expired, and the monitor takes them for
     /// its incidents.
     pub(crate) expired: Mutex<Vec<EndedHold>>,
-    /// The znodes that console actions have deleted recently, so that the recording can attribute those deletions to the actions.
+    /// The znodes that console actions have deleted recently, so that the recording can attribute
+    /// those deletions to the actions.
     removed: Mutex<Removals>,
     /// Times each pass of the recording thread's loop, so that a hanging disk can be detected.
     pub(crate) writes: WriteTimer,
@@ -113,7 +120,8 @@ pub struct Recorder {
 }
 
 impl Recorder {
-    /// Records the revisions of a mirror from now on. If `keep_days` is 0, no recording files are written, but the contention statistics are still collected.
+    /// Records the revisions of a mirror from now on. If `keep_days` is 0, no recording files are
+    /// written, but the contention statistics are still collected.
     pub(crate) fn start(
         options: &Options,
         mirror: &Mirror,
@@ -180,12 +188,17 @@ impl Recorder {
         })
     }
 
-    /// Notes that a console action has deleted a znode. If the znode was a contender of a lock, a queue item or a consumer's claim on an item, the recording names the action as the cause of its end.
+    /// Notes that a console action has deleted a znode. If the znode was a contender of a lock, a
+    /// queue item or a consumer's claim on an item, the recording names the action as the cause of
+    /// its end.
     pub fn record_removal(&self, znode: &ZnodePath, czxid: Zxid, action: ItemAction) {
         self.removed.lock().add(znode, czxid, action);
     }
 
-    /// Like [`Self::record_removal`], for a deletion that another console may have made. Such a deletion is known from a removal marker: a znode that a console creates in the same transaction, and that does not name the user. Returns `false` if the deletion was already noted.
+    /// Like [`Self::record_removal`], for a deletion that another console may have made. Such a
+    /// deletion is known from a removal marker: a znode that a console creates in the same
+    /// transaction, and that does not name the user. Returns `false` if the deletion was already
+    /// noted.
     pub(crate) fn record_marked_removal(
         &self,
         znode: &ZnodePath,
@@ -268,7 +281,9 @@ impl Recorder {
             return Ok(cached);
         }
 
-        // A data directory is opened in stages, and the recording of its earlier part is computed later. Until then, `gap_at` reports that part as a gap. The tree of such a moment is complete all the same, because it comes from the replay, so that gap is ignored.
+        // A data directory is opened in stages, and the recording of its earlier part is computed
+        // later. Until then, `gap_at` reports that part as a gap. The tree of such a moment is
+        // complete all the same, because it comes from the replay, so that gap is ignored.
         let gap = if at >= files.recorded_since() {
             self.gap_at(at)
         } else {
@@ -310,7 +325,8 @@ impl Recorder {
         }
 
         let gap = self.gap_at(at);
-        // Cache the result only if it cannot change any more: the moment must be within the written part of the file, or within a gap that has ended.
+        // Cache the result only if it cannot change any more: the moment must be within the written
+        // part of the file, or within a gap that has ended.
         let is_final = gap
             .as_ref()
             .map_or(file.until >= at, |gap| gap.until.is_some());
@@ -531,7 +547,8 @@ impl Recorder {
             )
     }
 
-    /// Returns the time from which the age of saved data is measured, to decide what has expired. For a replayed data directory, it returns 1970, so that nothing expires.
+    /// Returns the time from which the age of saved data is measured, to decide what has expired.
+    /// For a replayed data directory, it returns 1970, so that nothing expires.
     pub(crate) fn retention_time(&self) -> Timestamp {
         match self.files {
             Some(_) => Timestamp::default(),
@@ -550,7 +567,8 @@ impl Recorder {
         self.all_gaps().into_iter().rfind(|gap| gap.contains(at))
     }
 
-    /// Checks whether the setting `leave_out` kept the children of `directory` out of the mirror at the time `at`. If so, returns the root of the subtree that was left out.
+    /// Checks whether the setting `leave_out` kept the children of `directory` out of the mirror at
+    /// the time `at`. If so, returns the root of the subtree that was left out.
     pub fn left_out_top(&self, directory: &ZnodePath, at: Timestamp) -> Option<ZnodePath> {
         self.periods.lock().file_at(at)?.leave_out.top_of(directory)
     }
@@ -608,7 +626,8 @@ impl Recorder {
         self.files.as_ref()?.pending_period()
     }
 
-    /// Runs a query on a blocking thread, once fewer than [`MAX_READERS`] other queries are running.
+    /// Runs a query on a blocking thread, once fewer than [`MAX_READERS`] other queries are
+    /// running.
     async fn read<T: Send + 'static>(
         &self,
         query: impl FnOnce(&Mutex<Periods>) -> rusqlite::Result<T> + Send + 'static,
@@ -653,7 +672,8 @@ pub(crate) fn check_file_version(path: &Path) -> Result<(), VersionError> {
     }
 }
 
-/// Handles the result of reading a file. If the error shows that the file is damaged, the file is renamed, its period becomes a gap, and the result is `Ok(None)`. Other errors are passed on.
+/// Handles the result of reading a file. If the error shows that the file is damaged, the file is
+/// renamed, its period becomes a gap, and the result is `Ok(None)`. Other errors are passed on.
 fn unless_damaged<T>(
     periods: &Mutex<Periods>,
     file: &RecordedFile,
@@ -668,7 +688,8 @@ fn unless_damaged<T>(
         periods.set_aside(&file.path, error);
     }
 
-    // The read may also have failed because the file was deleted in the meantime, or renamed as damaged by another reader. Neither is an error for the caller.
+    // The read may also have failed because the file was deleted in the meantime, or renamed as
+    // damaged by another reader. Neither is an error for the caller.
     if periods.is_readable(&file.path) {
         read.map(Some)
     } else {

@@ -1,8 +1,12 @@
 //! Keeps each recording with its ensemble, even when the names and addresses of clusters change.
 //!
-//! A cluster records in `history/NAME`. A label in that folder has the ensemble's address and the *landmarks* of its tree, which are a few long-lived znodes by which the tree can be recognised. A recording that may belong to another ensemble is renamed to `NAME~TIME`.
+//! A cluster records in `history/NAME`. A label in that folder has the ensemble's address and the
+//! *landmarks* of its tree, which are a few long-lived znodes by which the tree can be recognised.
+//! A recording that may belong to another ensemble is renamed to `NAME~TIME`.
 //!
-//! At the start, the recording is chosen by address alone, so that the history is available even if ZooKeeper is down. After each scan, the landmarks either confirm that choice, or show that the cluster needs another recording.
+//! At the start, the recording is chosen by address alone, so that the history is available even if
+//! ZooKeeper is down. After each scan, the landmarks either confirm that choice, or show that the
+//! cluster needs another recording.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -189,11 +193,14 @@ impl Recordings {
         }
     }
 
-    /// Returns whether the cluster must not continue the recording under its name. There are three reasons:
+    /// Returns whether the cluster must not continue the recording under its name. There are three
+    /// reasons:
     ///
     /// - The recording was made at another address.
-    /// - The recording was made with a login that the cluster lacks, so it may show data that the cluster may not read.
-    /// - The recording was made without a login, but the cluster has one again, and an unused recording with a login fits it.
+    /// - The recording was made with a login that the cluster lacks, so it may show data that the
+    ///   cluster may not read.
+    /// - The recording was made without a login, but the cluster has one again, and an unused
+    ///   recording with a login fits it.
     ///
     /// A recording without a label is always continued.
     pub(crate) fn must_give_way(&self, name: &str, access: &ConnectOptions) -> bool {

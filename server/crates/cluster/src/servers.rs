@@ -1,6 +1,9 @@
-//! Queries the servers for the client address, expiry and watches of each session. The client protocol does not reveal those, so they come from four-letter words or the AdminServer.
+//! Queries the servers for the client address, expiry and watches of each session. The client
+//! protocol does not reveal those, so they come from four-letter words or the AdminServer.
 //!
-//! Sessions are queried twice a minute. They are queried more often, but at most every five seconds, while a page needs them, or while the recorder is watching how a hold ends. With each of those queries, the members of the ensemble are read from `/zookeeper/config`.
+//! Sessions are queried twice a minute. They are queried more often, but at most every five
+//! seconds, while a page needs them, or while the recorder is watching how a hold ends. With each
+//! of those queries, the members of the ensemble are read from `/zookeeper/config`.
 //!
 //! Listing watches is costly, so they are queried only:
 //!
@@ -9,7 +12,8 @@
 //! - for locks that several client libraries share,
 //! - before a forced release.
 //!
-//! The [`Sampler`] uses the same members and clients to query the servers' statistics. Both keep to one [`QueryBudget`].
+//! The [`Sampler`] uses the same members and clients to query the servers' statistics. Both keep to
+//! one [`QueryBudget`].
 
 mod admin_server;
 mod budget;
@@ -71,7 +75,8 @@ pub const WATCHES_INTERVAL: Duration = Duration::from_secs(1);
 const OWNERS_INTERVAL: Duration = Duration::from_secs(1);
 /// The shortest time between two queries for the watches of directories that may be locks.
 const CANDIDATES_INTERVAL: Duration = Duration::from_secs(30);
-/// How often the sessions that watch a single znode are queried again. The interval is long, because a server has to list all its watches to answer, and no action depends on the result.
+/// How often the sessions that watch a single znode are queried again. The interval is long,
+/// because a server has to list all its watches to answer, and no action depends on the result.
 const WATCHERS_INTERVAL: Duration = Duration::from_secs(30);
 const MAX_CANDIDATES: usize = 64;
 /// If some servers have not answered after this time, the answers of the others are published

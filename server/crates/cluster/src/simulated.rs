@@ -75,7 +75,9 @@ impl SimulatedCluster {
         })
     }
 
-    /// Starts adding up how long clients wait for locks and hold them. `first_read` is the time at which the test will first read the sums. Earlier periods are kept only at the resolution that a reader would get at that time.
+    /// Starts adding up how long clients wait for locks and hold them. `first_read` is the time at
+    /// which the test will first read the sums. Earlier periods are kept only at the resolution
+    /// that a reader would get at that time.
     pub fn add_up_turns(&mut self, first_read: Timestamp) {
         const MAX_QUEUED_REVISIONS: usize = 1_024;
 

@@ -24,7 +24,8 @@ const BATCH: [u32; 3] = [0, 2, 4];
 /// batch.
 const BATCH_DISTANCE: u32 = 3;
 const ROUND: u32 = WORKER_COUNT * BATCH_DISTANCE;
-/// The only beat of a batch on which a worker can hang, which is that of its second invoice. This beat is chosen because the other workers then queue behind it in order and at even intervals.
+/// The only beat of a batch on which a worker can hang, which is that of its second invoice. This
+/// beat is chosen because the other workers then queue behind it in order and at even intervals.
 const HANGING_BEAT: u32 = BATCH[1];
 
 #[derive(Debug)]

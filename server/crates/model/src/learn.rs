@@ -1,4 +1,6 @@
-//! Follows each lock and queue from one tree to the next, and learns how it normally behaves, such as how long its holders keep it. The `recognize` module has found the locks and queues before, and the `judge` module afterwards compares them with what was learned here.
+//! Follows each lock and queue from one tree to the next, and learns how it normally behaves, such
+//! as how long its holders keep it. The `recognize` module has found the locks and queues before,
+//! and the `judge` module afterwards compares them with what was learned here.
 //!
 //! The modules below use these words:
 //!
@@ -65,7 +67,8 @@ use zxid_ages::ZxidAges;
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Observations {
     pub(crate) locks: LockTable,
-    /// The console forgets free locks when there are too many; see `revision::forgetting`. This is the number of free locks above that limit which the last cleanup had to keep.
+    /// The console forgets free locks when there are too many; see `revision::forgetting`. This is
+    /// the number of free locks above that limit which the last cleanup had to keep.
     pub(crate) spared_locks: usize,
     /// The record of each queue, including empty queues.
     pub(crate) queues: OrdMap<ZnodePath, Arc<QueueRecord>>,
@@ -76,7 +79,8 @@ pub(crate) struct Observations {
     pub(crate) queue_roles: QueueRoles,
     pub(crate) families: Families,
     pub(crate) acquisitions: Acquisitions,
-    /// The waits and holds that began or ended at each lock between the previous revision and this one.
+    /// The waits and holds that began or ended at each lock between the previous revision and this
+    /// one.
     pub(crate) turns: Arc<Vec<(ZnodePath, Vec<TurnEvent>)>>,
     /// The reason why clients wait, for some of the overloaded locks.
     pub(crate) wait_causes: Arc<BTreeMap<ZnodePath, WaitCause>>,
@@ -105,7 +109,10 @@ pub(crate) struct ObservedSymptom {
 impl ObservedSymptom {
     /// Whether this symptom explains why the leaders of its election have changed so quickly.
     ///
-    /// If an application still publishes its old leader, each new candidate fails to take over and leaves again, which looks like a series of short terms. In Solr 9.10.1, the next candidate queues up again 80 times a second. The symptom explains the terms only if at least one of them ended after the symptom began.
+    /// If an application still publishes its old leader, each new candidate fails to take over and
+    /// leaves again, which looks like a series of short terms. In Solr 9.10.1, the next candidate
+    /// queues up again 80 times a second. The symptom explains the terms only if at least one of
+    /// them ended after the symptom began.
     pub(crate) fn explains(&self, terms: &ShortTerms, tree: &Tree) -> bool {
         self.symptom.blocks_takeover(tree) && terms.until > self.first_seen
     }
@@ -137,7 +144,8 @@ pub(crate) struct Change<'a> {
 }
 
 impl Observations {
-    /// Learns from one change of the tree. It first updates the record of each changed lock and queue, and then passes the change to the parts that look at all paths.
+    /// Learns from one change of the tree. It first updates the record of each changed lock and
+    /// queue, and then passes the change to the parts that look at all paths.
     pub(crate) fn update(&mut self, change: &Change<'_>, scene: &Scene<'_>) {
         let Change {
             catalog, changed, ..
@@ -200,7 +208,10 @@ impl Observations {
         (record.presence == Presence::Idle).then_some(&record.detected)
     }
 
-    /// Returns the lock or queue that an empty directory was used for. Such a lock or queue is called *idle*. The tree no longer shows what the directory is, so the console remembers that until the directory is deleted or recognised again. `remembered` is the idle lock before this change.
+    /// Returns the lock or queue that an empty directory was used for. Such a lock or queue is
+    /// called *idle*. The tree no longer shows what the directory is, so the console remembers that
+    /// until the directory is deleted or recognised again. `remembered` is the idle lock before
+    /// this change.
     fn idle_at(
         &self,
         path: &ZnodePath,
@@ -233,7 +244,9 @@ impl Observations {
             .locks
             .get(path)
             .filter(|lock| lock.recipe.declared.is_none());
-        // Some single-znode locks are only a guess, for example from the watches on them. If such a lock is no longer recognised although its znode still exists, it has not become free: the evidence for the guess has merely gone. So it is not remembered as idle.
+        // Some single-znode locks are only a guess, for example from the watches on them. If such a
+        // lock is no longer recognised although its znode still exists, it has not become free: the
+        // evidence for the guess has merely gone. So it is not remembered as idle.
         let lock = lock.filter(|lock| {
             !matches!(
                 lock.recipe.confidence,
@@ -257,7 +270,8 @@ impl Observations {
             .map(|queue| queue.idle());
         let queue = queue.filter(|_| znode.is_some_and(|znode| znode.child_count() == 0));
 
-        // A setting can state the kind of a path. If that setting has just changed, the remembered lock or queue is out of date, and the new setting decides.
+        // A setting can state the kind of a path. If that setting has just changed, the remembered
+        // lock or queue is out of date, and the new setting decides.
         let is_restated = !Arc::ptr_eq(&before.declarations, &catalog.declarations)
             && before.declarations.stated_kind(path) != catalog.declarations.stated_kind(path);
         let stated = || {
@@ -343,7 +357,8 @@ impl Observations {
         self.first_live = Some(at);
     }
 
-    /// Updates the faults of known applications. A symptom that was already known keeps its start time, unless the application has made progress since then.
+    /// Updates the faults of known applications. A symptom that was already known keeps its start
+    /// time, unless the application has made progress since then.
     fn observe_symptoms(&mut self, scene: &Scene<'_>) {
         let Scene { tree, at, .. } = *scene;
         let symptoms = scene.catalog.symptoms(tree, at);
@@ -372,14 +387,16 @@ impl Observations {
         };
         let mut observed: Vec<ObservedSymptom> = symptoms.into_iter().map(observe).collect();
 
-        // A symptom that has just vanished is kept while it may still come back, so that a fault which comes and goes counts as one.
+        // A symptom that has just vanished is kept while it may still come back, so that a fault
+        // which comes and goes counts as one.
         let paused = known.into_values().filter(|earlier| {
             let pause_ms = earlier.last_seen.millis_until(at);
             earlier.symptom.may_return(tree, pause_ms)
         });
         observed.extend(paused.cloned());
 
-        // Forget the short terms that were only failed attempts to take over. Otherwise they would later be reported as a flapping leader.
+        // Forget the short terms that were only failed attempts to take over. Otherwise they would
+        // later be reported as a flapping leader.
         for observed in &observed {
             let election = &observed.symptom.about;
             let terms = self

@@ -1,6 +1,9 @@
 //! Computes the exact steps of an action from the state of the cluster, or refuses the action.
 //!
-//! A plan has *steps*, which are its ZooKeeper operations, and *guards*, which are the conditions that must still hold at execution. Its *digest* is a hash that identifies the plan that the operator has reviewed. The digest covers the steps and guards. It does not cover the warnings and effects, such as the next holder, because they may change while the operator reads the plan.
+//! A plan has *steps*, which are its ZooKeeper operations, and *guards*, which are the conditions
+//! that must still hold at execution. Its *digest* is a hash that identifies the plan that the
+//! operator has reviewed. The digest covers the steps and guards. It does not cover the warnings
+//! and effects, such as the next holder, because they may change while the operator reads the plan.
 
 use zooscope_protocol::action::refusal::ZnodeRefusal;
 use zooscope_protocol::action::{Effect, Guard, Warning};
@@ -66,10 +69,13 @@ pub fn plan(state: &ClusterState, salt: &str, action: &Action) -> Result<Plan, R
     Ok(draft(state, action, TakenPolicy::Refuse)?.finish(salt, action))
 }
 
-/// Like [`plan`], but follows a *returning item*: an item that its consumers keep putting back into the queue, often under a new name. The action applies to whichever znode the item has at execution time.
+/// Like [`plan`], but follows a *returning item*: an item that its consumers keep putting back into
+/// the queue, often under a new name. The action applies to whichever znode the item has at
+/// execution time.
 ///
 /// # Errors
-/// The same as for [`plan`], except that a returning item is not refused because a consumer has taken it.
+/// The same as for [`plan`], except that a returning item is not refused because a consumer has
+/// taken it.
 pub fn plan_following(state: &ClusterState, salt: &str, action: &Action) -> Result<Plan, Refusal> {
     let Some(following) = returning_item::follow(state, action)? else {
         return plan(state, salt, action);

@@ -36,7 +36,8 @@ impl<K: Ord + Clone, V: Clone> SmallMap<K, V> {
             return Self::Small(entries.into());
         }
 
-        // Insert the entries at even indexes first, then those at odd indexes. Ascending inserts leave the nodes of the B-tree half empty, and the second pass fills them.
+        // Insert the entries at even indexes first, then those at odd indexes. Ascending inserts
+        // leave the nodes of the B-tree half empty, and the second pass fills them.
         let even = entries.iter().step_by(2);
         let odd = entries.iter().skip(1).step_by(2);
         Self::Large(even.chain(odd).cloned().collect())

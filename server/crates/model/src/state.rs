@@ -237,7 +237,9 @@ impl ClusterState {
         })
     }
 
-    /// Returns the contenders that are certainly blocked, even if the lock may admit several holders at once. Each of them watches a contender ahead of it, and has waited beyond the lowest warning time. `waits_for` is set to the watched znode.
+    /// Returns the contenders that are certainly blocked, even if the lock may admit several
+    /// holders at once. Each of them watches a contender ahead of it, and has waited beyond the
+    /// lowest warning time. `waits_for` is set to the watched znode.
     pub(crate) fn proven_waiters(&self, lock: &ZnodePath) -> Vec<Member> {
         let track = self.observations.locks.track(lock);
         let sharing = track.and_then(|track| track.sharing.as_ref());
@@ -337,7 +339,8 @@ impl ClusterState {
         lock_candidates(&self.tree, &self.catalog)
     }
 
-    /// The [possible locks](Self::lock_candidates) for which the servers' next report about watches may change whether they count as locks.
+    /// The [possible locks](Self::lock_candidates) for which the servers' next report about watches
+    /// may change whether they count as locks.
     pub fn unconfirmed_candidates(&self) -> impl Iterator<Item = &ZnodePath> {
         self.catalog.unconfirmed_patterns()
     }

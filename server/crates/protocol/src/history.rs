@@ -33,7 +33,8 @@ pub struct RecordedPeriod {
     /// The start of the recording, including times that were lost in an upgrade. `None` before
     /// anything was recorded.
     pub since: Option<Timestamp>,
-    /// The time from which the recording has every hold. It equals `since`, unless the short holds of older periods were removed to save space, or older periods were lost in an upgrade.
+    /// The time from which the recording has every hold. It equals `since`, unless the short holds
+    /// of older periods were removed to save space, or older periods were lost in an upgrade.
     pub full_since: Option<Timestamp>,
     /// The periods from which short holds were removed to save space, the oldest first.
     pub thinned: Vec<ThinnedPeriod>,
@@ -57,9 +58,11 @@ pub struct RecordingForecast {
     pub bytes_per_day: u64,
     /// The configured limit.
     pub max_bytes: u64,
-    /// How long the recording keeps every hold. This can later shrink to a day, to make room for the older holds during which another client waited.
+    /// How long the recording keeps every hold. This can later shrink to a day, to make room for
+    /// the older holds during which another client waited.
     pub full_detail_ms: u64,
-    /// How long the recording keeps at least the long holds. `None` until the console has removed enough short holds to estimate how much space that saves.
+    /// How long the recording keeps at least the long holds. `None` until the console has removed
+    /// enough short holds to estimate how much space that saves.
     pub reach_ms: Option<u64>,
 }
 
@@ -114,7 +117,9 @@ pub struct TimeBounds {
 }
 
 impl TimeBounds {
-    /// Returns when a change can really have happened, given that the console noticed it at `at`. If `at` is inside a gap or at its end, the change happened at some time during that gap. Otherwise `at` is exact, and the result is `None`.
+    /// Returns when a change can really have happened, given that the console noticed it at `at`.
+    /// If `at` is inside a gap or at its end, the change happened at some time during that gap.
+    /// Otherwise `at` is exact, and the result is `None`.
     ///
     /// `gaps` must be sorted and must not overlap. Adjacent gaps count as one.
     pub fn of_change(at: Timestamp, gaps: &[RecordingGap]) -> Option<Self> {
@@ -209,16 +214,20 @@ pub struct LockTimeline {
     pub to: Timestamp,
     /// The contenders that were present in the range, in the order in which they joined.
     pub contenders: Vec<RecordedContender>,
-    /// The number of contenders that are omitted because of the limit. Those that were present for the shortest time are omitted first.
+    /// The number of contenders that are omitted because of the limit. Those that were present for
+    /// the shortest time are omitted first.
     pub left_out: u32,
-    /// Set if the range has too many holds and waits to read one by one. `contenders` then covers only the time after this moment. The figures for the whole range come from totals that the console has stored for each interval.
+    /// Set if the range has too many holds and waits to read one by one. `contenders` then covers
+    /// only the time after this moment. The figures for the whole range come from totals that the
+    /// console has stored for each interval.
     #[serde(default)]
     pub contenders_since: Option<Timestamp>,
     /// The gaps in the range.
     pub gaps: Vec<RecordingGap>,
     /// The parts of the range that lack short holds, the oldest first.
     pub thinned: Vec<ThinnedPeriod>,
-    /// The hold and wait times in the range. Holds and waits that ended in one of the `thinned` periods are not included.
+    /// The hold and wait times in the range. Holds and waits that ended in one of the `thinned`
+    /// periods are not included.
     pub durations: LockDurations,
     /// Acquisitions over time.
     pub throughput: LockThroughput,
@@ -310,7 +319,8 @@ pub struct LockThroughput {
     pub acquisitions: Vec<u64>,
     /// The number of contenders that gave up in each column.
     pub failed_attempts: Vec<u64>,
-    /// How many of the `failed_attempts` in each column have no entry in the timeline's `contenders`, for example because they came and went before the console could read them.
+    /// How many of the `failed_attempts` in each column have no entry in the timeline's
+    /// `contenders`, for example because they came and went before the console could read them.
     #[serde(default)]
     pub unrecorded_failures: Vec<u64>,
 }
@@ -323,7 +333,11 @@ pub struct LockThroughput {
 pub struct LockDurations {
     /// The acquisitions that were recorded.
     pub acquisitions: u64,
-    /// The number of contenders that came and went before the console could read them. The stat of the lock's directory reveals them, because it counts created and deleted children. Each either held the lock briefly or gave up; for a semaphore, leases are counted. Gaps in the recording are not included. `None` if the lock is a single znode, which has no such directory.
+    /// The number of contenders that came and went before the console could read them. The stat of
+    /// the lock's directory reveals them, because it counts created and deleted children. Each
+    /// either held the lock briefly or gave up; for a semaphore, leases are counted. Gaps in the
+    /// recording are not included. `None` if the lock is a single znode, which has no such
+    /// directory.
     pub missed: Option<u64>,
     /// The hold times, from acquisition to the end of the hold.
     pub held: Option<Percentiles>,
@@ -340,19 +354,24 @@ pub struct LockDurations {
     pub waited_histogram: Vec<u32>,
 }
 
-/// How often the locks of a family were acquired, and how long they were held and awaited. A family consists of sibling locks whose names differ only in a number or an id. The statistics are kept for 14 days, and include the short holds that were removed from the recording to save space.
+/// How often the locks of a family were acquired, and how long they were held and awaited. A family
+/// consists of sibling locks whose names differ only in a number or an id. The statistics are kept
+/// for 14 days, and include the short holds that were removed from the recording to save space.
 ///
-/// A hold or wait counts when it ends, if the console saw its start. Percentiles are within 4 % of the true value, and maxima are exact.
+/// A hold or wait counts when it ends, if the console saw its start. Percentiles are within 4 % of
+/// the true value, and maxima are exact.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct FamilyStatistics {
     /// The pattern of the family, or the path of a lock whose name has no number or id.
     pub pattern: ZnodePath,
-    /// The start of the range. The statistics are stored as totals for fixed intervals, so the requested range is widened to whole intervals.
+    /// The start of the range. The statistics are stored as totals for fixed intervals, so the
+    /// requested range is widened to whole intervals.
     pub from: Timestamp,
     /// The end of the range, which is never in the future.
     pub to: Timestamp,
-    /// How much of the range the console has recorded. If this is 0, all values are unknown. It is also 0 if the policy may hide some of the family's locks from the caller.
+    /// How much of the range the console has recorded. If this is 0, all values are unknown. It is
+    /// also 0 if the policy may hide some of the family's locks from the caller.
     pub recorded_ms: u64,
     /// The number of acquisitions. It is counted like the `rate` of a lock, so it includes holds
     /// that were too short to record.
@@ -411,9 +430,14 @@ pub enum ContentionBy {
     Holder,
 }
 
-/// How long clients were blocked and how often they acquired locks, as a table. Each row is a lock, a client or a session, and each column is an interval of time, between a second and an hour wide.
+/// How long clients were blocked and how often they acquired locks, as a table. Each row is a lock,
+/// a client or a session, and each column is an interval of time, between a second and an hour
+/// wide.
 ///
-/// For each interval, the console stores only a limited number of locks and clients by name, and prefers those with the longest waits. The other waits count only towards the totals, and towards the family of their lock. A family consists of sibling locks whose names differ only in a number or an id.
+/// For each interval, the console stores only a limited number of locks and clients by name, and
+/// prefers those with the longest waits. The other waits count only towards the totals, and towards
+/// the family of their lock. A family consists of sibling locks whose names differ only in a number
+/// or an id.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ContentionMap {
@@ -449,7 +473,9 @@ pub struct ContentionMap {
     pub possible_elections: Vec<ContentionRow>,
     /// The number of rows and families that have waits but are omitted because of the limit.
     pub left_out: u32,
-    /// The number of locks with a `family` that have waits but are omitted because of the limit. They are not counted in `left_out`. The value is at least 1 if some waits were stored only under the name of their family, and not of their lock.
+    /// The number of locks with a `family` that have waits but are omitted because of the limit.
+    /// They are not counted in `left_out`. The value is at least 1 if some waits were stored only
+    /// under the name of their family, and not of their lock.
     pub members_left_out: u32,
     /// The gaps in the range.
     pub gaps: Vec<RecordingGap>,
@@ -467,7 +493,8 @@ impl ContentionMap {
 
     /// Returns whether a row with this name may have waits even though it is missing from the map.
     pub fn may_have_left_out(&self, name: &str) -> bool {
-        // Only a name with a number or an id can be a lock of a family, and `members_left_out` counts only such locks.
+        // Only a name with a number or an id can be a lock of a family, and `members_left_out`
+        // counts only such locks.
         let may_be_member = name.contains(|character: char| character.is_ascii_digit());
         self.left_out > 0 || (self.members_left_out > 0 && may_be_member)
     }
@@ -486,7 +513,8 @@ pub struct ContentionRow {
     /// The path of the lock, the pattern of the family, the name or host of the client, or the id
     /// of the session.
     pub name: String,
-    /// If the row is a lock: the pattern of its family. It is set only if the family has more than 20 locks in the range, in which case the family is shown instead of its locks.
+    /// If the row is a lock: the pattern of its family. It is set only if the family has more than
+    /// 20 locks in the range, in which case the family is shown instead of its locks.
     pub family: Option<ZnodePath>,
     /// The sum of all waits in the range.
     pub blocked_ms: u64,
@@ -510,7 +538,8 @@ pub struct Incident {
     pub since: Timestamp,
     /// When the incident ended. `None` if it is open.
     pub until: Option<Timestamp>,
-    /// Set if the incident ended while the console had no live data. The true end then lies between this time and `until`.
+    /// Set if the incident ended while the console had no live data. The true end then lies between
+    /// this time and `until`.
     pub ended_after: Option<Timestamp>,
     /// The affected sessions, at most 100.
     pub sessions: Vec<SessionId>,
@@ -521,7 +550,8 @@ pub struct Incident {
     pub actions_incomplete: bool,
     /// The time until which the incident's alerts are muted.
     pub muted_until: Option<Timestamp>,
-    /// Set if the console has concluded from this incident that such long durations are normal here, and raises the time limit for a warning.
+    /// Set if the console has concluded from this incident that such long durations are normal
+    /// here, and raises the time limit for a warning.
     pub lesson: Option<Lesson>,
 }
 

@@ -155,7 +155,9 @@ impl DataDirectory {
         }
     }
 
-    /// Frees memory by dropping the totals of the sessions that began between `from` and `until`, except for those that wrote the most. The changes are read from newest to oldest, so once a session's start has been passed, its total is final.
+    /// Frees memory by dropping the totals of the sessions that began between `from` and `until`,
+    /// except for those that wrote the most. The changes are read from newest to oldest, so once a
+    /// session's start has been passed, its total is final.
     fn drop_small_writers(
         &self,
         writers: &mut HashMap<SessionId, Sum, RandomState>,

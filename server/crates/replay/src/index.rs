@@ -16,7 +16,8 @@ use crate::{Effect, Position};
 
 /// Marks a slot without a znode.
 const NO_ROW: usize = usize::MAX;
-/// The next [`Baseline`] (a checkpoint of the tree) is written after this many rows, plus twice the size of the last baseline.
+/// The next [`Baseline`] (a checkpoint of the tree) is written after this many rows, plus twice the
+/// size of the last baseline.
 const MIN_ROWS_PER_BASELINE: usize = 500;
 
 /// A number that identifies a znode while it exists. After the znode is deleted, its number is

@@ -407,9 +407,13 @@ fn working_directory(config: &Path, data_dir: &str) -> PathBuf {
         .unwrap_or(folder)
 }
 
-/// Returns the `dataDir` and `dataLogDir` of a server, if the user named exactly one folder with files and one empty folder.
+/// Returns the `dataDir` and `dataLogDir` of a server, if the user named exactly one folder with
+/// files and one empty folder.
 ///
-/// If the files include no snapshot, the empty folder is the `dataDir`. Otherwise, it is the `dataLogDir`, which can be empty because an observer with `syncEnabled=false` writes no log. An empty folder with a `myid` is not paired in that case, because it is the `dataDir` of another member.
+/// If the files include no snapshot, the empty folder is the `dataDir`. Otherwise, it is the
+/// `dataLogDir`, which can be empty because an observer with `syncEnabled=false` writes no log. An
+/// empty folder with a `myid` is not paired in that case, because it is the `dataDir` of another
+/// member.
 fn pair_with_empty(
     folders: &BTreeMap<PathBuf, Listing>,
     empty: &[PathBuf],

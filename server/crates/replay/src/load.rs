@@ -1,6 +1,9 @@
-//! Replays a data directory: chooses the snapshots to load, applies the logged transactions, and compares the resulting tree with the digests that ZooKeeper logged.
+//! Replays a data directory: chooses the snapshots to load, applies the logged transactions, and
+//! compares the resulting tree with the digests that ZooKeeper logged.
 //!
-//! Each transaction, loaded snapshot or hole in the logs becomes one *step* of the timeline. Each step gets a `Certainty`, which says how far the tree after that step can be trusted. Later evidence can change the certainty of earlier steps.
+//! Each transaction, loaded snapshot or hole in the logs becomes one *step* of the timeline. Each
+//! step gets a `Certainty`, which says how far the tree after that step can be trusted. Later
+//! evidence can change the certainty of earlier steps.
 
 use std::io;
 use std::ops::{ControlFlow, Range};
@@ -70,9 +73,13 @@ pub enum LoadError {
     Stopped,
 }
 
-/// The start of an epoch, at which the replayed tree still has to be checked against the new leader's.
+/// The start of an epoch, at which the replayed tree still has to be checked against the new
+/// leader's.
 ///
-/// The check is needed because a log can hide a fork. A former leader may have logged records that were never committed, and keeps them in its log if it rejoins by receiving a snapshot. If that snapshot is named after the last committed transaction, the log seems to go straight on to the next epoch, as if those records were committed.
+/// The check is needed because a log can hide a fork. A former leader may have logged records that
+/// were never committed, and keeps them in its log if it rejoins by receiving a snapshot. If that
+/// snapshot is named after the last committed transaction, the log seems to go straight on to the
+/// next epoch, as if those records were committed.
 #[derive(Clone, Copy)]
 struct EpochStart {
     step: usize,
@@ -107,7 +114,8 @@ struct Replay<'a> {
     defect: Option<Certainty>,
     /// The zxid at which the loaded snapshot stops being fuzzy.
     exact_from: Zxid,
-    /// The index of the step that loaded the current snapshot, as long as the tree may still be fuzzy. It is cleared by evidence that the tree is exact, such as a matching digest.
+    /// The index of the step that loaded the current snapshot, as long as the tree may still be
+    /// fuzzy. It is cleared by evidence that the tree is exact, such as a matching digest.
     unproven_since: Option<usize>,
     /// The start of the current epoch, until a digest shows that its leader started from the
     /// replayed tree.
@@ -238,7 +246,8 @@ impl<'a> Replay<'a> {
     /// Whether the rest of the files can no longer put an earlier transaction in doubt, apart from
     /// its time.
     fn is_settled(&self, zxid: Zxid) -> bool {
-        // A transaction is known to be committed if a snapshot of the same epoch is named after it or after a later one, because snapshots are named after committed transactions.
+        // A transaction is known to be committed if a snapshot of the same epoch is named after it
+        // or after a later one, because snapshots are named after committed transactions.
         let mut names = self
             .snapshots
             .iter()
@@ -382,7 +391,10 @@ impl<'a> Replay<'a> {
         }
     }
 
-    /// Checks a transaction from a log without digests. In such a log, the only sign of a wrong tree is a transaction that does not fit it, such as the deletion of a missing znode. After a snapshot that may be fuzzy, that is expected. Otherwise, it means that transactions are missing.
+    /// Checks a transaction from a log without digests. In such a log, the only sign of a wrong
+    /// tree is a transaction that does not fit it, such as the deletion of a missing znode. After a
+    /// snapshot that may be fuzzy, that is expected. Otherwise, it means that transactions are
+    /// missing.
     fn check_fit(&mut self, fit: Fit) {
         let end = self.steps.len();
         match (fit, self.unproven_since) {

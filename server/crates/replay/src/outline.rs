@@ -91,7 +91,9 @@ impl<'a> Outline<'a> {
             Moment::End => options.until,
             _ => Zxid(zxid.0.saturating_add(margin.into())),
         };
-        // Normally, only the last `margin` transactions before the moment are kept. If the margin reaches into the previous epoch, that start cannot be computed, because the length of that epoch is unknown. No steps are dropped then.
+        // Normally, only the last `margin` transactions before the moment are kept. If the margin
+        // reaches into the previous epoch, that start cannot be computed, because the length of
+        // that epoch is unknown. No steps are dropped then.
         let kept_from = if counter(zxid) > margin {
             Zxid(zxid.0 - i64::from(margin))
         } else {
@@ -268,7 +270,8 @@ impl DataDirectory {
 
         match self.certainty(position) {
             Certainty::Fuzzy => Some(snapshot) == self.index.first_replacement(),
-            // After a wrong digest, only one earlier snapshot is tried. The server's character set can make all digests differ, and then no snapshot would help.
+            // After a wrong digest, only one earlier snapshot is tried. The server's character set
+            // can make all digests differ, and then no snapshot would help.
             Certainty::WrongDigest => !has_tried_another,
             _ => false,
         }

@@ -246,7 +246,10 @@ impl TransactionStream {
             return None;
         }
 
-        // If a snapshot is named after a zxid between the two, further transactions existed, and this member's log has missed them. The exception is another member's snapshot that is named after transaction 0 of an epoch. A new leader can write such a snapshot without any transaction in between.
+        // If a snapshot is named after a zxid between the two, further transactions existed, and
+        // this member's log has missed them. The exception is another member's snapshot that is
+        // named after transaction 0 of an epoch. A new leader can write such a snapshot without any
+        // transaction in between.
         let id = member.id(&self.listing)?;
         let mut between = self
             .listing

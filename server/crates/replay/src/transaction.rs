@@ -145,7 +145,10 @@ impl<'a> Transaction<'a> {
                 timeout_ms: input.i32()?,
             },
             code::CLOSE_SESSION => {
-                // The list of paths is optional, and may be followed by a digest. A digest begins with its version, 2, so it looks like the start of a list of two paths. The length tells them apart, because two paths would need more bytes than a digest has.
+                // The list of paths is optional, and may be followed by a digest. A digest begins
+                // with its version, 2, so it looks like the start of a list of two paths. The
+                // length tells them apart, because two paths would need more bytes than a digest
+                // has.
                 let has_list = !input.0.is_empty() && decode_digest(input).is_none();
                 let paths = if has_list {
                     input.list(Jute::path)?

@@ -1,4 +1,6 @@
-//! Guards protected znodes, such as those of a known application. They may be changed only if a rule of the policy names the action explicitly, not through `*`. Otherwise the refusal suggests the rules that would allow the change.
+//! Guards protected znodes, such as those of a known application. They may be changed only if a
+//! rule of the policy names the action explicitly, not through `*`. Otherwise the refusal suggests
+//! the rules that would allow the change.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::iter::successors;
@@ -101,7 +103,8 @@ fn missing_rules(caller: &Caller, mut refused: RefusedZnodes<'_>, needs: &[Need]
 
     let mut paths = Vec::new();
     for (group, mut members) in groups {
-        // If the only znode is an item of a queue, widen the rule to the whole queue. A job plans each item separately, and the suggested rule must cover all of them.
+        // If the only znode is an item of a queue, widen the rule to the whole queue. A job plans
+        // each item separately, and the suggested rule must cover all of them.
         if let [item] = members.as_slice() {
             members.extend(queue_directory(&revision, item));
         }

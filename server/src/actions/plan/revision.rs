@@ -15,7 +15,8 @@ use crate::clock;
 
 /// How long to wait for an item that is about to return to its queue.
 const RETURN_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long to wait for the servers to report the watches on a lock's znodes, which confirm who holds the lock. Two queries may be needed, one second apart.
+/// How long to wait for the servers to report the watches on a lock's znodes, which confirm who
+/// holds the lock. Two queries may be needed, one second apart.
 const HOLDER_CHECK_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Returns the newest revision. If the action depends on sessions or watches, the data about them
@@ -43,7 +44,9 @@ pub(in crate::actions) async fn fresh_revision(caller: &Caller, action: &Action)
     caller.mirror.current()
 }
 
-/// Asks the servers for the watches on the locks that an action releases. The plan uses these watches to confirm that the holder really has the lock. The request is repeated until the answer is recent and conclusive, or until [`HOLDER_CHECK_TIMEOUT`] has passed.
+/// Asks the servers for the watches on the locks that an action releases. The plan uses these
+/// watches to confirm that the holder really has the lock. The request is repeated until the answer
+/// is recent and conclusive, or until [`HOLDER_CHECK_TIMEOUT`] has passed.
 async fn refresh_lock_watches(caller: &Caller, action: &Action) {
     let deadline = Instant::now() + HOLDER_CHECK_TIMEOUT;
     let oldest = clock::ago(WATCHES_INTERVAL);

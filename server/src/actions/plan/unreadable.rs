@@ -68,7 +68,9 @@ pub(in crate::actions) async fn verify_unreadable(
     Err(ExecutionRefusal::SiblingDeleted { parent }.into())
 }
 
-/// Returns the czxid of a parent and its count of deleted children. While both stay the same, no child can have been replaced. `cversion` would not do, because it also changes when a sibling is created, as when the console creates the directory of its commit markers.
+/// Returns the czxid of a parent and its count of deleted children. While both stay the same, no
+/// child can have been replaced. `cversion` would not do, because it also changes when a sibling is
+/// created, as when the console creates the directory of its commit markers.
 fn deletions(parent: &Stat) -> (Zxid, u32) {
     (parent.czxid, parent.children_deleted())
 }

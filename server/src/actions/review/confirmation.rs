@@ -90,7 +90,8 @@ pub(super) fn requirements(caller: &Caller, plan: &ReviewedPlan) -> Requirements
 /// confirmation.
 pub(super) fn is_final(caller: &Caller, plan: &ReviewedPlan) -> bool {
     let outline = Outline::of(plan);
-    // `ObservedQueue` marks a queue that follows no known library. The console does not know how its consumers react, so moving an item back may not undo the effects of moving it.
+    // `ObservedQueue` marks a queue that follows no known library. The console does not know how
+    // its consumers react, so moving an item back may not undo the effects of moving it.
     if outline.warns(WarningCode::NoUndo) || outline.warns(WarningCode::ObservedQueue) {
         return true;
     }

@@ -121,7 +121,8 @@ pub(super) fn transition(state: &State, event: Event) -> Result<State, Refusal> 
         (State::Checking { approval, .. }, Event::Abort) => {
             approval.map_or(State::Planned, State::Approved)
         }
-        // The operation returns to `Planned`, without its request for approval. A running operation has used up its approval, and a rejection is reported to the owner only once.
+        // The operation returns to `Planned`, without its request for approval. A running operation
+        // has used up its approval, and a rejection is reported to the owner only once.
         (State::Running(_) | State::Rejected(_), Event::Abort) => State::Planned,
 
         (State::Checking { approval: None, .. }, Event::Ask(request)) => {

@@ -35,7 +35,8 @@ const MAX_REQUESTS_PER_USER: usize = 20;
 const MAX_REQUESTED_JOBS: usize = MAX_JOBS / 2;
 const MAX_REQUESTED_JOB_ITEMS: usize = MAX_JOB_ITEMS / 2;
 const MAX_REQUESTED_JOBS_PER_USER: usize = 3;
-/// One user's requests for approval may hold only half of the job items that all requests together may hold. That leaves room for the largest job of another user.
+/// One user's requests for approval may hold only half of the job items that all requests together
+/// may hold. That leaves room for the largest job of another user.
 const MAX_REQUESTED_JOB_ITEMS_PER_USER: usize = MAX_REQUESTED_JOB_ITEMS / 2;
 const MAX_RUNNING_JOBS: usize = 4;
 
@@ -165,7 +166,8 @@ impl Store {
             let chosen = operations.choose(owner, &digest, &request.into())?;
             let operation = operations.apply(&chosen.id, Event::Execute(key.clone()));
 
-            // Executing a rejected request fails below, which tells the owner of the rejection. The operation returns to the state `Planned`, so that the owner can ask again.
+            // Executing a rejected request fails below, which tells the owner of the rejection. The
+            // operation returns to the state `Planned`, so that the owner can ask again.
             if matches!(chosen.state, State::Rejected(_)) {
                 operations.apply(&chosen.id, Event::Abort)?;
             }
@@ -228,7 +230,8 @@ impl Operations {
         self.matching(matches).next().cloned()
     }
 
-    /// Chooses the operation that an execution uses. It prefers an approved or rejected request with the same reason and ticket, and otherwise takes the operation in the state `Planned`.
+    /// Chooses the operation that an execution uses. It prefers an approved or rejected request
+    /// with the same reason and ticket, and otherwise takes the operation in the state `Planned`.
     fn choose(
         &mut self,
         owner: Owner<'_>,
@@ -259,7 +262,8 @@ impl Operations {
             return Ok(chosen);
         }
 
-        // There is no operation in the state `Planned`. It may have expired while a request for approval that was made from it is still valid, so the plan is copied from that request.
+        // There is no operation in the state `Planned`. It may have expired while a request for
+        // approval that was made from it is still valid, so the plan is copied from that request.
         let requested = own(&|known| known.state.is_request());
         let has_run = own(&Operation::is_started_job).is_some();
 

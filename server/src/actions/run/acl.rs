@@ -1,4 +1,6 @@
-//! Replaces ACLs. ZooKeeper cannot do that in a transaction, so each ACL takes its own request. There is no commit marker either: if a reply is lost, the ACL's version shows whether the request took effect.
+//! Replaces ACLs. ZooKeeper cannot do that in a transaction, so each ACL takes its own request.
+//! There is no commit marker either: if a reply is lost, the ACL's version shows whether the
+//! request took effect.
 
 use futures::StreamExt as _;
 use zooscope_changes::{SavedChange, ZnodeSnapshot, acl_hash};
@@ -49,7 +51,8 @@ pub(super) async fn replace_acls(
                 unchanged.push(change);
                 saved.push(old);
             }
-            // A refusal that concerns only this znode skips it. If ZooKeeper is unreachable or overloaded, or rejects the login, the whole action fails.
+            // A refusal that concerns only this znode skips it. If ZooKeeper is unreachable or
+            // overloaded, or rejects the login, the whole action fails.
             Err(Failure::Refused { refusal, .. })
                 if !matches!(
                     refusal.code,
@@ -218,7 +221,8 @@ impl AclChange {
         let stat = match session.acl_and_stat(path).await {
             Ok((_, stat)) => Some(stat),
             Err(Error::NoNode) => None,
-            // The console may no longer read the ACL, because of this change or another one. Older servers still return the stat without any permission, but newer ones refuse that too.
+            // The console may no longer read the ACL, because of this change or another one. Older
+            // servers still return the stat without any permission, but newer ones refuse that too.
             Err(Error::NoAuth) => match session.stat(path).await {
                 Err(Error::NoAuth) => None,
                 stat => stat?,
@@ -230,7 +234,9 @@ impl AclChange {
         };
 
         if stat.aversion == self.version {
-            // The ACL is unchanged so far, but the request whose reply was lost may still be on its way. Writing the current ACL back raises its version, so that this request can no longer succeed.
+            // The ACL is unchanged so far, but the request whose reply was lost may still be on its
+            // way. Writing the current ACL back raises its version, so that this request can no
+            // longer succeed.
             let write_back = async {
                 session
                     .set_acl(path, &session.acl(path).await?, self.version)
@@ -245,14 +251,16 @@ impl AclChange {
             };
         }
 
-        // After more than one change of the ACL, there is no telling whether this change was among them.
+        // After more than one change of the ACL, there is no telling whether this change was among
+        // them.
         if stat.aversion != self.version.wrapping_add(1) {
             return Ok(None);
         }
 
         match session.acl(path).await {
             Ok(acl) => Ok(Some(without_hashes(&acl) == without_hashes(&self.acl))),
-            // The ACL has changed exactly once, and now the console may not read it. The change is taken to be this one, whose new ACL may have removed the console's access.
+            // The ACL has changed exactly once, and now the console may not read it. The change is
+            // taken to be this one, whose new ACL may have removed the console's access.
             Err(Error::NoAuth) => Ok(Some(true)),
             Err(error) => Err(error),
         }

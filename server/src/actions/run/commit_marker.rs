@@ -52,7 +52,9 @@ pub(super) fn create_marker(id: &str) -> Write {
     }
 }
 
-/// Deletes some expired markers. Each call checks only the [`MAX_PRUNED`] markers that follow `id` in alphabetical order, wrapping around at the end. IDs are hashes, so different calls check different markers.
+/// Deletes some expired markers. Each call checks only the [`MAX_PRUNED`] markers that follow `id`
+/// in alphabetical order, wrapping around at the end. IDs are hashes, so different calls check
+/// different markers.
 pub(super) async fn prune(session: &SessionHandle, id: &str) {
     let Ok(mut names) = session.children(&marker_directory()).await else {
         return;
@@ -71,7 +73,10 @@ pub(super) async fn prune(session: &SessionHandle, id: &str) {
         }
     }
 
-    // The newest of these markers, usually the one just created, shows the current time on the leader's clock. Ages are measured against the earlier of that time and the console's time, so that one clock that runs ahead cannot expire the markers of actions whose outcome is still unknown.
+    // The newest of these markers, usually the one just created, shows the current time on the
+    // leader's clock. Ages are measured against the earlier of that time and the console's time, so
+    // that one clock that runs ahead cannot expire the markers of actions whose outcome is still
+    // unknown.
     let now = markers
         .iter()
         .map(|(_, stat)| stat.ctime)
@@ -97,7 +102,9 @@ pub(super) fn path(id: &str) -> ZnodePath {
 /// `false`, the transaction can never be committed.
 pub(super) async fn was_committed(session: &SessionHandle, id: &str) -> Result<bool, Error> {
     if !create_parent(session).await? {
-        // The transaction needed the parent of the markers, so that parent was deleted since, and the console may not create it again. The caller retries until an administrator has created it.
+        // The transaction needed the parent of the markers, so that parent was deleted since, and
+        // the console may not create it again. The caller retries until an administrator has
+        // created it.
         return Err(Error::NoAuth);
     }
 

@@ -1,6 +1,11 @@
-//! Executes one plan. The intent is written to the audit log before the transaction, and the outcome after it.
+//! Executes one plan. The intent is written to the audit log before the transaction, and the
+//! outcome after it.
 //!
-//! The plan was made from the mirror, which may be behind. So right before the transaction, a separate ZooKeeper session reads the planned znodes again, and the execution fails if they have changed. A transaction can check data versions, but not czxids or owners, so it could miss that a znode was deleted and created again. Where that matters, the plan contains `Pin` and `Touch` steps, which [`Transaction::build`] executes.
+//! The plan was made from the mirror, which may be behind. So right before the transaction, a
+//! separate ZooKeeper session reads the planned znodes again, and the execution fails if they have
+//! changed. A transaction can check data versions, but not czxids or owners, so it could miss that
+//! a znode was deleted and created again. Where that matters, the plan contains `Pin` and `Touch`
+//! steps, which [`Transaction::build`] executes.
 //!
 //! The calls of [`reach`] are failpoints, at which tests pause the execution.
 
@@ -62,9 +67,13 @@ pub(super) struct Execution {
     marker: Marker,
 }
 
-/// Whether the transaction may run without a [commit marker](commit_marker), the znode that shows after a lost connection whether it was committed.
+/// Whether the transaction may run without a [commit marker](commit_marker), the znode that shows
+/// after a lost connection whether it was committed.
 ///
-/// Without a marker, the console deduces the outcome from whether the znodes in the audit log still exist. An action on an item that consumers keep putting back is retried with other znodes, but the log names only those of the first attempt. Such an action can therefore be retried only with a marker.
+/// Without a marker, the console deduces the outcome from whether the znodes in the audit log still
+/// exist. An action on an item that consumers keep putting back is retried with other znodes, but
+/// the log names only those of the first attempt. Such an action can therefore be retried only with
+/// a marker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Marker {
     /// This is the first attempt, which runs without a marker if none can be created.
@@ -118,7 +127,8 @@ impl Execution {
         let work = &self.plan.work;
 
         if let Some(reviewed) = work.action.target() {
-            // An item that consumers keep putting back into its queue may have a new znode since the review. The plan's first identity is the current znode.
+            // An item that consumers keep putting back into its queue may have a new znode since
+            // the review. The plan's first identity is the current znode.
             let current = work.identities.first().map(ExpectedZnode::target);
             let target = current.as_ref().unwrap_or(reviewed);
 
@@ -260,7 +270,9 @@ impl Execution {
 
     /// Commits the plan. Most plans get one attempt.
     ///
-    /// The exception is an action on a returning item: an item that consumers keep claiming and putting back into the queue. Such an action races with the consumers. It is planned and tried again whenever no consumer has the item, until [`FREE_ITEM_TIMEOUT`] has passed.
+    /// The exception is an action on a returning item: an item that consumers keep claiming and
+    /// putting back into the queue. Such an action races with the consumers. It is planned and
+    /// tried again whenever no consumer has the item, until [`FREE_ITEM_TIMEOUT`] has passed.
     async fn commit_when_free(&mut self, caller: &Caller) -> CommitResult {
         let Caller {
             app,
@@ -338,7 +350,9 @@ impl Execution {
             commit_marker::create_parent(session).await? || self.marker == Marker::Required;
         reach("prepared").await;
 
-        // If the transaction gets no commit marker, the audit log must say so before the commit. After a crash, the console would otherwise take the missing marker as proof that nothing was committed.
+        // If the transaction gets no commit marker, the audit log must say so before the commit.
+        // After a crash, the console would otherwise take the missing marker as proof that nothing
+        // was committed.
         let mut transaction = Transaction::build(session, plan, entry, payloads, &znodes).await?;
         if has_marker {
             transaction.push(commit_marker::create_marker(&entry.audit_id), None);
@@ -393,7 +407,10 @@ impl Execution {
             Ok(created) => {
                 reach("committed").await;
 
-                // Delete expired markers in the background. A job that shares one session between its transactions does that only after about one transaction in 16, because each pruning deletes many markers. It picks the transactions whose ID, a hexadecimal hash, starts with 0.
+                // Delete expired markers in the background. A job that shares one session between
+                // its transactions does that only after about one transaction in 16, because each
+                // pruning deletes many markers. It picks the transactions whose ID, a hexadecimal
+                // hash, starts with 0.
                 if self.session.is_none() || entry.audit_id.starts_with('0') {
                     let session = session.clone();
                     let audit_id = entry.audit_id.clone();
@@ -405,7 +422,8 @@ impl Execution {
                     ..Commit::default()
                 })
             }
-            // The commit marker already exists, so an earlier request with the same idempotency key has sent this transaction. The outcome is found out from the data of that marker.
+            // The commit marker already exists, so an earlier request with the same idempotency key
+            // has sent this transaction. The outcome is found out from the data of that marker.
             Err(CommitError::Refused {
                 index,
                 source: Error::NodeExists,
@@ -483,7 +501,8 @@ async fn wait_until_free(
     }
 
     let next = plan_following(&revision, &caller.digest_salt(), &plan.work.action)?;
-    // The reviewed plan has a derived digest if it cannot be undone, so both forms count as the same plan.
+    // The reviewed plan has a derived digest if it cannot be undone, so both forms count as the
+    // same plan.
     if next.digest != plan.digest && without_undo(&next.digest) != plan.digest {
         return Err(ExecutionRefusal::QueueChanged.into());
     }
@@ -524,14 +543,19 @@ fn was_created(revision: &Revision, plan: &Plan, created: &ZnodePath) -> bool {
     let mut steps = plan.work.steps.iter();
     let is_sequential = steps.any(|step| matches!(step, Step::Move { .. } | Step::Create { .. }));
     if !is_sequential {
-        // The znode has a fixed name, so it is normally missing because the mirror is behind. The exception is an item that was moved to the head of its own queue, where a consumer may take it at once. Such a plan deletes the old znode in the same directory, and the caller has checked that the mirror shows this deletion.
+        // The znode has a fixed name, so it is normally missing because the mirror is behind. The
+        // exception is an item that was moved to the head of its own queue, where a consumer may
+        // take it at once. Such a plan deletes the old znode in the same directory, and the caller
+        // has checked that the mirror shows this deletion.
         return plan
             .work
             .deleted_znodes()
             .any(|znode| znode.path.parent() == created.parent());
     }
 
-    // The last ten characters of the name are the sequence number, which is the number of children that were created in the directory before this one. If the mirror's count of created children is higher, the mirror has seen this creation.
+    // The last ten characters of the name are the sequence number, which is the number of children
+    // that were created in the directory before this one. If the mirror's count of created children
+    // is higher, the mirror has seen this creation.
     let number = created
         .name()
         .get(created.name().len().saturating_sub(10)..)
@@ -712,7 +736,9 @@ async fn record_result(
         cluster.record_action(path.clone(), note.clone());
     }
 
-    // The recorder, which writes the history of locks and queues, decides within a second why a hold has ended. It therefore learns of the deletions first, because writing to the audit log can take longer.
+    // The recorder, which writes the history of locks and queues, decides within a second why a
+    // hold has ended. It therefore learns of the deletions first, because writing to the audit log
+    // can take longer.
     if result.is_ok()
         && let Some(plan) = plan
     {
@@ -757,7 +783,9 @@ fn record_removals(
             .chain(revoked),
     );
 
-    // Normally only a deleted znode at one of the action's own `paths` counts as a release. Giving back an item deletes the consumer's claim instead, which has another path, so there every deleted znode counts.
+    // Normally only a deleted znode at one of the action's own `paths` counts as a release. Giving
+    // back an item deletes the consumer's claim instead, which has another path, so there every
+    // deleted znode counts.
     let is_return = matches!(plan.work.action, Action::GiveBack(_));
     let deleted = plan.work.deleted_znodes();
     for znode in deleted.filter(|znode| is_return || paths.contains(&znode.path)) {
@@ -801,7 +829,8 @@ pub async fn resolve_open_actions(app: &App) -> Result<(), AuditError> {
     Ok(())
 }
 
-/// Whether an action is a replay, which moves dead letters back into their queue. The deleted dead letters are not saved for an undo, because their data lives on in the queue.
+/// Whether an action is a replay, which moves dead letters back into their queue. The deleted dead
+/// letters are not saved for an undo, because their data lives on in the queue.
 fn returns_items(action: &Action) -> bool {
     matches!(single_action(action), Action::Replay(_))
 }

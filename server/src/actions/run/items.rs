@@ -1,4 +1,5 @@
-//! Runs a job on the items of a queue, batch by batch. Items that have changed since the plan are skipped. The job stops after several other failures in a row.
+//! Runs a job on the items of a queue, batch by batch. Items that have changed since the plan are
+//! skipped. The job stops after several other failures in a row.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -92,7 +93,8 @@ impl ItemRunner<'_> {
             };
 
             batch.remove(index);
-            // Retry with only half of the remaining items, so that another conflict is less likely. The other half goes back to the caller for a later batch.
+            // Retry with only half of the remaining items, so that another conflict is less likely.
+            // The other half goes back to the caller for a later batch.
             self.state.batch_limit = (batch.len() / 2).max(1);
             if batch.len() > self.state.batch_limit {
                 postponed.splice(0..0, batch.split_off(self.state.batch_limit));
@@ -195,7 +197,8 @@ impl ItemRunner<'_> {
             return None;
         }
 
-        // A `Touch` step that has failed, and those after it, have raised no version. The wait then ends with the timeout.
+        // A `Touch` step that has failed, and those after it, have raised no version. The wait then
+        // ends with the timeout.
         let is_mirrored = |revision: &Revision| {
             touches.iter().all(|(path, version)| {
                 revision

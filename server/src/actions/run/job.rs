@@ -34,7 +34,8 @@ pub(super) struct RunningJob {
     pub(super) planned: Arc<PlannedJob>,
     pub(super) reservation: Reservation,
     request: ExecuteRequest,
-    /// The permits that were given for the whole job, one for each cluster that it writes to. Each transaction derives a permit for its own paths from them.
+    /// The permits that were given for the whole job, one for each cluster that it writes to. Each
+    /// transaction derives a permit for its own paths from them.
     permits: Vec<Permit>,
     /// The policy's change count when the permits were given.
     policy_version: u64,
@@ -45,7 +46,9 @@ pub(super) struct BatchState {
     pub(super) consecutive_failures: u32,
     /// How many transactions were begun so far.
     transactions: u32,
-    /// The maximum size of the next batch. It is halved after a transaction that was refused because of one item, and doubled after each success. Smaller batches help while clients keep changing items, because one changed item fails the transaction for its whole batch.
+    /// The maximum size of the next batch. It is halved after a transaction that was refused
+    /// because of one item, and doubled after each success. Smaller batches help while clients keep
+    /// changing items, because one changed item fails the transaction for its whole batch.
     pub(super) batch_limit: usize,
     /// The policy's change count when the job was last checked against it.
     checked_policy: u64,
@@ -125,7 +128,8 @@ impl RunningJob {
         }
 
         let policy_version = app.authorizer.change_count();
-        // Checking every path of the job is slow, so it is repeated only after the policy has changed.
+        // Checking every path of the job is slow, so it is repeated only after the policy has
+        // changed.
         if policy_version > self.policy_version.max(state.checked_policy) {
             app.authorizer.check_all(principal, &self.planned.needs)?;
             state.checked_policy = policy_version;
@@ -135,7 +139,8 @@ impl RunningJob {
         let permit = self.permits.iter().find(|permit| permit.is_for(cluster));
         let permit = permit.ok_or(ExecutionRefusal::PermitForOtherPaths)?;
         let paths = permission::affected_paths(&plan);
-        // The batch may have paths that the job's permit does not cover. It then gets a new permit, provided that the same requirements apply at those paths.
+        // The batch may have paths that the job's permit does not cover. It then gets a new permit,
+        // provided that the same requirements apply at those paths.
         let permit = match permit.subset(cluster, &paths) {
             Some(permit) => permit,
             None => app.authorizer.transfer_permit(principal, permit, paths)?,
@@ -144,7 +149,8 @@ impl RunningJob {
         state.transactions += 1;
         reach("batch").await;
 
-        // Each transaction of the job needs its own audit ID and commit marker, so the key includes the number of the transaction.
+        // Each transaction of the job needs its own audit ID and commit marker, so the key includes
+        // the number of the transaction.
         let key = format!("{}/{}", self.request.idempotency_key, state.transactions);
         let digests = format!("{}/{}", self.planned.plan.digest, plan.digest);
         let audit_id = execution_id(cluster, &digests, &key);

@@ -1,8 +1,15 @@
 //! Removal markers let several consoles on one ensemble see each other's deletions.
 //!
-//! A transaction that removes a znode by force, such as the holder of a lock, also creates a marker znode for it. The marker's name is derived from the czxid of the removed znode, so if two consoles delete the same znode, only one transaction succeeds. Otherwise the slower console could delete the next holder, which may have the same path and version. The mirror of each console also learns from the marker that the holder did not release the lock by itself.
+//! A transaction that removes a znode by force, such as the holder of a lock, also creates a marker
+//! znode for it. The marker's name is derived from the czxid of the removed znode, so if two
+//! consoles delete the same znode, only one transaction succeeds. Otherwise the slower console
+//! could delete the next holder, which may have the same path and version. The mirror of each
+//! console also learns from the marker that the holder did not release the lock by itself.
 //!
-//! A marker's name may be taken although its znode still exists: all znodes that one transaction has created share a czxid, and any client can write markers. The console then derives another name and tries again. After several attempts, it commits the transaction without removal markers.
+//! A marker's name may be taken although its znode still exists: all znodes that one transaction
+//! has created share a czxid, and any client can write markers. The console then derives another
+//! name and tries again. After several attempts, it commits the transaction without removal
+//! markers.
 
 use std::collections::BTreeMap;
 
@@ -43,7 +50,8 @@ impl RemovalMarkers {
         let has_target = plan.work.action.target().is_some();
         let target = plan.work.identities.first().filter(|_| has_target);
         let znodes = plan.work.deleted_znodes().filter(|znode| {
-            // The czxid 0 stands for a znode whose stat the console may not read. Such znodes would all get the same marker.
+            // The czxid 0 stands for a znode whose stat the console may not read. Such znodes would
+            // all get the same marker.
             znode.czxid != Zxid(0)
                 && (znode.session.is_some()
                     || target == Some(*znode)
@@ -83,7 +91,8 @@ impl RemovalMarkers {
         payloads: &Payloads,
     ) -> Result<Result<Vec<ZnodePath>, CommitError>, Failure> {
         for _ in 0..MAX_RETRIES {
-            // The removal markers come first and the commit marker last. A mirror takes the deletions between these two events as proof of what the transaction has removed.
+            // The removal markers come first and the commit marker last. A mirror takes the
+            // deletions between these two events as proof of what the transaction has removed.
             let markers = self.markers.iter().map(Marker::write);
             let writes: Vec<Write> = markers.chain(transaction.writes.clone()).collect();
             let count = self.markers.len();
@@ -120,7 +129,8 @@ impl RemovalMarkers {
         Ok(session.commit(&transaction.writes).await)
     }
 
-    /// Fails if the znode that a marker stands for is gone, which means that another console or an earlier request has removed it.
+    /// Fails if the znode that a marker stands for is gone, which means that another console or an
+    /// earlier request has removed it.
     async fn check_still_there(
         &self,
         session: &SessionHandle,
@@ -132,7 +142,8 @@ impl RemovalMarkers {
             return Ok(());
         }
 
-        // If this execution's commit marker exists, an earlier request with the same idempotency key may have removed the znode.
+        // If this execution's commit marker exists, an earlier request with the same idempotency
+        // key may have removed the znode.
         if session.exists(&commit_marker::path(&self.audit_id)).await? {
             return Err(Failure::Unknown { has_marker: true });
         }

@@ -124,7 +124,8 @@ async fn emptied_parents(
     }
 
     let mut emptied = Vec::new();
-    // A directory ends up empty if it loses all of its children. It may then disappear too, which counts as one more lost child of its own parent.
+    // A directory ends up empty if it loses all of its children. It may then disappear too, which
+    // counts as one more lost child of its own parent.
     while let Some(((depth, path), lost)) = losses.pop_last() {
         if check_reserved(&path).is_ok()
             && let Ok((acl, stat)) = session.acl_and_stat(&path).await

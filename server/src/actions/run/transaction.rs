@@ -1,6 +1,9 @@
 //! Verifies the znodes of a plan and builds its transaction.
 //!
-//! A transaction can check the data version of a znode, but not that it is still the same znode. The steps `Pin` (for a parent) and `Touch` (for the znode itself) close this gap: they write a znode's own data back, which raises its version above that of a newly created znode. They are executed here, before the transaction.
+//! A transaction can check the data version of a znode, but not that it is still the same znode.
+//! The steps `Pin` (for a parent) and `Touch` (for the znode itself) close this gap: they write a
+//! znode's own data back, which raises its version above that of a newly created znode. They are
+//! executed here, before the transaction.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -197,7 +200,9 @@ struct Sources<'a> {
 }
 
 impl Sources<'_> {
-    /// Returns the writes of one step, without the version checks at the start of the transaction and the deletions at its end, which [`Transaction::build`] adds. `touched` has the new data versions of the znodes that `Touch` steps have written to.
+    /// Returns the writes of one step, without the version checks at the start of the transaction
+    /// and the deletions at its end, which [`Transaction::build`] adds. `touched` has the new data
+    /// versions of the znodes that `Touch` steps have written to.
     fn writes(
         &self,
         step: &Step,
@@ -322,11 +327,14 @@ impl Sources<'_> {
 }
 
 impl Transaction {
-    /// Turns the steps of a plan into one transaction. `Pin` and `Touch` steps already write to ZooKeeper here.
+    /// Turns the steps of a plan into one transaction. `Pin` and `Touch` steps already write to
+    /// ZooKeeper here.
     ///
-    /// A consumer of a locking queue claims an item by creating a znode. A `TryLock` step creates that same znode and deletes it again, so the transaction fails if a consumer has the item.
+    /// A consumer of a locking queue claims an item by creating a znode. A `TryLock` step creates
+    /// that same znode and deletes it again, so the transaction fails if a consumer has the item.
     ///
-    /// The transaction has three parts: the version checks, the writes of the steps in their order, and the deletions of the znodes that `TryLock` steps have created.
+    /// The transaction has three parts: the version checks, the writes of the steps in their order,
+    /// and the deletions of the znodes that `TryLock` steps have created.
     pub(super) async fn build(
         session: &SessionHandle,
         plan: &Plan,
@@ -369,7 +377,9 @@ impl Transaction {
                     transaction.touched.insert(path.clone(), stat.version);
                 }
                 Step::TryLock { path } => unlock.push((Write::Delete(path.clone(), 0), index)),
-                // A move may delete the directory of the consumers' claims. ZooKeeper deletes only empty znodes, so the znodes that `TryLock` steps have created there are deleted now, not at the end of the transaction.
+                // A move may delete the directory of the consumers' claims. ZooKeeper deletes only
+                // empty znodes, so the znodes that `TryLock` steps have created there are deleted
+                // now, not at the end of the transaction.
                 Step::Delete { path, .. } => {
                     body.extend(unlock.extract_if(.., |(write, _): &mut (Write, usize)| {
                         matches!(write, Write::Delete(claim, _) if claim.is_within(path))
@@ -581,7 +591,9 @@ fn dead_letter_origin(
     }
 }
 
-/// Writes a parent's own data back to it, and returns a check of the resulting version for the transaction. A parent that is deleted and created again starts at version 0, and so fails this check. Fails at once if the parent no longer has the planned `czxid`.
+/// Writes a parent's own data back to it, and returns a check of the resulting version for the
+/// transaction. A parent that is deleted and created again starts at version 0, and so fails this
+/// check. Fails at once if the parent no longer has the planned `czxid`.
 async fn pin(session: &SessionHandle, path: &ZnodePath, czxid: Zxid) -> Result<Write, Failure> {
     // Retry if another client has written in between.
     for _ in 0..5 {
@@ -608,7 +620,8 @@ async fn pin(session: &SessionHandle, path: &ZnodePath, czxid: Zxid) -> Result<W
     }))
 }
 
-/// Returns the item or other znode that a step is about. The path of a `TryLock` step is that of a consumer's claim, so its item is found by name: an item and its claim have the same name.
+/// Returns the item or other znode that a step is about. The path of a `TryLock` step is that of a
+/// consumer's claim, so its item is found by name: an item and its claim have the same name.
 fn affected_item(plan: &Plan, step: &Step) -> Option<ZnodePath> {
     let path = match step {
         Step::Move { from, .. } | Step::Rename { from, .. } => from,
@@ -639,7 +652,8 @@ fn affected_item(plan: &Plan, step: &Step) -> Option<ZnodePath> {
     Some(path.clone())
 }
 
-/// Turns ZooKeeper's error for one write of a transaction into a refusal for the user. `step` is the step of the plan that the write belongs to.
+/// Turns ZooKeeper's error for one write of a transaction into a refusal for the user. `step` is
+/// the step of the plan that the write belongs to.
 fn write_refusal(write: &Write, step: Option<&Step>, error: &Error) -> Refusal {
     let (Write::Check(path, _)
     | Write::Delete(path, _)

@@ -1,6 +1,9 @@
-//! Runs a job on trees batch by batch: a copy, a move, an import, an undo, or the deletion or ACL change of a subtree. A znode that has changed since the plan is skipped, together with the changes that depend on it.
+//! Runs a job on trees batch by batch: a copy, a move, an import, an undo, or the deletion or ACL
+//! change of a subtree. A znode that has changed since the plan is skipped, together with the
+//! changes that depend on it.
 //!
-//! The plan may be minutes old, so each batch first reads two kinds of znodes again: the originals that it copies, and the copies of the znodes that it deletes as part of a move.
+//! The plan may be minutes old, so each batch first reads two kinds of znodes again: the originals
+//! that it copies, and the copies of the znodes that it deletes as part of a move.
 
 mod evidence;
 mod move_notice;
@@ -32,7 +35,8 @@ struct TreeRunner<'a> {
     sessions: HashMap<String, SessionHandle>,
     cross_move: Option<&'a CrossMove>,
     notice: Option<PostedNotice>,
-    /// The znodes whose creation or update was skipped. A move must not delete the original of such a znode.
+    /// The znodes whose creation or update was skipped. A move must not delete the original of such
+    /// a znode.
     unwritten: HashSet<ZnodePath>,
     /// The unwritten znodes that don't exist, so that nothing can be created below them.
     missing: HashSet<ZnodePath>,
@@ -80,7 +84,9 @@ async fn wait_for_mirrors(job: &RunningJob, tree: &TreeJob) {
 
 impl<'a> TreeRunner<'a> {
     async fn run_parts(&mut self) -> Result<(), StopReason> {
-        // A move between clusters posts its notice for other consoles (see `move_notice`) before its first batch. If the notice is refused, the job could not delete the source, and so it should not copy anything either.
+        // A move between clusters posts its notice for other consoles (see `move_notice`) before
+        // its first batch. If the notice is refused, the job could not delete the source, and so it
+        // should not copy anything either.
         let announced = self.announce_move().await;
         announced.map_err(|refusal| StopReason::Refused { refusal })?;
 
@@ -117,7 +123,8 @@ impl<'a> TreeRunner<'a> {
 
         let mut queue: VecDeque<&Change> = part.changes.iter().collect();
         while !queue.is_empty() {
-            // A part that deletes the originals of a move is not interrupted by a stop, because the znodes that were just copied would then exist twice.
+            // A part that deletes the originals of a move is not interrupted by a stop, because the
+            // znodes that were just copied would then exist twice.
             if !part.completes_move {
                 self.job.check_running()?;
             }
@@ -137,7 +144,8 @@ impl<'a> TreeRunner<'a> {
         Ok(())
     }
 
-    /// Makes one attempt at a batch. It removes the changes that are done or skipped from `batch`, always at least one. The caller must try the remaining changes again.
+    /// Makes one attempt at a batch. It removes the changes that are done or skipped from `batch`,
+    /// always at least one. The caller must try the remaining changes again.
     async fn try_batch(
         &mut self,
         caller: &Caller,
@@ -188,7 +196,8 @@ impl<'a> TreeRunner<'a> {
                 Ok(())
             }
             Err(Failure::Refused { refusal, path }) => {
-                // If one znode has caused the refusal, smaller batches lose less work to the next conflict. Otherwise the session may be at fault, so it is replaced.
+                // If one znode has caused the refusal, smaller batches lose less work to the next
+                // conflict. Otherwise the session may be at fault, so it is replaced.
                 match path {
                     Some(_) => self.state.batch_limit = (batch.len() / 2).max(1),
                     None => self.sessions.clear(),
@@ -252,7 +261,8 @@ impl<'a> TreeRunner<'a> {
         });
     }
 
-    /// Returns why a change cannot succeed because of an earlier skipped change, or `None` if it does not depend on one.
+    /// Returns why a change cannot succeed because of an earlier skipped change, or `None` if it
+    /// does not depend on one.
     fn blocking_refusal(&self, change: &Change) -> Option<Refusal> {
         let path = &change.path;
         let parent_missing = |parent: ZnodePath| {
@@ -281,7 +291,8 @@ impl<'a> TreeRunner<'a> {
         Some(refusal.into())
     }
 
-    /// Remembers what a skipped change leaves undone, so that [`Self::blocking_refusal`] can skip the changes that depend on it.
+    /// Remembers what a skipped change leaves undone, so that [`Self::blocking_refusal`] can skip
+    /// the changes that depend on it.
     fn note_skipped(&mut self, change: &Change, refusal: &Refusal) {
         let path = &change.path;
         match change.kind {
@@ -335,7 +346,10 @@ impl<'a> TreeRunner<'a> {
 
 /// Returns the refusal for each skipped change by its index, with two additions for moves.
 ///
-/// If a znode is copied and deleted in one transaction, skipping the deletion also skips the copy. If an earlier transaction has written the copy, the refusal mentions that copy. The user needs to know, because a consumer may have processed the original of an item whose copy now exists too.
+/// If a znode is copied and deleted in one transaction, skipping the deletion also skips the copy.
+/// If an earlier transaction has written the copy, the refusal mentions that copy. The user needs
+/// to know, because a consumer may have processed the original of an item whose copy now exists
+/// too.
 fn with_consequences(part: &Part, batch: &[&Change], skipped: Skipped) -> HashMap<usize, Refusal> {
     let mut all = HashMap::new();
     for (index, mut refusal) in skipped {
@@ -356,7 +370,8 @@ fn with_consequences(part: &Part, batch: &[&Change], skipped: Skipped) -> HashMa
     all
 }
 
-/// Whether the deletion of a moved znode was refused because of that znode itself, and not because of its children or its copy.
+/// Whether the deletion of a moved znode was refused because of that znode itself, and not because
+/// of its children or its copy.
 fn is_about_source(deletion: &Change, refusal: &Refusal) -> bool {
     let path = (&deletion.path).into();
     refusal.code != RefusalCode::NotEmpty && *refusal != TreeRefusal::CopyChanged { path }.into()

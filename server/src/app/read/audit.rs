@@ -77,7 +77,9 @@ pub fn redact_entry(app: &App, principal: &Principal, entry: &mut AuditEntry) {
         return;
     }
 
-    // A user whom the configured rules restrict never gets the plan. If only the automatic masks for application secrets restrict the user, the plan is kept as long as the entry's path lies apart from the masked subtrees.
+    // A user whom the configured rules restrict never gets the plan. If only the automatic masks
+    // for application secrets restrict the user, the plan is kept as long as the entry's path lies
+    // apart from the masked subtrees.
     let path = entry
         .path
         .as_deref()

@@ -102,7 +102,9 @@ fn missing_lock(source: &Source, lock: &ZnodePath, at: Option<Timestamp>) -> Rea
     }
 }
 
-/// Returns a refusal if the lock was in a subtree that `leave_out` excluded from the mirror at that time. The patterns may have changed since. If the caller may not see that subtree, this returns `None`, so that the lock looks like any missing znode.
+/// Returns a refusal if the lock was in a subtree that `leave_out` excluded from the mirror at that
+/// time. The patterns may have changed since. If the caller may not see that subtree, this returns
+/// `None`, so that the lock looks like any missing znode.
 fn left_out_then(source: &Source, lock: &ZnodePath, at: Timestamp) -> Option<ReadRefusal> {
     let top = source.unredacted.recorder().left_out_top(lock, at)?;
     let path = Verbatim::new(top.as_str());

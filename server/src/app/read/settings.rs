@@ -160,7 +160,9 @@ fn activity(visible: &VisibleCluster, pattern: &PathPattern) -> PathActivity {
         now: visible.now(),
     });
 
-    // The earlier durations of holds and items are removed if any znode here may be hidden from the caller. They could come from a hidden znode: the locks of a family share their history, and the console does not remember which holder or item a duration came from.
+    // The earlier durations of holds and items are removed if any znode here may be hidden from the
+    // caller. They could come from a hidden znode: the locks of a family share their history, and
+    // the console does not remember which holder or item a duration came from.
     let top = activity
         .family
         .as_ref()

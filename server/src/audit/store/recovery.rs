@@ -89,7 +89,8 @@ impl Store {
         let head = read_head(&self.folder);
         let is_empty = !self.path.metadata().is_ok_and(|file| file.len() > 0);
 
-        // If the database file is empty or missing but has a write-ahead log, both are renamed and kept. Otherwise SQLite would delete that log on opening, and with it the last entries.
+        // If the database file is empty or missing but has a write-ahead log, both are renamed and
+        // kept. Otherwise SQLite would delete that log on opening, and with it the last entries.
         let has_journal = self.path.with_extension("db-wal").exists();
         if is_empty && has_journal {
             self.move_files(clock::now().0)?;

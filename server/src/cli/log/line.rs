@@ -91,7 +91,8 @@ impl Kind {
     }
 }
 
-/// Colours a line for the terminal. A line consists of numbers, the name of its `kind`, and the details. If it is wider than `columns`, the details move to the following lines.
+/// Colours a line for the terminal. A line consists of numbers, the name of its `kind`, and the
+/// details. If it is wider than `columns`, the details move to the following lines.
 fn fit(line: &str, kind: Kind, columns: usize) -> String {
     let name: &str = kind.into();
     let (numbers, rest) = line.split_once(name).unwrap_or((line, ""));

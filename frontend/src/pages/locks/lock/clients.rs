@@ -24,7 +24,9 @@ use crate::timeline::{Layer, bar_axis, value_bars};
 const MAX_CLIENTS: usize = 12;
 const BLAMED_CLASS: &str = "series-blamed";
 
-/// Returns the figures of the clients and the sum of their waiting. If the profile has found a change in the amount of waiting, they cover only the time since that change. Otherwise they cover the whole range.
+/// Returns the figures of the clients and the sum of their waiting. If the profile has found a
+/// change in the amount of waiting, they cover only the time since that change. Otherwise they
+/// cover the whole range.
 fn clients(profile: &ContentionProfile) -> (&[ClientFigures], Option<u64>) {
     match profile
         .explanation

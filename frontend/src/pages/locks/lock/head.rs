@@ -244,7 +244,8 @@ pub(super) fn headline(state: LockState, slowness: Slowness) -> AnyView {
     .into_any()
 }
 
-/// Returns the median hold from before the hold times changed. The result is `None` unless the profile has found such a change and it still lasts. Reactive.
+/// Returns the median hold from before the hold times changed. The result is `None` unless the
+/// profile has found such a change and it still lasts. Reactive.
 fn earlier_hold_ms(profile: Profile) -> Option<u64> {
     profile.with(|profile| {
         let explanation = profile.explanation.as_ref()?;

@@ -168,7 +168,8 @@ fn state_facts(picture: QueuePicture) -> AnyView {
 
     let detail = memo(move |_| match &*picture.problem.read() {
         Some(problem) if problem.finding.code() == FindingCode::NoConsumer => None,
-        // The problem's summary is not used here, because it says how often the item has come back. It rounds that number down, which would contradict the exact count under "Left recently".
+        // The problem's summary is not used here, because it says how often the item has come back.
+        // It rounds that number down, which would contradict the exact count under "Left recently".
         Some(problem)
             if problem.finding.code() == FindingCode::PoisonLoop && !picture.has_claims.get() =>
         {

@@ -60,7 +60,9 @@ fn outcome(item: &LeftItem) -> String {
     }
 }
 
-/// Loads the items that have left the queue. `filter` returns a text that their names must contain. It may also return a chain number, which selects the znodes of one item that kept coming back. Nothing is loaded while it returns `None`.
+/// Loads the items that have left the queue. `filter` returns a text that their names must contain.
+/// It may also return a chain number, which selects the znodes of one item that kept coming back.
+/// Nothing is loaded while it returns `None`.
 fn use_left_items(
     picture: QueuePicture,
     filter: impl Fn() -> Option<(String, Option<u64>)> + Send + Sync + 'static,

@@ -76,7 +76,8 @@ impl Options {
             .filter(|queue| queue.protection.is_none() && !queue.findings.is_empty())?;
 
         Some(match (self.item.get(), queue.state) {
-            // A poison item that keeps coming back needs no panel of options. Its only fix is the button in the head of the page.
+            // A poison item that keeps coming back needs no panel of options. Its only fix is the
+            // button in the head of the page.
             (Some(name), Some(QueueState::PoisonItem)) if context.is_returning(Some(&name)) => {
                 return None;
             }

@@ -403,7 +403,9 @@ impl<'a, P: Probe> ClusterUndo<'a, P> {
         let mut directories: Vec<_> = self.builder.directories.into_iter().collect();
         directories.sort_by(|a, b| a.0.cmp(&b.0));
         for (path, directory) in directories {
-            // These two warnings are skipped for a directory that the original action deleted. Such a directory can exist because an interrupted undo has restored a part of it, and that part can look like a queue.
+            // These two warnings are skipped for a directory that the original action deleted. Such
+            // a directory can exist because an interrupted undo has restored a part of it, and that
+            // part can look like a queue.
             if !self.deleted.contains(&path) {
                 draft.warn(directory.protection);
                 draft.warn(directory.likely_queue);

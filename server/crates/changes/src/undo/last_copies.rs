@@ -1,4 +1,5 @@
-//! Guards against data loss when a copy or a move is undone. The undo deletes or overwrites the copies. If the originals are gone by then, those copies hold the only remaining data.
+//! Guards against data loss when a copy or a move is undone. The undo deletes or overwrites the
+//! copies. If the originals are gone by then, those copies hold the only remaining data.
 
 use std::collections::HashSet;
 use std::fmt::Debug;
@@ -31,7 +32,8 @@ pub struct UndoneTransfer<'a> {
     pub source_access: &'a dyn Access,
 }
 
-/// Returns warnings for the undo of a copy, if it would delete or overwrite znodes whose originals no longer exist, or are not mirrored.
+/// Returns warnings for the undo of a copy, if it would delete or overwrite znodes whose originals
+/// no longer exist, or are not mirrored.
 pub(super) fn last_copies_warnings(copied: UndoneTransfer<'_>, draft: &TreeDraft) -> Vec<Warning> {
     let source_tree = copied.source_tree.newest();
     let is_missing = |source: &ZnodePath| {

@@ -1,6 +1,9 @@
 //! Counts the members of the ensemble that serve clients, and assesses the quorum.
 //!
-//! The console may be unable to query some members. So it lists every set of servers that could be up (the [`Scenarios`]), and discards the sets that contradict the evidence, such as the leader's count of synced followers. An unseen member counts as neither available nor lost, unless the remaining scenarios agree.
+//! The console may be unable to query some members. So it lists every set of servers that could be
+//! up (the [`Scenarios`]), and discards the sets that contradict the evidence, such as the leader's
+//! count of synced followers. An unseen member counts as neither available nor lost, unless the
+//! remaining scenarios agree.
 
 use std::collections::BTreeSet;
 
@@ -75,7 +78,9 @@ impl Census {
         let mut scenarios = from_answers(servers, round, rule, by_leader);
         add_indirect_evidence(&mut scenarios, round, rule, by_leader);
 
-        // A quorum that is known to exist rules out further scenarios. That knowledge is always used for the number of tolerated losses. For the count of servers, it is used only if it leaves exactly one possible number.
+        // A quorum that is known to exist rules out further scenarios. That knowledge is always
+        // used for the number of tolerated losses. For the count of servers, it is used only if it
+        // leaves exactly one possible number.
         let mut with_quorum = scenarios.clone();
         if has_quorum(servers, round, rule) {
             with_quorum.require(|up| rule.is_quorum(|id| up.contains(&id)));
@@ -151,7 +156,9 @@ fn from_answers(
     }
     let mut scenarios = Scenarios::new(up, &unseen);
 
-    // An address without a server id, such as a tunnel, is assumed to lead to one of the members that have no entry in `servers`. If there are more such addresses than such members, the surplus must lead to non-members, so it is subtracted from each count below.
+    // An address without a server id, such as a tunnel, is assumed to lead to one of the members
+    // that have no entry in `servers`. If there are more such addresses than such members, the
+    // surplus must lead to non-members, so it is subtracted from each count below.
     let rows = servers.iter().zip(&round.samples);
     let roles: Vec<ServerRole> = rows
         .filter(|(server, sample)| server.id.is_none() && !sample.is_balanced)

@@ -1,4 +1,5 @@
-//! Reports the result of each health check of the ensemble: passed, failed, or undecided because the servers' answers lack the evidence.
+//! Reports the result of each health check of the ensemble: passed, failed, or undecided because
+//! the servers' answers lack the evidence.
 
 use zooscope_protocol::cluster::ensemble::{
     CheckGap, CheckResult, Ensemble, EnsembleServer, HealthCheck, ServerCount, ServerRole,
@@ -75,7 +76,9 @@ pub(super) fn checks(
     CheckTopic::ALL.iter().copied().map(check).collect()
 }
 
-/// Returns whether any server is lost, according to either the servers' roles or `count`. Both are needed: a server may be unreachable only for the console, and the count may show a loss without showing which server it is.
+/// Returns whether any server is lost, according to either the servers' roles or `count`. Both are
+/// needed: a server may be unreachable only for the console, and the count may show a loss without
+/// showing which server it is.
 pub(super) fn has_loss(servers: &[EnsembleServer], count: ServerCount) -> bool {
     count.out > 0 || servers.iter().any(|server| server.role.is_out())
 }

@@ -95,7 +95,8 @@ impl ServerCounters {
         }
 
         if let Some((host, limit)) = details.host_at_limit() {
-            // The host at the limit explains the refusals so far. So the record of those refusals is reset, which lets the finding end as soon as that host drops below the limit.
+            // The host at the limit explains the refusals so far. So the record of those refusals
+            // is reset, which lets the finding end as soon as that host drops below the limit.
             self.refusals.growth = Streak::default();
             let host = Verbatim::new(host);
             return Some((now.time, RefusedHost::AtLimit { host, limit }));
@@ -103,7 +104,9 @@ impl ServerCounters {
 
         let since = self.refusals.growth.since()?;
         let host = match (&self.refused, details.busiest_host()) {
-            // Once the finding has blamed a host, that choice is kept. Otherwise, as soon as the real culprit is fixed, the blame would move to the innocent host that then has the most connections.
+            // Once the finding has blamed a host, that choice is kept. Otherwise, as soon as the
+            // real culprit is fixed, the blame would move to the innocent host that then has the
+            // most connections.
             (Some((_, known)), _) if *known != RefusedHost::Unknown => known.clone(),
             (_, Some(_)) if details.settings.value().is_some() => RefusedHost::NoneAtLimit,
             (_, Some((host, _))) => RefusedHost::Busiest {

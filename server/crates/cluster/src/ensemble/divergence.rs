@@ -29,7 +29,8 @@ const MIN_CLEAN_ROUNDS: u32 = 2;
 #[derive(Debug, Default)]
 pub(super) struct Divergence {
     differences: BTreeMap<[String; 2], Difference>,
-    /// The most recent majority of voters that had equal znode counts. A server that differs from this majority is named as the outlier. The set is only kept while there are differences.
+    /// The most recent majority of voters that had equal znode counts. A server that differs from
+    /// this majority is named as the outlier. The set is only kept while there are differences.
     majority: BTreeSet<String>,
     /// The finding from before the console's restart. It lasts until this run confirms a difference
     /// itself, or sees the servers agree.

@@ -166,7 +166,9 @@ impl Evaluation {
         self.zxid.observe(&round);
 
         let census = self.take_census(&mut servers, &round);
-        // A voter that returns ends the current period of risk. In a rolling restart, the next server may go down before any round has seen all servers up, and the separate restarts must not add up to one long risk.
+        // A voter that returns ends the current period of risk. In a rolling restart, the next
+        // server may go down before any round has seen all servers up, and the separate restarts
+        // must not add up to one long risk.
         if self.has_voter_returned(&servers, &round) {
             self.at_risk = Streak::default();
         }
@@ -343,12 +345,17 @@ impl Evaluation {
             history.digests.observe(server, sample, now);
             history.counters.observe(sample, server.has_console, now);
 
-            // Requests count as piling up only if more are outstanding than the server handles in a second. A fixed limit is not enough, because asynchronous clients keep hundreds outstanding at a healthy server, each for only milliseconds. Servers that are not serving are ignored, because a read-only server counts each session that it has refused as outstanding (observed with 3.9.6).
+            // Requests count as piling up only if more are outstanding than the server handles in a
+            // second. A fixed limit is not enough, because asynchronous clients keep hundreds
+            // outstanding at a healthy server, each for only milliseconds. Servers that are not
+            // serving are ignored, because a read-only server counts each session that it has
+            // refused as outstanding (observed with 3.9.6).
             let is_piling_up = server.role.is_serving()
                 && server.outstanding >= server.requests_per_second.max(Some(MAX_OUTSTANDING));
             history.piling_up.advance(is_piling_up, now);
 
-            // A server that has just returned still lacks the writes that it missed while it was down, so its lag is ignored at first.
+            // A server that has just returned still lacks the writes that it missed while it was
+            // down, so its lag is ignored at first.
             let has_settled = history.serving.duration(now) >= Duration::from_millis(MAX_LAG_MS);
             let lag_ms = server
                 .lag_ms
@@ -624,7 +631,9 @@ fn server_facts(
 
 /// Returns whether the answers show that the ensemble is down.
 ///
-/// One server outside the quorum does not normally prove that, because servers that the console cannot see may still have a quorum. But if that server answered through a load balancer, it counts as proof, because the balancer would also lead to those other servers.
+/// One server outside the quorum does not normally prove that, because servers that the console
+/// cannot see may still have a quorum. But if that server answered through a load balancer, it
+/// counts as proof, because the balancer would also lead to those other servers.
 fn is_down(servers: &[EnsembleServer], census: &Census, round: &Round) -> bool {
     if census.count.serving > 0 || servers.iter().any(|server| server.role.is_serving()) {
         return false;

@@ -1,4 +1,5 @@
-//! Detects that the console itself has had no live data about a cluster for too long, from the status of the mirror (the console's copy of the tree).
+//! Detects that the console itself has had no live data about a cluster for too long, from the
+//! status of the mirror (the console's copy of the tree).
 
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
@@ -82,7 +83,9 @@ impl Liveness {
             return None;
         }
 
-        // `scan_stall` counts towards the time without live data. The cause is updated from the mirror's error, with one exception: once the problem is reported, a rescan is part of the recovery, and must not replace the real cause.
+        // `scan_stall` counts towards the time without live data. The cause is updated from the
+        // mirror's error, with one exception: once the problem is reported, a rescan is part of the
+        // recovery, and must not replace the real cause.
         let stalled = self.stalled_within(WINDOW, now) + self.scan_stall;
         let fact = self.fact.get_or_insert(NoLiveData {
             since: mirror.since,

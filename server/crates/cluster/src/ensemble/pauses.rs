@@ -1,4 +1,6 @@
-//! Keeps a finding (a detected problem) open while the status query that revealed it is paused to spare the server. During such a pause the problem cannot be seen, so its absence proves nothing until the server has answered that query again.
+//! Keeps a finding (a detected problem) open while the status query that revealed it is paused to
+//! spare the server. During such a pause the problem cannot be seen, so its absence proves nothing
+//! until the server has answered that query again.
 
 use std::collections::BTreeSet;
 
@@ -16,7 +18,9 @@ pub(super) struct KeptFindings(Vec<KeptFinding>);
 #[derive(Debug)]
 struct KeptFinding {
     finding: Finding,
-    /// The servers whose answers may have caused the finding. A server whose query was already paused is not added: a finding that arises during a pause must be based on `srvr`, which is never paused, so `srvr` can also end it.
+    /// The servers whose answers may have caused the finding. A server whose query was already
+    /// paused is not added: a finding that arises during a pause must be based on `srvr`, which is
+    /// never paused, so `srvr` can also end it.
     sources: BTreeSet<String>,
 }
 

@@ -1,4 +1,5 @@
-//! Defines a [`Round`], the answers from querying all servers once, and a [`Streak`], which counts the consecutive rounds in which a condition has held.
+//! Defines a [`Round`], the answers from querying all servers once, and a [`Streak`], which counts
+//! the consecutive rounds in which a condition has held.
 
 use std::time::Duration;
 

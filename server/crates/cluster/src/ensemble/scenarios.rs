@@ -1,4 +1,6 @@
-//! Reasons about servers that the console cannot see. A *scenario* is one possible set of servers that are up. Evidence rules scenarios out, and a value, such as the number of running servers, is known if it is the same in all that remain.
+//! Reasons about servers that the console cannot see. A *scenario* is one possible set of servers
+//! that are up. Evidence rules scenarios out, and a value, such as the number of running servers,
+//! is known if it is the same in all that remain.
 
 use std::collections::BTreeSet;
 

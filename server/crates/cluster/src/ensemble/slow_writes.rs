@@ -24,7 +24,8 @@ const MIN_FAST_ROUNDS: u32 = 2;
 /// A slow period expires after this long without new evidence, because a server that gets no writes
 /// cannot show that it is fast again.
 const MAX_EVIDENCE_AGE: Duration = Duration::from_secs(20);
-/// How long a network partition can look like slow writes. Writes stop in a partition too, but the leader then steps down after `syncLimit` ticks, usually 10 s.
+/// How long a network partition can look like slow writes. Writes stop in a partition too, but the
+/// leader then steps down after `syncLimit` ticks, usually 10 s.
 const MAX_PARTITION_TIME: Duration = Duration::from_secs(10);
 const FORGET_AFTER: Duration = Duration::from_secs(600);
 
@@ -74,7 +75,9 @@ impl SlowWrites {
                 continue;
             };
 
-            // A follower that has lost its leader leaves the console's `sync` unanswered too. Other findings report that case, so a server is only suspected of slow writes if it still seems to be in the quorum.
+            // A follower that has lost its leader leaves the console's `sync` unanswered too. Other
+            // findings report that case, so a server is only suspected of slow writes if it still
+            // seems to be in the quorum.
             let is_in_quorum = server.role.is_serving()
                 && round.leader().is_some()
                 && server.lag_ms < Some(SLOW_MS)

@@ -85,7 +85,9 @@ fn suspects(
         let (_, leader) = round.leader()?;
         Some(previous?.statistics_of(&server.name)?.zxid? > leader.zxid?)
     };
-    // If more servers are serving than the ensemble has members, one without a server id may belong to another ensemble. It counts as foreign only if its zxid lags behind the leader's, because it could also be a removed member, which keeps following the leader and stays up to date.
+    // If more servers are serving than the ensemble has members, one without a server id may belong
+    // to another ensemble. It counts as foreign only if its zxid lags behind the leader's, because
+    // it could also be a removed member, which keeps following the leader and stays up to date.
     let has_surplus = round
         .rule
         .as_ref()

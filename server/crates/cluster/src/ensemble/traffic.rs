@@ -1,4 +1,5 @@
-//! Computes the console's own network traffic to and from ZooKeeper as rates, from its byte counters.
+//! Computes the console's own network traffic to and from ZooKeeper as rates, from its byte
+//! counters.
 
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};

@@ -1,4 +1,6 @@
-//! Finds ephemeral znodes that exist, but are missing from their parent's list of children. The suspects are the znodes that `dump` reports and that the mirrored tree lacks. Each suspect is then checked with ordinary reads.
+//! Finds ephemeral znodes that exist, but are missing from their parent's list of children. The
+//! suspects are the znodes that `dump` reports and that the mirrored tree lacks. Each suspect is
+//! then checked with ordinary reads.
 
 use std::sync::Arc;
 
@@ -72,7 +74,9 @@ impl UnlistedZnodes {
         session: &SessionHandle,
         revision: &Revision,
     ) -> Result<(), Error> {
-        // A confirmed znode is cleared once it appears in the mirrored tree, but only if the console is still connected to the server on which it was found. The fault belongs to that one server, so another server that lists the znode proves nothing.
+        // A confirmed znode is cleared once it appears in the mirrored tree, but only if the
+        // console is still connected to the server on which it was found. The fault belongs to that
+        // one server, so another server that lists the znode proves nothing.
         let server = session
             .server()
             .map(|server| server.to_string())
@@ -124,7 +128,8 @@ impl UnlistedZnodes {
             problems.any(|problem| problem.code() == SourceProblemCode::WordsNotAllowed);
 
         self.gap = match &report.unmirrored {
-            // The report is empty because it was discarded as too old, so the current suspects are kept.
+            // The report is empty because it was discarded as too old, so the current suspects are
+            // kept.
             None if report.sources.is_empty() => return,
             None if is_refused => Some(CheckGap::NeedsDump),
             None if report.are_sessions_paused() => Some(CheckGap::Paused),

@@ -1,6 +1,9 @@
-//! Turns transactions into revisions. Each transaction that touches a lock or an ephemeral znode gets its own revision. Other changes are deferred until the next *tick*: a periodic step in the time of the files, usually once a second, that publishes all changes and updates rates.
+//! Turns transactions into revisions. Each transaction that touches a lock or an ephemeral znode
+//! gets its own revision. Other changes are deferred until the next *tick*: a periodic step in the
+//! time of the files, usually once a second, that publishes all changes and updates rates.
 //!
-//! The result depends only on the files, so a replay from a checkpoint gives the same revisions as the first replay.
+//! The result depends only on the files, so a replay from a checkpoint gives the same revisions as
+//! the first replay.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -28,7 +31,8 @@ const IDLE_TICK_DIVISOR: u64 = 8;
 const WHOLE_REVISIONS_PER_TICK: u32 = if cfg!(test) { 5 } else { 100 };
 const MAX_DEFERRED: usize = 5_000;
 
-/// The estimated cost of making a revision, as a multiple of the cost of reading one transaction. The replay adds up such costs to decide when the next checkpoint is due.
+/// The estimated cost of making a revision, as a multiple of the cost of reading one transaction.
+/// The replay adds up such costs to decide when the next checkpoint is due.
 const REVISION_WORK: u64 = 20;
 /// The estimated cost of applying one znode, in the same unit as [`REVISION_WORK`].
 const ZNODE_WORK: u64 = 5;
@@ -278,7 +282,8 @@ impl<'a> Replay<'a> {
         self.publish_all(since);
     }
 
-    /// Goes through the changes of the current transaction. Returns how soon they must be published, and why each deleted znode was deleted.
+    /// Goes through the changes of the current transaction. Returns how soon they must be
+    /// published, and why each deleted znode was deleted.
     fn read_changes(&mut self) -> (Urgency, Ends) {
         let is_busy = self.state.revisions_since_tick >= WHOLE_REVISIONS_PER_TICK;
         let mut urgency = Urgency::NextTick;
@@ -322,7 +327,8 @@ impl<'a> Replay<'a> {
     /// Applies or defers the new znode versions of the current transaction. Returns the
     /// transaction's urgency, which may be higher than the one passed in.
     fn read_versions(&mut self, mut urgency: Urgency) -> Urgency {
-        // A transaction lists a new znode right after its parent. So if the previous znode now has exactly one child, the current znode is the first child of a directory that was empty.
+        // A transaction lists a new znode right after its parent. So if the previous znode now has
+        // exactly one child, the current znode is the first child of a directory that was empty.
         let mut was_empty = false;
 
         while let Some((path, version)) = self.playback.next_version() {

@@ -59,7 +59,8 @@ pub(super) struct Timeline {
 }
 
 impl Files {
-    /// A number of transactions that is enough to show lock hand-overs and rates, and can be replayed in less than a second.
+    /// A number of transactions that is enough to show lock hand-overs and rates, and can be
+    /// replayed in less than a second.
     pub const RECENT_TRANSACTIONS: u32 = 20_000;
 
     /// Selects the whole history of a directory, up to its last good position.
@@ -104,7 +105,9 @@ impl Timeline {
     }
 
     pub(super) fn new(files: Files) -> Self {
-        /// The most that one pause between transactions adds to the busy time, from which the distance between ticks is computed. A longer pause needs about as many ticks as a pause of one minute, because ticks become rarer while nothing is written.
+        /// The most that one pause between transactions adds to the busy time, from which the
+        /// distance between ticks is computed. A longer pause needs about as many ticks as a pause
+        /// of one minute, because ticks become rarer while nothing is written.
         const MAX_PAUSE_MS: u64 = 60_000;
 
         let directory = &files.directory;

@@ -14,7 +14,9 @@ use crate::zookeeper::Error;
 /// no longer live anyway.
 const APPLY_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Selects the znodes that [`Mirror::refresh`] reads again. Waiting for events is not always enough: no watch reports changes of ACLs or of private znodes, which are those that the console may not read. And servers before 3.6 have no recursive watch.
+/// Selects the znodes that [`Mirror::refresh`] reads again. Waiting for events is not always
+/// enough: no watch reports changes of ACLs or of private znodes, which are those that the console
+/// may not read. And servers before 3.6 have no recursive watch.
 #[derive(Debug, Clone, Copy)]
 pub enum Reread<'a> {
     Nothing,
@@ -96,7 +98,8 @@ impl Mirror {
         }
     }
 
-    /// Completes when the mirror has been stale for so long that callers should stop waiting for it.
+    /// Completes when the mirror has been stale for so long that callers should stop waiting for
+    /// it.
     async fn stays_stale(&self) {
         while self.outwait_lapse().await.info.status != ClusterStatus::Stale {
             sleep(Duration::from_secs(1)).await;

@@ -58,7 +58,8 @@ pub(super) struct Driver {
     watch_handles: HashMap<ZnodePath, AbortHandle>,
 
     requests: FuturesUnordered<Answer<'static, (Lane, Reply, NewWatches)>>,
-    /// The tracker's next request to read or list changed znodes. It is held back while memory is short, because its reply may make the tree grow.
+    /// The tracker's next request to read or list changed znodes. It is held back while memory is
+    /// short, because its reply may make the tree grow.
     unsent_update: Option<Request>,
     /// The replies that wait until the events that arrived before them have gone to the tracker.
     held_replies: VecDeque<HeldReply>,

@@ -54,7 +54,9 @@ const RESCAN_PAUSES: Range<Duration> = Duration::from_secs(1)..Duration::from_se
 /// If a session has lasted this long before it is lost, the next session is opened without a pause.
 const STABLE_SESSION: Duration = Duration::from_secs(60);
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
-/// After this many failed scans in a row, further scans no longer advance [`Mirror::scanned_batches`](super::Mirror::scanned_batches). A scan that keeps failing and starting again must not look like progress.
+/// After this many failed scans in a row, further scans no longer advance
+/// [`Mirror::scanned_batches`](super::Mirror::scanned_batches). A scan that keeps failing and
+/// starting again must not look like progress.
 const MAX_FAILED_SCANS: u32 = 3;
 /// How often a cluster that stays disconnected is logged.
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
@@ -384,7 +386,8 @@ impl Follower {
         }
     }
 
-    /// Drops the tree because it does not fit into memory. Further sessions only measure the tree, until it may fit.
+    /// Drops the tree because it does not fit into memory. Further sessions only measure the tree,
+    /// until it may fit.
     fn stop(&mut self, cause: StopCause, NoRoom { capacity }: NoRoom) {
         let Some(limit) = self.memory.limit() else {
             return;
@@ -547,7 +550,9 @@ impl Follower {
         let from = self.last_zxid;
         let to = active.first_zxid;
 
-        // Compare the zxids only if `from` is that of a real transaction. Its lower 32 bits are 0 right after an election, and only the leader reports such a zxid. A follower's lower zxid would then look like a rollback.
+        // Compare the zxids only if `from` is that of a real transaction. Its lower 32 bits are 0
+        // right after an election, and only the leader reports such a zxid. A follower's lower zxid
+        // would then look like a rollback.
         let is_transaction = from.0 as u32 != 0;
         let went_back = std::mem::take(&mut self.has_seen_rollback)
             || has_quorum

@@ -20,7 +20,9 @@ const MAX_CANDIDATES: usize = 1_000;
 /// How often the zxids of two sessions are compared. One attempt is not enough, because a leader
 /// can apply a transaction a moment later than its followers.
 const ZXID_ATTEMPTS: usize = 3;
-/// The number of new sessions that must each confirm that an address belongs to a mirror's ensemble. An idle copy of the ensemble can have a matching zxid once, but opening another session advances the copy's zxid and so reveals it.
+/// The number of new sessions that must each confirm that an address belongs to a mirror's
+/// ensemble. An idle copy of the ensemble can have a matching zxid once, but opening another
+/// session advances the copy's zxid and so reveals it.
 const PROBE_ROUNDS: usize = 2;
 /// The time limit for each step of a probe.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
@@ -78,7 +80,9 @@ impl TreeIdentity {
         true
     }
 
-    /// Compares a tree with this identity. One matching landmark proves that it is the same tree. Without a match, the result is `Unknown` if there are no landmarks, if one has become unreadable, or if they may all have been deleted.
+    /// Compares a tree with this identity. One matching landmark proves that it is the same tree.
+    /// Without a match, the result is `Unknown` if there are no landmarks, if one has become
+    /// unreadable, or if they may all have been deleted.
     pub(crate) fn compare(&self, tree: &Tree) -> Likeness {
         let mut known = self.landmarks.iter().chain(&self.earlier);
         if known.any(|landmark| landmark.is_in(tree)) {
@@ -107,7 +111,10 @@ impl TreeIdentity {
             old.all(|old| new.stat.czxid > old.stat.czxid && new.stat.ctime >= old.stat.ctime)
         };
 
-        // If the landmarks were deleted, the root's stat must count at least that many more deleted children than before. The counter has 31 bits and starts at -1 for `/`, so the shifts turn the difference into a signed 31-bit number. The check is skipped for a chroot, which has a czxid other than 0, because a chroot gets a new counter if it is created again.
+        // If the landmarks were deleted, the root's stat must count at least that many more deleted
+        // children than before. The counter has 31 bits and starts at -1 for `/`, so the shifts
+        // turn the difference into a signed 31-bit number. The check is skipped for a chroot, which
+        // has a czxid other than 0, because a chroot gets a new counter if it is created again.
         let root = tree.root().stat();
         let deletions = (root
             .children_deleted()
@@ -193,7 +200,10 @@ impl Mirror {
             return Ok(false);
         }
 
-        // So far nothing contradicts the match, but it also needs evidence. Opening the probe was a transaction, so the mirror's zxid has moved if the ensemble is the same. With `localSessionsEnabled` there is no such transaction, and then the probe must find one of the landmarks.
+        // So far nothing contradicts the match, but it also needs evidence. Opening the probe was a
+        // transaction, so the mirror's zxid has moved if the ensemble is the same. With
+        // `localSessionsEnabled` there is no such transaction, and then the probe must find one of
+        // the landmarks.
         let mut has_evidence = own.last_zxid() > before;
         for landmark in self.landmarks() {
             has_evidence =
@@ -281,7 +291,8 @@ pub async fn find_ensemble(
         .ok_or(NoAnswer)
 }
 
-/// Chooses the landmarks of a tree: the oldest children of the root, the root itself, and `/zooscope`. Ephemeral znodes and znodes without a czxid are left out.
+/// Chooses the landmarks of a tree: the oldest children of the root, the root itself, and
+/// `/zooscope`. Ephemeral znodes and znodes without a czxid are left out.
 fn landmarks(tree: &Tree) -> Vec<Landmark> {
     let landmark = |path: ZnodePath| {
         let stat = tree.get(&path)?.stat();

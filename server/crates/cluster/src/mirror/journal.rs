@@ -1,4 +1,6 @@
-//! Keeps the newest events. A watch event has only a kind and a path. Its *meaning*, such as "a waiter has joined the lock", is known only after the mirror has read the change. Until then the event is *pending*, and readers don't get it.
+//! Keeps the newest events. A watch event has only a kind and a path. Its *meaning*, such as "a
+//! waiter has joined the lock", is known only after the mirror has read the change. Until then the
+//! event is *pending*, and readers don't get it.
 
 mod feed;
 #[cfg(test)]
@@ -52,7 +54,8 @@ struct Events {
 struct Entry {
     event: Event,
     is_pending: bool,
-    /// If this event says why a znode was deleted earlier, this is the number of that earlier deletion event.
+    /// If this event says why a znode was deleted earlier, this is the number of that earlier
+    /// deletion event.
     completes: Option<u64>,
 }
 
@@ -167,9 +170,12 @@ impl Journal {
         });
     }
 
-    /// Adds to earlier deletion events why each znode was deleted, for example because its session expired. The keys of `causes` are the path and the czxid of the deleted znodes.
+    /// Adds to earlier deletion events why each znode was deleted, for example because its session
+    /// expired. The keys of `causes` are the path and the czxid of the deleted znodes.
     ///
-    /// Each cause is also recorded as a new event, for readers that cannot update an event that they have already shown. The time taken is linear in the number of events since the oldest of these deletions.
+    /// Each cause is also recorded as a new event, for readers that cannot update an event that
+    /// they have already shown. The time taken is linear in the number of events since the oldest
+    /// of these deletions.
     pub(crate) fn record_causes(&self, mut causes: HashMap<(ZnodePath, Zxid), ContenderEnd>) {
         let now = self.clock.now();
 
@@ -311,7 +317,8 @@ impl Events {
         self.queue.range(self.index_after(seq).min(end)..end)
     }
 
-    /// Returns the events about znode changes that readers may not see yet: the pending ones, and those that a pending event holds back.
+    /// Returns the events about znode changes that readers may not see yet: the pending ones, and
+    /// those that a pending event holds back.
     fn unlisted_changes(&self) -> Vec<Event> {
         let unlisted = self.queue.range(self.index_after(self.listed)..);
         let changes = unlisted.filter(|entry| entry.is_pending || entry.event.meaning.is_some());

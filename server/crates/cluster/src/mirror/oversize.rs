@@ -1,4 +1,6 @@
-//! Handles a tree that does not fit into memory: measures the tree without keeping it, suggests subtrees to leave out, and waits until the tree may fit. The measurement produces an *outline*, a summary of the sizes of the tree's directories.
+//! Handles a tree that does not fit into memory: measures the tree without keeping it, suggests
+//! subtrees to leave out, and waits until the tree may fit. The measurement produces an *outline*,
+//! a summary of the sizes of the tree's directories.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -90,7 +92,10 @@ impl StoppedMirror {
     ) -> Result<(), Error> {
         if self.measurement.is_none() {
             share.wait_for_release().await;
-            // Measure the capacity again, because the first value may be too low. When the mirror stopped, the resident set may have included buffers and the freed memory of an earlier tree. Only half of the new value is trusted, because no tree is in memory now against which the estimates could be corrected.
+            // Measure the capacity again, because the first value may be too low. When the mirror
+            // stopped, the resident set may have included buffers and the freed memory of an
+            // earlier tree. Only half of the new value is trusted, because no tree is in memory now
+            // against which the estimates could be corrected.
             self.capacity = self.capacity.max(share.measure_capacity(0) / 2);
             self.measure(reader, writer, share, max_reply_bytes).await?;
         }
@@ -99,7 +104,8 @@ impl StoppedMirror {
         let mut checks = clock::ticks(CHECK_INTERVAL);
         while let Some(measurement) = &self.measurement {
             checks.tick().await;
-            // Other work may have freed its memory since the mirror stopped. Count nine tenths of the capacity that is available now.
+            // Other work may have freed its memory since the mirror stopped. Count nine tenths of
+            // the capacity that is available now.
             if self.cause == StopCause::Growth {
                 self.capacity = self.capacity.max(share.measure_capacity(0) / 10 * 9);
             }
@@ -132,7 +138,9 @@ impl StoppedMirror {
         share: &MemoryShare,
         max_reply_bytes: usize,
     ) -> Result<(), Error> {
-        // Limit the number of child names in memory: they may use half of the free memory, and must fit into one reply. Halve that limit after each failed measurement, because a listing that was too long may have caused the failure.
+        // Limit the number of child names in memory: they may use half of the free memory, and must
+        // fit into one reply. Halve that limit after each failed measurement, because a listing
+        // that was too long may have caused the failure.
         let by_memory = share.room(self.capacity) / 2 / LISTED_CHILD_BYTES;
         let by_reply = (max_reply_bytes / NAME_BYTES) as u64;
         let max_names = by_memory.min(by_reply) >> self.failed_measurements.min(10);
@@ -151,7 +159,9 @@ impl StoppedMirror {
         let outline = walk.run(reader, writer).await?;
         let count_after = count_server_znodes(reader).await;
 
-        // The last scan has shown that this tree does not fit, whatever the estimates say. Lower the capacity to the tree's estimated size, so that the next scan waits until the tree has shrunk.
+        // The last scan has shown that this tree does not fit, whatever the estimates say. Lower
+        // the capacity to the tree's estimated size, so that the next scan waits until the tree has
+        // shrunk.
         if self.cause == StopCause::RepeatedScan {
             let surplus = share
                 .room(self.capacity)
@@ -180,7 +190,8 @@ impl Measurement {
         total.memory_bytes.saturating_sub(deleted * average)
     }
 
-    /// Publishes the sizes of the tree, the subtrees to leave out so that it fits into `room_bytes`, and the memory limit with which the whole tree would fit.
+    /// Publishes the sizes of the tree, the subtrees to leave out so that it fits into
+    /// `room_bytes`, and the memory limit with which the whole tree would fit.
     async fn publish(&self, limit: MemoryLimit, room_bytes: u64, writer: &mut Writer) {
         let outline = self.outline.clone();
         let analyse = move || (outline.largest(), outline.suggest(room_bytes));

@@ -18,7 +18,8 @@ pub(super) struct Publisher<'a> {
     pub(super) writer: &'a mut Writer,
     pub(super) reports: &'a mut watch::Receiver<Arc<SessionReport>>,
     demand: &'a Demand,
-    /// Whether the last session report was published without the clients' newest watches, because the mirror was not live. If so, the report is published again when the mirror becomes live.
+    /// Whether the last session report was published without the clients' newest watches, because
+    /// the mirror was not live. If so, the report is published again when the mirror becomes live.
     has_withheld_watches: bool,
 }
 

@@ -1,10 +1,16 @@
 //! Finds the znodes that an operator has deleted through this or any other console.
 //!
-//! The transaction of such an action also creates *markers*, which are znodes in `/zooscope/ops`: first its removal markers, each with the czxid of a deleted znode, and last a commit marker. Any client can write a marker, so a marker counts only with proof that the same transaction deleted the znode. The proof depends on the server:
+//! The transaction of such an action also creates *markers*, which are znodes in `/zooscope/ops`:
+//! first its removal markers, each with the czxid of a deleted znode, and last a commit marker. Any
+//! client can write a marker, so a marker counts only with proof that the same transaction deleted
+//! the znode. The proof depends on the server:
 //!
-//! - Since ZooKeeper 3.9, the event of the deletion has a zxid, which must equal the marker's czxid.
-//! - Older events have no zxid, but they keep their order. A deletion between the events of two markers with the same czxid belongs to their transaction.
-//! - Without events, the `pzxid` of the znode's directory must equal the marker's czxid, and the directory's children must have changed only once.
+//! - Since ZooKeeper 3.9, the event of the deletion has a zxid, which must equal the marker's
+//!   czxid.
+//! - Older events have no zxid, but they keep their order. A deletion between the events of two
+//!   markers with the same czxid belongs to their transaction.
+//! - Without events, the `pzxid` of the znode's directory must equal the marker's czxid, and the
+//!   directory's children must have changed only once.
 
 use std::collections::VecDeque;
 
@@ -84,7 +90,9 @@ impl Removals {
             }
 
             if is_marker(path) {
-                // Forget the evidence that depends on an earlier marker at this path. That marker has been deleted or replaced, so its czxid can no longer be looked up in the tree.
+                // Forget the evidence that depends on an earlier marker at this path. That marker
+                // has been deleted or replaced, so its czxid can no longer be looked up in the
+                // tree.
                 state.forget_markers(|marker| marker == path);
                 if *kind == EventKind::Created {
                     state.note_marker(path);
@@ -135,7 +143,8 @@ impl Removals {
 }
 
 impl State {
-    /// Notes the creation of a marker. The deletions since the previous marker now lie between two markers, so they are kept until a removal marker can be matched with them.
+    /// Notes the creation of a marker. The deletions since the previous marker now lie between two
+    /// markers, so they are kept until a removal marker can be matched with them.
     fn note_marker(&mut self, last: &ZnodePath) {
         let Some((first, deleted)) = self.last_marker.replace((last.clone(), Vec::new())) else {
             return;
@@ -167,7 +176,8 @@ impl State {
         });
     }
 
-    /// Reports each deletion for which a removal marker names the deleted znode and was created by the same transaction. Markers without such a deletion are kept for later.
+    /// Reports each deletion for which a removal marker names the deleted znode and was created by
+    /// the same transaction. Markers without such a deletion are kept for later.
     fn send_proved(&mut self, tree: &Tree) {
         let czxid_of = |marker: &ZnodePath| Some(tree.get(marker)?.stat().czxid);
 

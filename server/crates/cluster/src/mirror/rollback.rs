@@ -30,9 +30,12 @@ fn is_older(new: &Stat, old: &Stat) -> bool {
     // Compare versions only if the znode was ever written. A server in an ensemble sets the version
     // of `/zookeeper/config` to -1 without a transaction (seen in 3.9.6).
     let was_written = old.mzxid != Zxid(0);
-    // Don't compare `cversion` once a directory has used up its sequence numbers. The server then stops counting creations, so each new child lowers the `cversion` that it reports.
+    // Don't compare `cversion` once a directory has used up its sequence numbers. The server then
+    // stops counting creations, so each new child lowers the `cversion` that it reports.
     let counts_children = new.children_created() != i32::MAX.cast_unsigned();
-    // A lower `cversion` is not a rollback if `pzxid` and the number of creations are unchanged. A server computes `cversion` from its number of children, so a child that one server lacks counts as deleted there (seen in 3.9.6). A real deletion would also have changed `pzxid`.
+    // A lower `cversion` is not a rollback if `pzxid` and the number of creations are unchanged. A
+    // server computes `cversion` from its number of children, so a child that one server lacks
+    // counts as deleted there (seen in 3.9.6). A real deletion would also have changed `pzxid`.
     let has_same_history =
         new.pzxid == old.pzxid && new.children_created() == old.children_created();
 

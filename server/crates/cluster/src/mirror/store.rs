@@ -336,12 +336,15 @@ impl Mirror {
         }
     }
 
-    /// Returns the time of ZooKeeper's last answer, minus the time that the oldest unapplied change had waited by then. Unlike [`MirrorStats::stale_ms`], this moves with each answer, without proof that the mirror has all earlier changes.
+    /// Returns the time of ZooKeeper's last answer, minus the time that the oldest unapplied change
+    /// had waited by then. Unlike [`MirrorStats::stale_ms`], this moves with each answer, without
+    /// proof that the mirror has all earlier changes.
     pub(crate) fn last_answer(&self) -> Option<Timestamp> {
         *self.state.last_answer.lock()
     }
 
-    /// Notes that the tree has all changes from before `at`, as far as they send an event or concern a known lock or queue. [`MirrorStats::stale_ms`] counts from this time.
+    /// Notes that the tree has all changes from before `at`, as far as they send an event or
+    /// concern a known lock or queue. [`MirrorStats::stale_ms`] counts from this time.
     pub(super) fn confirm(&self, at: Instant) {
         *self.state.confirmed_at.lock() = Some(at);
     }
@@ -479,7 +482,8 @@ impl Mirror {
         });
     }
 
-    /// Restores what an earlier run of the console has learned about the usual durations of holds, claims and pauses.
+    /// Restores what an earlier run of the console has learned about the usual durations of holds,
+    /// claims and pauses.
     pub(crate) fn restore_lessons(&self, holds: Lessons) {
         self.publish(|newest| {
             (*newest.lessons() != holds)
@@ -487,7 +491,8 @@ impl Mirror {
         });
     }
 
-    /// Adds the former holders of locks that an operator has released. Such a client may still act as the holder, so it is reported until its session ends.
+    /// Adds the former holders of locks that an operator has released. Such a client may still act
+    /// as the holder, so it is reported until its session ends.
     pub fn add_released_holders(&self, holders: &[ReleasedHolder]) {
         self.publish(|newest| {
             let all = [newest.released_holders.as_slice(), holders].concat();
@@ -523,7 +528,8 @@ impl Mirror {
         });
     }
 
-    /// Makes the model forget the long durations of an incident that an operator has marked as a fault, so that they no longer count as ordinary. See [`Input::Fault`].
+    /// Makes the model forget the long durations of an incident that an operator has marked as a
+    /// fault, so that they no longer count as ordinary. See [`Input::Fault`].
     pub(crate) fn forget_examples(&self, stalls: &StallPeriod<'_>, lesson: Option<Lesson>) {
         self.publish(|newest| Some(newest.apply(Input::Fault(stalls, lesson), self.clock().now())));
     }
@@ -894,7 +900,8 @@ impl Writer {
     }
 }
 
-/// Decides when to repack a tree that has shrunk to less than a quarter of its largest size. Repacking costs time, but frees memory.
+/// Decides when to repack a tree that has shrunk to less than a quarter of its largest size.
+/// Repacking costs time, but frees memory.
 #[derive(Debug, Default)]
 struct PackingPolicy {
     /// The largest size of the tree since it was packed.

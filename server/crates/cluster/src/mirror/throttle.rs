@@ -95,7 +95,9 @@ impl ReadLimits {
     /// Returns the time over which these reads must be spread, so that background work stays within
     /// its share of the configured rates.
     pub(super) fn background_time(&self, requests: usize, bytes: usize) -> Duration {
-        /// The share of the configured rates that one kind of background work may use, such as polling locks or listing one large directory again and again. The rest is left for reading changed znodes.
+        /// The share of the configured rates that one kind of background work may use, such as
+        /// polling locks or listing one large directory again and again. The rest is left for
+        /// reading changed znodes.
         const SHARE: f64 = 0.25;
         let seconds =
             (requests as f64 / self.requests_per_second).max(bytes as f64 / self.bytes_per_second);
@@ -270,7 +272,8 @@ impl Throttle {
         let interval = 1.0 / requests_per_second;
         let mut spacing = (interval * requests as f64).max(bytes as f64 / bytes_per_second);
 
-        // On an idle server, the time for the answer plus a short pause is enough. The load chooses a value between that minimum and the configured spacing.
+        // On an idle server, the time for the answer plus a short pause is enough. The load chooses
+        // a value between that minimum and the configured spacing.
         if adaptive && let Some(idle) = self.idle_latency {
             let shortest = latency + latency.saturating_sub(idle).mul_f64(Self::PAUSE_FACTOR);
             let gain = spacing - shortest.as_secs_f64();

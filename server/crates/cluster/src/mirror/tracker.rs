@@ -1,6 +1,9 @@
-//! Makes all decisions of the mirror during one session: what to read, what to publish, and whether the mirror is live. The tracker is a state machine without I/O, clock or mutex. The mirror's README explains its rules.
+//! Makes all decisions of the mirror during one session: what to read, what to publish, and whether
+//! the mirror is live. The tracker is a state machine without I/O, clock or mutex. The mirror's
+//! README explains its rules.
 //!
-//! Each input is handled in one [`Step`], which gives all parts of the tracker the time and the tree, and collects their outputs.
+//! Each input is handled in one [`Step`], which gives all parts of the tracker the time and the
+//! tree, and collects their outputs.
 //!
 //! The parts share these terms:
 //!

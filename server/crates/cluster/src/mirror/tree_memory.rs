@@ -38,7 +38,8 @@ pub(super) struct ScanMemory<'a> {
     earlier: Option<EarlierTree>,
     /// The memory footprint of all znodes that were read.
     read: Footprint,
-    /// The part of `read` that the earlier tree does not share, and that therefore needs new memory.
+    /// The part of `read` that the earlier tree does not share, and that therefore needs new
+    /// memory.
     new: Footprint,
     read_znodes: u64,
     created_znodes: u64,
@@ -63,7 +64,8 @@ pub(super) struct LiveMemory<'a> {
     share: &'a MemoryShare,
     /// The scan's estimate of the tree's size, added up from all its znodes.
     scanned_bytes: u64,
-    /// A cheaper, rough estimate for the same tree. The tree's current size is `scanned_bytes` plus the growth of the rough estimate since the scan.
+    /// A cheaper, rough estimate for the same tree. The tree's current size is `scanned_bytes` plus
+    /// the growth of the rough estimate since the scan.
     scanned_rough_bytes: u64,
     /// The number of children that are about to be listed or read. It is reset once a memory check
     /// has found room for them.
@@ -135,7 +137,9 @@ impl<'a> ScanMemory<'a> {
     /// Checks that there is enough memory to read more, and waits if a shortage may be temporary.
     /// Call this before each batch.
     pub(super) async fn check_reading(&mut self) -> Result<(), NoRoom> {
-        // Reserve memory for what is about to be read. A first scan needs it for all znodes that are known but unread. A rescan shares most znodes with the earlier tree, so only its largest listing counts.
+        // Reserve memory for what is about to be read. A first scan needs it for all znodes that
+        // are known but unread. A rescan shares most znodes with the earlier tree, so only its
+        // largest listing counts.
         let lists = match self.earlier {
             None => {
                 let unread = self.known_znodes.saturating_sub(self.read_znodes);
@@ -149,7 +153,8 @@ impl<'a> ScanMemory<'a> {
     /// Like [`Self::check_reading`], but checks that there is enough memory to publish the complete
     /// tree.
     pub(super) async fn check_publishing(&mut self) -> Result<(), NoRoom> {
-        // Publishing creates one difference for each znode of the earlier tree that no longer exists.
+        // Publishing creates one difference for each znode of the earlier tree that no longer
+        // exists.
         let deleted = self.earlier.map_or(0, |earlier| {
             (earlier.znodes + self.created_znodes).saturating_sub(self.read_znodes)
         });

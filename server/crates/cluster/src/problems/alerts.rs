@@ -16,9 +16,13 @@ use super::incidents::Incidents;
 
 /// How long an ended alert is kept. Prometheus repeats a resolved alert for the same time.
 const KEEP_ENDED_MS: u64 = 15 * 60_000;
-/// An alert may stay open to see whether a running hold, claim or pause becomes overdue. It then waits this much longer than the time limit, because the finding may need a few samples to appear.
+/// An alert may stay open to see whether a running hold, claim or pause becomes overdue. It then
+/// waits this much longer than the time limit, because the finding may need a few samples to
+/// appear.
 const DETECTION_DELAY_MS: u64 = 10_000;
-/// An alert stays open to see whether a running hold, claim or pause becomes overdue, but only if that would happen within this time of its start. With a higher limit, the hold may be ordinary work that takes hours.
+/// An alert stays open to see whether a running hold, claim or pause becomes overdue, but only if
+/// that would happen within this time of its start. With a higher limit, the hold may be ordinary
+/// work that takes hours.
 const MAX_AWAITED_LIMIT_MS: u64 = 60 * 60_000;
 const MAX_FINDINGS: usize = 2 * Cause::MAX_SYMPTOMS;
 
@@ -156,7 +160,10 @@ impl Alert {
         has_changed
     }
 
-    /// Returns whether the alert should stay open because the problem may be about to return. That is the case if a new hold, claim or pause began soon after the incident ended, is still running, and is not overdue yet. Waiting for [`FLAP_WINDOW_MS`] is not enough, because its time limit may be longer.
+    /// Returns whether the alert should stay open because the problem may be about to return. That
+    /// is the case if a new hold, claim or pause began soon after the incident ended, is still
+    /// running, and is not overdue yet. Waiting for [`FLAP_WINDOW_MS`] is not enough, because its
+    /// time limit may be longer.
     ///
     /// The alert does not wait if the console has since learned that such durations are ordinary.
     fn awaits_stall(&self, state: &ClusterState, now: Timestamp) -> bool {
@@ -174,7 +181,8 @@ impl Alert {
 
     /// Returns the state that an open alert should have now.
     ///
-    /// An alert fires while its incident is open, and normally ends with it. If the problem keeps coming back, the alert is `Cooling` instead for as long as one of these holds:
+    /// An alert fires while its incident is open, and normally ends with it. If the problem keeps
+    /// coming back, the alert is `Cooling` instead for as long as one of these holds:
     ///
     /// - The incident ended less than [`FLAP_WINDOW_MS`] ago.
     /// - The problem is back, but has not lasted long enough to be an incident.
@@ -316,7 +324,8 @@ impl Alerts {
         });
     }
 
-    /// Gives each open alert the state that `next` returns. An alert that begins to cool counts as flapping from then on.
+    /// Gives each open alert the state that `next` returns. An alert that begins to cool counts as
+    /// flapping from then on.
     fn set_states(&mut self, next: impl Fn(&Alert) -> AlertState) {
         for alert in self
             .by_id

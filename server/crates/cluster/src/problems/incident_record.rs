@@ -24,7 +24,8 @@ pub(super) const MAX_SAMPLE_GAP_MS: u64 = 5_000;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct IncidentRecord {
     pub id: u64,
-    /// The newest finding of the incident's cause, with the highest severity that it has had. When the incident ends, `worst_phase` replaces this finding.
+    /// The newest finding of the incident's cause, with the highest severity that it has had. When
+    /// the incident ends, `worst_phase` replaces this finding.
     pub finding: Finding,
     pub since: Timestamp,
     pub until: Option<Timestamp>,
@@ -34,7 +35,8 @@ pub struct IncidentRecord {
     /// When the last overdue hold, claim or pause ended. This is set while the incident stays open
     /// in case another one follows.
     pub gone_at: Option<Timestamp>,
-    /// Whether an overdue hold, claim or pause closely followed another one. If so, the alert stays open for a while after the incident has ended, in case the problem comes back again.
+    /// Whether an overdue hold, claim or pause closely followed another one. If so, the alert stays
+    /// open for a while after the incident has ended, in case the problem comes back again.
     #[serde(default)]
     pub has_recurred: bool,
     /// Whether the incident ended only because the console can no longer see the fault.
@@ -61,10 +63,13 @@ pub struct IncidentRecord {
     pub acted_at: Option<Timestamp>,
     /// The holders that have blocked other clients, with the longest hold first.
     pub blockers: Vec<Blocker>,
-    /// The finding from the time when the blocker with the longest hold still held its lock. It replaces `finding` when the incident ends, so that the report describes the fault and not the waits that followed it.
+    /// The finding from the time when the blocker with the longest hold still held its lock. It
+    /// replaces `finding` when the incident ends, so that the report describes the fault and not
+    /// the waits that followed it.
     pub worst_phase: Option<Finding>,
     pub item: Option<ProblemItem>,
-    /// The higher time limit that the console has learned from this incident, if its long durations turned out to be ordinary. It is `None` while the incident is open.
+    /// The higher time limit that the console has learned from this incident, if its long durations
+    /// turned out to be ordinary. It is `None` while the incident is open.
     pub lesson: Option<Lesson>,
 }
 
@@ -275,9 +280,11 @@ impl IncidentRecord {
         has_news
     }
 
-    /// Updates `worst_phase`. It follows the current finding for as long as the blocker with the longest hold is present, but a milder finding of another kind does not replace it.
+    /// Updates `worst_phase`. It follows the current finding for as long as the blocker with the
+    /// longest hold is present, but a milder finding of another kind does not replace it.
     fn follow_worst_phase(&mut self, cause: &Cause) {
-        // If a server was lost, the ended incident should report that loss. The server's lag while it recovers is a later finding, but only a consequence.
+        // If a server was lost, the ended incident should report that loss. The server's lag while
+        // it recovers is a later finding, but only a consequence.
         if cause.finding.profile().role == FindingRole::LostServer {
             self.worst_phase = Some(cause.finding.clone());
         }
@@ -306,7 +313,8 @@ impl IncidentRecord {
         self.restore_worst_phase();
     }
 
-    /// Makes `worst_phase` the main finding, unless the incident has since turned into another problem.
+    /// Makes `worst_phase` the main finding, unless the incident has since turned into another
+    /// problem.
     pub(super) fn restore_worst_phase(&mut self) {
         let worst = self.worst_phase.take();
         if let Some(worst) = worst.filter(|worst| ProblemKey::of(worst) == self.key()) {
@@ -365,11 +373,17 @@ impl IncidentRecord {
     }
 }
 
-/// Updates the name and the location of a client that the incident already lists, if the current sample (`now`) has better ones. Returns whether anything was updated.
+/// Updates the name and the location of a client that the incident already lists, if the current
+/// sample (`now`) has better ones. Returns whether anything was updated.
 ///
-/// A client's name can be taken from another znode in which the client registers itself, and that znode may appear only after the client has begun to wait for the lock. Likewise, the pod or host behind its address may be found only later.
+/// A client's name can be taken from another znode in which the client registers itself, and that
+/// znode may appear only after the client has begun to wait for the lock. Likewise, the pod or host
+/// behind its address may be found only later.
 fn rename(known: &mut ProblemClient, now: &ProblemClient) -> bool {
-    // A sample without a location does not replace a known pod or host. Such a sample is normal after the console restarts, because a pod that has ended cannot be looked up again. If a pod or host turns out to be wrong, the sample does have a location, but one without a name, and that replaces the known one.
+    // A sample without a location does not replace a known pod or host. Such a sample is normal
+    // after the console restarts, because a pod that has ended cannot be looked up again. If a pod
+    // or host turns out to be wrong, the sample does have a location, but one without a name, and
+    // that replaces the known one.
     let known_name = known.location.as_ref().and_then(|location| location.name());
     let has_lost_location = known_name.is_some() && now.location.is_none();
     let has_new_location = now.location.is_some() && now.location != known.location;

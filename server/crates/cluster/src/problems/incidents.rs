@@ -1,8 +1,12 @@
-//! Opens an incident when a cause has lasted long enough, and closes it when the cause has been gone long enough.
+//! Opens an incident when a cause has lasted long enough, and closes it when the cause has been
+//! gone long enough.
 //!
-//! A *stall* is something that lasts longer than its time limit: the hold of a lock, a consumer's claim on a queue item, or a pause in which a queue is not consumed. The incident of a stall stays open for a while after the stall ends, so that a series of stalls becomes one incident.
+//! A *stall* is something that lasts longer than its time limit: the hold of a lock, a consumer's
+//! claim on a queue item, or a pause in which a queue is not consumed. The incident of a stall
+//! stays open for a while after the stall ends, so that a series of stalls becomes one incident.
 //!
-//! If the stalls of an incident turn out to be ordinary, the model raises their time limit. That raised limit is the incident's *lesson*.
+//! If the stalls of an incident turn out to be ordinary, the model raises their time limit. That
+//! raised limit is the incident's *lesson*.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
@@ -40,9 +44,13 @@ const MAX_LAPSE: Duration = Duration::from_secs(60);
 /// The longest time that an incident stays open in case another hold, claim or pause becomes
 /// overdue. With this value, the alert ends within two minutes of the last one.
 const MAX_STALL_GAP: Duration = Duration::from_secs(110);
-/// For this long after an incident has ended, its lesson, the time limit learned from it, is still updated. During this time, the servers may still report that a holder's session has expired, and such a hold must not count as ordinary.
+/// For this long after an incident has ended, its lesson, the time limit learned from it, is still
+/// updated. During this time, the servers may still report that a holder's session has expired, and
+/// such a hold must not count as ordinary.
 const LESSON_DELAY_MS: u64 = 300_000;
-/// The model learns a higher time limit from examples of long durations that are at most a day apart. So the limits that were learned from two incidents within this time may rest on the same examples.
+/// The model learns a higher time limit from examples of long durations that are at most a day
+/// apart. So the limits that were learned from two incidents within this time may rest on the same
+/// examples.
 const MAX_SHARED_LESSON_MS: u64 = 86_400_000;
 /// How often an open incident is saved if only its `seen_at` has changed.
 const SAVE_INTERVAL_MS: i64 = 60_000;
@@ -55,7 +63,8 @@ pub(super) struct Incidents {
     /// The causes that have not lasted long enough to be incidents.
     pending: HashMap<ProblemKey, PendingCause>,
     open: BTreeMap<u64, OpenIncident>,
-    /// The ended incidents from which the model may still learn a higher time limit, or whose learned limit may still change.
+    /// The ended incidents from which the model may still learn a higher time limit, or whose
+    /// learned limit may still change.
     learning: BTreeSet<u64>,
     /// Overdue holds, claims or pauses belong to the same incident if the gap between them is
     /// shorter than this.
@@ -78,7 +87,9 @@ struct PendingCause {
     earlier: Duration,
     is_stall: bool,
     is_about_ensemble: bool,
-    /// When the cause disappeared. The entry is kept a little longer, because an operator may have released the lock. The mirror shows that deletion before the monitor is told of the action, and the entry is then needed to open an incident for it.
+    /// When the cause disappeared. The entry is kept a little longer, because an operator may have
+    /// released the lock. The mirror shows that deletion before the monitor is told of the action,
+    /// and the entry is then needed to open an incident for it.
     gone_since: Option<Instant>,
     /// The cause as of the last sample in which it had a blocker. If a user releases that blocker,
     /// the incident is opened from this copy.
@@ -131,7 +142,9 @@ impl Incidents {
         thresholds: &Thresholds,
         now: ClockReading,
     ) -> Self {
-        // Keep an incident open for nearly four times the time after which a wait is reported, so that the next stall can show. A crashed client first needs time to come back, and its next hold then needs time to become overdue.
+        // Keep an incident open for nearly four times the time after which a wait is reported, so
+        // that the next stall can show. A crashed client first needs time to come back, and its
+        // next hold then needs time to become overdue.
         let stall_gap = Duration::from_secs(thresholds.waiting.warn.saturating_mul(4));
         let mut incidents = Self {
             stall_gap: stall_gap.saturating_sub(MIN_DURATION).min(MAX_STALL_GAP),
@@ -246,7 +259,10 @@ impl Incidents {
         }
     }
 
-    /// After a restart of the console, keeps the incident of a queue without a consumer open for as long as the queue does not move. The restart has reset the time for which the queue counts as unconsumed. The queue's own time limit may be longer than the usual grace period, so the incident would otherwise close before the fault is found again.
+    /// After a restart of the console, keeps the incident of a queue without a consumer open for as
+    /// long as the queue does not move. The restart has reset the time for which the queue counts
+    /// as unconsumed. The queue's own time limit may be longer than the usual grace period, so the
+    /// incident would otherwise close before the fault is found again.
     pub(super) fn follow_pauses(
         &mut self,
         is_stalled: impl Fn(&ZnodePath) -> bool,
@@ -300,7 +316,8 @@ impl Incidents {
             let key = cause.key();
             let own = by_key.remove(&key);
 
-            // A lock that had its own incident may now be only a symptom of this cause, for example one lock of a deadlock. Count that incident as present, so that it stays open.
+            // A lock that had its own incident may now be only a symptom of this cause, for example
+            // one lock of a deadlock. Count that incident as present, so that it stays open.
             let absorbed = cause.absorbed_keys().into_iter();
             let absorbed: Vec<u64> = absorbed.filter_map(|key| by_key.remove(&key)).collect();
             present.extend(own.iter().chain(&absorbed));
@@ -343,9 +360,12 @@ impl Incidents {
         self.close_old(&present, is_live, is_out_of_sight, now);
     }
 
-    /// Closes the incidents whose cause has disappeared because the settings of their lock or queue changed, even if the change came with a restart. Call this after each update with live data.
+    /// Closes the incidents whose cause has disappeared because the settings of their lock or queue
+    /// changed, even if the change came with a restart. Call this after each update with live data.
     ///
-    /// There is one exception. If a setting declared a path to be a lock and has been removed, the console no longer recognises the lock, and cannot see the fault. Such an incident stays open here, and [`Self::close_old`] later closes it as unwatched.
+    /// There is one exception. If a setting declared a path to be a lock and has been removed, the
+    /// console no longer recognises the lock, and cannot see the fault. Such an incident stays open
+    /// here, and [`Self::close_old`] later closes it as unwatched.
     pub(super) fn follow_settings(
         &mut self,
         declarations: &Declarations,
@@ -453,7 +473,8 @@ impl Incidents {
         }
     }
 
-    /// Sets `seen_at` of the incidents whose cause is present. To limit writes, this marks an incident as unsaved only when the time has crossed a multiple of [`SAVE_INTERVAL_MS`].
+    /// Sets `seen_at` of the incidents whose cause is present. To limit writes, this marks an
+    /// incident as unsaved only when the time has crossed a multiple of [`SAVE_INTERVAL_MS`].
     fn mark_seen(&mut self, present: &HashSet<u64>, now: Timestamp) {
         let interval = |time: Timestamp| time.0 / SAVE_INTERVAL_MS;
 
@@ -499,7 +520,10 @@ impl Incidents {
             return;
         };
 
-        // End the grace period after a restart once the fault has been found again. Only a finding that is based on observed changes or on a long hold shows that. Other findings about the same lock have the same key, but prove nothing: a brief wait does not show that clients still keep failing to get the lock.
+        // End the grace period after a restart once the fault has been found again. Only a finding
+        // that is based on observed changes or on a long hold shows that. Other findings about the
+        // same lock have the same key, but prove nothing: a brief wait does not show that clients
+        // still keep failing to get the lock.
         let is_seen_again = cause.findings().any(|finding| {
             (matches!(finding.profile().evidence, Evidence::Changes(_))
                 || finding.long_hold().is_some())
@@ -814,7 +838,9 @@ impl Incidents {
         }
     }
 
-    /// Copies into each recently ended incident the higher time limit that the model has learned from it, if any. An incident is followed until that limit can no longer change. Call this after each update with live data.
+    /// Copies into each recently ended incident the higher time limit that the model has learned
+    /// from it, if any. An incident is followed until that limit can no longer change. Call this
+    /// after each update with live data.
     pub(super) fn follow_lessons(&mut self, state: &ClusterState, now: Timestamp) {
         self.learning.retain(|id| {
             let Some(record) = self.records.get_mut(id) else {
@@ -824,7 +850,9 @@ impl Incidents {
                 return false;
             };
 
-            // Keep following the incident while its hold is still running, because the model does not know the hold's duration yet. A hold outlasts its incident if all waiters have given up.
+            // Keep following the incident while its hold is still running, because the model does
+            // not know the hold's duration yet. A hold outlasts its incident if all waiters have
+            // given up.
             let running = stalls.running_stall(state);
             let is_running = running.is_some_and(|stall| Some(stall.since) < record.seen_at);
             let lesson = stalls.lesson(state, now);
@@ -838,7 +866,10 @@ impl Incidents {
         });
     }
 
-    /// Notes that an operator has marked an incident as a fault, so that no higher time limit is learned from it. Call this after the model has forgotten the incident's durations. The limits learned from other incidents of the same problem are checked again, because they may rest on the same durations.
+    /// Notes that an operator has marked an incident as a fault, so that no higher time limit is
+    /// learned from it. Call this after the model has forgotten the incident's durations. The
+    /// limits learned from other incidents of the same problem are checked again, because they may
+    /// rest on the same durations.
     pub(super) fn mark_as_fault(&mut self, id: u64) {
         let Some(record) = self.records.get_mut(&id).map(Arc::make_mut) else {
             return;
@@ -920,7 +951,9 @@ fn time_to_detect(record: &IncidentRecord, thresholds: &Thresholds) -> Option<Du
 
         let hold = finding.long_hold()?;
         if hold.has_timeouts || hold.demand == Demand::Attempts {
-            // This hold was found from other clients' failed attempts to get the lock. If those are rare, detection takes longer than any threshold. So allow twice as long as the first detection took, which includes the wait for the first attempt.
+            // This hold was found from other clients' failed attempts to get the lock. If those are
+            // rare, detection takes longer than any threshold. So allow twice as long as the first
+            // detection took, which includes the wait for the first attempt.
             let first_time = Duration::from_millis(hold.since.millis_until(record.since));
             return Some(
                 thresholds
@@ -929,7 +962,9 @@ fn time_to_detect(record: &IncidentRecord, thresholds: &Thresholds) -> Option<Du
             );
         }
 
-        // After a restart, the model no longer knows when the hold began, and assumes that the holder first waited in line. So the hold may become overdue later, by about one usual hold for each waiter.
+        // After a restart, the model no longer knows when the hold began, and assumes that the
+        // holder first waited in line. So the hold may become overdue later, by about one usual
+        // hold for each waiter.
         Some(Duration::from_millis(hold.usual_ms?.into()).saturating_mul(hold.waiter_count))
     });
 

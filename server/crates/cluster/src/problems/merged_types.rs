@@ -32,7 +32,8 @@ fn upgrade(json: &mut Value, since: &Value) {
     }
 }
 
-/// Builds the JSON of a long hold from the fact of an old finding. The old types differ in their fields: they have a whole `hold`, only a `holder`, or only the client that waits for itself.
+/// Builds the JSON of a long hold from the fact of an old finding. The old types differ in their
+/// fields: they have a whole `hold`, only a `holder`, or only the client that waits for itself.
 fn long_hold(fact: &Value, lock: &Value, since: &Value) -> Value {
     if let Some(mut hold) = fact.get("hold").filter(|hold| hold.is_object()).cloned() {
         hold["demand"] = json!("unknown");

@@ -211,7 +211,8 @@ impl Monitor {
         ))
     }
 
-    /// Takes one sample from the mirror's newest revision. If ZooKeeper has not answered lately, only the ensemble's incidents are updated.
+    /// Takes one sample from the mirror's newest revision. If ZooKeeper has not answered lately,
+    /// only the ensemble's incidents are updated.
     fn observe(&self) {
         failpoint::reach_blocking("monitor");
 
@@ -263,7 +264,9 @@ impl Monitor {
 
         self.update_incidents(Some(revision), now);
 
-        // Choose the locks whose watches the servers should report. First come the locks that the model cannot judge without watches, and a new one of those is requested at once instead of at the next interval. The locks of open incidents fill the remaining places.
+        // Choose the locks whose watches the servers should report. First come the locks that the
+        // model cannot judge without watches, and a new one of those is requested at once instead
+        // of at the next interval. The locks of open incidents fill the remaining places.
         let urgent = revision.locks_that_need_watches().take(MAX_WATCHED_LOCKS);
         let mut locks: Vec<ZnodePath> = urgent.cloned().collect();
         if !locks.iter().all(|it| sampling.demanded_locks.contains(it)) {
@@ -289,7 +292,9 @@ impl Monitor {
             sampling.demanded_locks = locks;
         }
 
-        // A reader that seems to wait behind a writer may in fact hold the lock, if the writer has downgraded it. Only the watches can tell. These locks get a separate request, so that they wait neither for an incident nor for the interval of the request above.
+        // A reader that seems to wait behind a writer may in fact hold the lock, if the writer has
+        // downgraded it. Only the watches can tell. These locks get a separate request, so that
+        // they wait neither for an incident nor for the interval of the request above.
         let downgrades = revision.locks_with_possible_downgrade();
         let locks: Vec<&ZnodePath> = downgrades.take(MAX_WATCHED_LOCKS).collect();
         let demanded_at = &mut sampling.downgrades_demanded_at;
@@ -524,7 +529,8 @@ fn is_paused(finding: &Finding, revision: &Revision) -> bool {
 /// is needed if one of the finding's znodes is gone, or if the servers that still answer have
 /// reported all its sessions.
 fn needs_report(finding: &Finding, revision: &Revision) -> bool {
-    // Find the znodes that the finding depends on. For a herd, in which many sessions watch the same znode, that is the lock itself, because the watched znode changes with each holder.
+    // Find the znodes that the finding depends on. For a herd, in which many sessions watch the
+    // same znode, that is the lock itself, because the watched znode changes with each holder.
     let paths: Vec<_> = match finding.code() {
         FindingCode::Herd => finding.about.path().into_iter().collect(),
         _ => finding.members.iter().collect(),
@@ -559,7 +565,8 @@ fn is_out_of_sight(record: &IncidentRecord, revision: &Revision) -> bool {
         nearest.is_some_and(|znode| !znode.shows_children())
     };
 
-    // If a lock is no longer recognised, the model may take its directory for a group, whose ephemeral children are just the members of a service.
+    // If a lock is no longer recognised, the model may take its directory for a group, whose
+    // ephemeral children are just the members of a service.
     let is_group = |path: ZnodePath| {
         views::lock(revision, &path, 0).is_some_and(|lock| lock.kind == LockKind::Group)
     };

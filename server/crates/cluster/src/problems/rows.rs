@@ -218,7 +218,9 @@ fn absorbing_key(
     cause.map(Cause::key).or_else(|| Some(record?.key()))
 }
 
-/// Returns a sort key that puts open incidents first, and then the most recently ended ones. The id does not give that order: an incident can begin as a wait at one lock and turn into a deadlock later, and then has a lower id than a deadlock that ended in between.
+/// Returns a sort key that puts open incidents first, and then the most recently ended ones. The id
+/// does not give that order: an incident can begin as a wait at one lock and turn into a deadlock
+/// later, and then has a lower id than a deadlock that ended in between.
 fn recency(record: &IncidentRecord) -> (bool, Reverse<Option<Timestamp>>) {
     (record.until.is_some(), Reverse(record.until))
 }
@@ -269,9 +271,12 @@ fn rows(causes: Vec<Cause>, records: &[Arc<IncidentRecord>], moment: Moment) -> 
             Some(_) if newest.is_unwatched => ProblemState::Unwatched,
             Some(_) if newest.is_ended_by_setting => ProblemState::EndedBySetting,
             Some(_) => ProblemState::Resolved,
-            // This open incident has become a symptom of another problem, whose row already shows it.
+            // This open incident has become a symptom of another problem, whose row already shows
+            // it.
             None if absorbed.contains(&key) => continue,
-            // At a past time, an incident that was open counts as open even if no cause confirms it. The recording lacks the ensemble's samples and the servers' watches, so some causes cannot be computed again.
+            // At a past time, an incident that was open counts as open even if no cause confirms
+            // it. The recording lacks the ensemble's samples and the servers' watches, so some
+            // causes cannot be computed again.
             None if moment.is_past => ProblemState::Open,
             None => ProblemState::Unconfirmed,
         };
@@ -295,7 +300,8 @@ fn recorded_cause(record: &IncidentRecord) -> Cause {
     cause
 }
 
-/// Builds the row of one problem. `records` are its incidents: the open one first, and then the most recently ended ones.
+/// Builds the row of one problem. `records` are its incidents: the open one first, and then the
+/// most recently ended ones.
 fn row(
     cause: Cause,
     state: ProblemState,
@@ -376,7 +382,8 @@ fn sentence(finding: &Finding, state: ProblemState, blockers: &[Blocker]) -> Str
 
     match (state, blocker) {
         (ProblemState::Open, None) => finding.statement.to_string(),
-        // The clients that still wait are only left over from a long hold that has ended. Name that holder first, because it is to blame and they are not.
+        // The clients that still wait are only left over from a long hold that has ended. Name that
+        // holder first, because it is to blame and they are not.
         (ProblemState::Open, Some(blocker)) if role == FindingRole::Wait => {
             format!("{blocker} Now: {}", finding.statement)
         }
@@ -389,7 +396,8 @@ fn sentence(finding: &Finding, state: ProblemState, blockers: &[Blocker]) -> Str
     }
 }
 
-/// Returns the short summary for a row. If clients are still waiting after a long hold has ended, the summary describes that hold, because it is the reason for their wait.
+/// Returns the short summary for a row. If clients are still waiting after a long hold has ended,
+/// the summary describes that hold, because it is the reason for their wait.
 fn summary(cause: &Cause, state: ProblemState, blockers: &[Blocker]) -> Summary {
     let finding = &cause.finding;
     let role = finding.profile().role;
@@ -407,7 +415,8 @@ fn summary(cause: &Cause, state: ProblemState, blockers: &[Blocker]) -> Summary 
     }
 }
 
-/// Describes the longest hold of a problem about a hold or a wait that is no longer open. The result is empty for all other problems.
+/// Describes the longest hold of a problem about a hold or a wait that is no longer open. The
+/// result is empty for all other problems.
 fn recap(finding: &Finding, state: ProblemState, blockers: &[Blocker]) -> Vec<Phrase> {
     let is_wait = matches!(
         finding.profile().role,
@@ -421,7 +430,8 @@ fn recap(finding: &Finding, state: ProblemState, blockers: &[Blocker]) -> Vec<Ph
         .unwrap_or_default()
 }
 
-/// Adds a sentence to the summary if more clients are blocked than wait at the lock itself. The others wait at further locks.
+/// Adds a sentence to the summary if more clients are blocked than wait at the lock itself. The
+/// others wait at further locks.
 fn with_indirect_waiters(mut summary: Summary, blocked: u32) -> Summary {
     let has_more =
         |phrase: &Phrase| matches!(phrase, Phrase::WaiterCount(count) if *count < blocked);
@@ -434,7 +444,8 @@ fn with_indirect_waiters(mut summary: Summary, blocked: u32) -> Summary {
     summary
 }
 
-/// Returns whether nobody is to blame at present: the problem is no longer open, or its finding only has clients that wait.
+/// Returns whether nobody is to blame at present: the problem is no longer open, or its finding
+/// only has clients that wait.
 fn is_aftermath(finding: &Finding, state: ProblemState) -> bool {
     state != ProblemState::Open || finding.blocker().is_none()
 }

@@ -1,6 +1,8 @@
 //! Defines the rows of a recording, and the compressed blocks in which a file stores many of them.
 //!
-//! A block is one zlib stream. It stores the rows column by column, because the values of one column resemble each other and so compress well. One hold of a lock that has a new directory takes about 30 bytes, of which 16 are the UUID in the name of the holder's znode.
+//! A block is one zlib stream. It stores the rows column by column, because the values of one
+//! column resemble each other and so compress well. One hold of a lock that has a new directory
+//! takes about 30 bytes, of which 16 are the UUID in the name of the holder's znode.
 //!
 //! A change of this format needs a migration step in `file::SCHEMA`.
 
@@ -56,7 +58,8 @@ pub(super) struct Row {
     pub(super) until: Option<Timestamp>,
     /// When the console first saw the contender hold its lock.
     pub(super) acquired: Option<Timestamp>,
-    /// `held_since`, `stalled_since` and `timed_out` are copied from the `RecordedZnode`, which explains them.
+    /// `held_since`, `stalled_since` and `timed_out` are copied from the `RecordedZnode`, which
+    /// explains them.
     pub(super) held_since: Option<Timestamp>,
     pub(super) stalled_since: Option<Timestamp>,
     pub(super) timed_out: u32,
@@ -64,11 +67,15 @@ pub(super) struct Row {
     pub(super) is_observed: bool,
     /// Why the znode was deleted, if that is known.
     pub(super) end: Option<ContenderEnd>,
-    /// If this is not 0, the row does not describe a znode, but stores a count. That is a [`TurnCount`] for the lock at `path` or, with `is_item`, the number of items that passed through the queue at `path` unseen.
+    /// If this is not 0, the row does not describe a znode, but stores a count. That is a
+    /// [`TurnCount`] for the lock at `path` or, with `is_item`, the number of items that passed
+    /// through the queue at `path` unseen.
     pub(super) missed: u32,
 }
 
-/// The number of turns with the same outcome at one lock within about a second. A turn is one client's attempt to get the lock. Turns are counted if their rows cannot show the outcome, for example because the znode was gone before the mirror could read it.
+/// The number of turns with the same outcome at one lock within about a second. A turn is one
+/// client's attempt to get the lock. Turns are counted if their rows cannot show the outcome, for
+/// example because the znode was gone before the mirror could read it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct TurnCount {
     /// The time at which the last of these turns was counted.
@@ -95,7 +102,8 @@ impl TurnCount {
         }
     }
 
-    /// Encodes the count as a row. A row has no field for `kind`, so the fields `is_observed` and `timed_out` are reused as a code for it. [`Self::of`] decodes them.
+    /// Encodes the count as a row. A row has no field for `kind`, so the fields `is_observed` and
+    /// `timed_out` are reused as a code for it. [`Self::of`] decodes them.
     pub(super) fn row(self, lock: ZnodePath) -> Row {
         let (is_observed, timed_out) = match self.kind {
             CountedTurn::Missed(TurnOutcome::Unknown) => (false, 0),
@@ -379,7 +387,8 @@ fn take_column<'a>(bytes: &mut &'a [u8]) -> Option<&'a [u8]> {
 fn encode_numbers(numbers: &[i64]) -> io::Result<Vec<u8>> {
     let last = numbers.last();
     let last_other = numbers.iter().rposition(|number| Some(number) != last);
-    // Store the numbers up to and including the first one of the final run of equal values. `take_numbers` repeats that value until the column has its full length.
+    // Store the numbers up to and including the first one of the final run of equal values.
+    // `take_numbers` repeats that value until the column has its full length.
     let stored = numbers.get(..last_other.map_or(1, |index| index + 2));
 
     postcard::to_stdvec(&(numbers.len(), stored.unwrap_or_default())).map_err(io::Error::other)

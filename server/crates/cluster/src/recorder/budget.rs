@@ -69,7 +69,8 @@ impl Recorder {
     pub(super) fn fit_into_limit(&self, stop: &CancellationToken) {
         let bytes = folder_bytes(&self.folder);
         let periods = self.periods.lock();
-        // The total that was written is the current size plus everything that was freed since the start.
+        // The total that was written is the current size plus everything that was freed since the
+        // start.
         let written = periods.freed_bytes + bytes;
         let has_files = !periods.files.is_empty();
         drop(periods);
@@ -169,7 +170,8 @@ impl Recorder {
     /// Forecasts how far back the recording will reach. Returns `None` until its growth has been
     /// measured.
     ///
-    /// The forecast has two parts: how long a period fits with all holds, at the measured growth, and how much further the thinned files reach, at their size per recorded day.
+    /// The forecast has two parts: how long a period fits with all holds, at the measured growth,
+    /// and how much further the thinned files reach, at their size per recorded day.
     pub(super) fn forecast(&self) -> Option<RecordingForecast> {
         let bytes_per_day = self.growth.lock().bytes_per_day()?;
         let keep_ms = u64::from(self.limits.keep_days) * DAY_MS.unsigned_abs();
@@ -189,7 +191,9 @@ impl Recorder {
         };
         let full_detail_ms = full_detail_beside(thinned_bytes);
 
-        // The size per day is taken only from the files that were thinned the most. If even those still have their short contended holds, they can shrink further, and the estimate is too low. The reach is then only reported if it already covers `keep_days`.
+        // The size per day is taken only from the files that were thinned the most. If even those
+        // still have their short contended holds, they can shrink further, and the estimate is too
+        // low. The reach is then only reported if it already covers `keep_days`.
         let sparsest = thinned.iter().filter_map(|file| file.kept).min();
         thinned.retain(|file| file.kept == sparsest);
 
@@ -247,7 +251,10 @@ fn next_step(
         return Step::Thin(index, KeptHolds::Long);
     }
 
-    // By now, all files older than a day have only long holds, and the recording is still too large. Files of the last day are thinned out too, until the thinned files fill half of the limit. Beyond that, the oldest file is deleted, so that the other half stays available for recent files with all holds.
+    // By now, all files older than a day have only long holds, and the recording is still too
+    // large. Files of the last day are thinned out too, until the thinned files fill half of the
+    // limit. Beyond that, the oldest file is deleted, so that the other half stays available for
+    // recent files with all holds.
     let thinned = closed.iter().filter(|file| file.kept.is_some());
     let thinned_bytes: u64 = thinned.map(size).sum();
     match oldest(None, i64::MAX) {

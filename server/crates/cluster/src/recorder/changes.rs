@@ -95,7 +95,9 @@ pub(super) fn read_changes(
     query: &ChangesQuery,
     is_visible: &impl Fn(&ZnodePath) -> bool,
 ) -> rusqlite::Result<Vec<LockChange>> {
-    /// How many rows are read for each wanted change. More than one is needed, because a row can also begin or end without a client arriving or leaving, for example when the znode's data changes.
+    /// How many rows are read for each wanted change. More than one is needed, because a row can
+    /// also begin or end without a client arriving or leaving, for example when the znode's data
+    /// changes.
     const ROWS_PER_CHANGE: usize = 4;
 
     let mut file = open_read_only(file)?;
@@ -188,9 +190,11 @@ fn read_nearest(
     Ok((changes.collect(), times.len() == count))
 }
 
-/// Returns what the clients did, in chronological order: each start of a wait, acquisition, release and give-up.
+/// Returns what the clients did, in chronological order: each start of a wait, acquisition, release
+/// and give-up.
 ///
-/// A znode gets a new row when its data changes. So if one row of a znode ends exactly where its next row begins, the client has neither left nor arrived.
+/// A znode gets a new row when its data changes. So if one row of a znode ends exactly where its
+/// next row begins, the client has neither left nor arrived.
 fn client_steps(contenders: &[ZnodeRecord]) -> Vec<(Timestamp, ContenderStep, &ZnodeRecord)> {
     let key = |row: &ZnodeRecord, at| (row.path.clone(), row.znode.record.stat.creation(), at);
     let starts: HashSet<_> = contenders.iter().map(|row| key(row, row.since)).collect();

@@ -1,8 +1,13 @@
-//! Keeps statistics of waiting and holding at each lock for 14 days, independently of the detailed recording.
+//! Keeps statistics of waiting and holding at each lock for 14 days, independently of the detailed
+//! recording.
 //!
-//! The statistics are *sums*, such as the total waiting time and the number of acquisitions, for each lock and time bucket. A bucket is called a *column*, as in the charts. Each sum is stored in columns of several widths, from a second to an hour, and the narrow columns expire first.
+//! The statistics are *sums*, such as the total waiting time and the number of acquisitions, for
+//! each lock and time bucket. A bucket is called a *column*, as in the charts. Each sum is stored
+//! in columns of several widths, from a second to an hour, and the narrow columns expire first.
 //!
-//! Locks whose names differ only in a number or an id form a *family*, with a pattern such as `/locks/order-*`. If a column has no room for a lock, the lock's sums are added to an "others" row for its family.
+//! Locks whose names differ only in a number or an id form a *family*, with a pattern such as
+//! `/locks/order-*`. If a column has no room for a lock, the lock's sums are added to an "others"
+//! row for its family.
 
 mod collector;
 mod columns;

@@ -47,7 +47,8 @@ pub(super) struct Observation<'a> {
     pub(super) to: Timestamp,
     pub(super) gaps: &'a [RecordingGap],
     pub(super) tenures: Vec<Tenure>,
-    /// The counts of attempts at the lock that `tenures` does not show, for example because they were too short to be recorded. It is `None` if they cannot be counted.
+    /// The counts of attempts at the lock that `tenures` does not show, for example because they
+    /// were too short to be recorded. It is `None` if they cannot be counted.
     pub(super) missed: Option<&'a [TurnCount]>,
 }
 
@@ -168,7 +169,8 @@ impl Observation<'_> {
         })
     }
 
-    /// Measures how long each waiter took to get the lock after the most recent release. A client that arrived after that release is skipped, because it was not waiting for it.
+    /// Measures how long each waiter took to get the lock after the most recent release. A client
+    /// that arrived after that release is skipped, because it was not waiting for it.
     fn hand_overs(&self) -> Vec<Sample> {
         let release = |tenure: &Tenure| tenure.acquired.and(tenure.ended);
         let mut releases: Vec<Timestamp> = self.tenures.iter().filter_map(release).collect();
@@ -208,7 +210,9 @@ fn histogram(samples: &[Sample]) -> Vec<u32> {
     counts
 }
 
-/// Returns the nearest-rank percentiles, or `None` without samples. Some samples are only lower bounds, for example of holds that have not ended. The result notes the first percentile that falls on such a sample.
+/// Returns the nearest-rank percentiles, or `None` without samples. Some samples are only lower
+/// bounds, for example of holds that have not ended. The result notes the first percentile that
+/// falls on such a sample.
 fn percentiles(mut samples: Vec<Sample>) -> Option<Percentiles> {
     samples.sort_unstable();
     samples.first()?;

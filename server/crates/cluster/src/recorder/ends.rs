@@ -1,8 +1,12 @@
 //! Determines why the znodes of a live cluster were deleted, which ZooKeeper's events do not say.
 //!
-//! There are two sources of evidence. The first is the tree: if the session still has other znodes, it is alive, and if it lost several at once, it has probably ended.
+//! There are two sources of evidence. The first is the tree: if the session still has other znodes,
+//! it is alive, and if it lost several at once, it has probably ended.
 //!
-//! The second is the session report, which the console compiles by querying the servers. It shows whether the session is gone. For a hold that is long or has waiters, the console already polls the session during the hold (it *follows* the hold). It then knows when the session would expire, and can tell an expiry from a close.
+//! The second is the session report, which the console compiles by querying the servers. It shows
+//! whether the session is gone. For a hold that is long or has waiters, the console already polls
+//! the session during the hold (it *follows* the hold). It then knows when the session would
+//! expire, and can tell an expiry from a close.
 
 use std::collections::{HashMap, HashSet};
 use std::time::Duration;
@@ -147,7 +151,8 @@ impl EndTracker {
         }
     }
 
-    /// Remembers each session that a report shows to be alive, with the time at which it would expire.
+    /// Remembers each session that a report shows to be alive, with the time at which it would
+    /// expire.
     pub(super) fn observe(&mut self, report: &SessionReport) {
         self.sightings
             .retain(|_, sighting| sighting.at.millis_until(report.at) < MAX_AGE_MS);
@@ -217,7 +222,8 @@ impl EndTracker {
 
     /// Returns how often the servers must be queried for sessions, or `None` if no hold needs that.
     ///
-    /// Each ping moves a session's expiry. To keep the expiry of each followed holder up to date, the interval matches the holder's pings, which come every third of its session timeout.
+    /// Each ping moves a session's expiry. To keep the expiry of each followed holder up to date,
+    /// the interval matches the holder's pings, which come every third of its session timeout.
     pub(super) fn session_interval(&self, newest: &Revision, now: Timestamp) -> Option<Duration> {
         let report = &newest.session_report;
         if !report.sources.is_empty() && report.clients.is_empty() && !report.are_sessions_paused()
@@ -283,7 +289,8 @@ impl DeletedZnode {
         }
 
         let is_gone = report.lists_all_sessions && !report.clients.contains_key(&session);
-        // The last sighting can explain the end only if the session was being polled. Otherwise, the expiry in that sighting may be outdated.
+        // The last sighting can explain the end only if the session was being polled. Otherwise,
+        // the expiry in that sighting may be outdated.
         let last = sighting.filter(|_| self.is_followed);
         (is_after_end(report.at) && is_gone)
             .then(|| last.map_or(Verdict::Gone, |last| last.verdict(ended)))
@@ -337,7 +344,9 @@ fn causes_in_tree(
     removed: &HashSet<(ZnodePath, Zxid)>,
     owns_others: impl Fn(SessionId) -> bool,
 ) -> Vec<Option<ContenderEnd>> {
-    // When a session ends, ZooKeeper deletes all its znodes in one transaction, so their parents get the same `pzxid`. Deletions of one session under several parents with the same `pzxid` therefore suggest that the session has ended.
+    // When a session ends, ZooKeeper deletes all its znodes in one transaction, so their parents
+    // get the same `pzxid`. Deletions of one session under several parents with the same `pzxid`
+    // therefore suggest that the session has ended.
     let mut parents: HashMap<(SessionId, Zxid), HashSet<ZnodePath>> = HashMap::new();
     for znode in deleted {
         if let (Some(session), Some(pzxid), Some(parent)) =

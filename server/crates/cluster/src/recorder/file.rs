@@ -1,8 +1,12 @@
 //! Defines the SQLite tables of a recording file, and writes them.
 //!
-//! In this module, a *row* is a [`Row`], which describes one znode for a period of time. Rows are not stored one by one, but many together in a compressed blob.
+//! In this module, a *row* is a [`Row`], which describes one znode for a period of time. Rows are
+//! not stored one by one, but many together in a compressed blob.
 //!
-//! Once a second, the rows that have changed are appended to the table `journal`, which has nothing to do with SQLite's own journal. When that table has grown large enough, the rows that have ended move permanently to the table `block`, and `journal` is rewritten with the remaining rows. So each row is either in one block, or defined by its last entry in `journal`.
+//! Once a second, the rows that have changed are appended to the table `journal`, which has nothing
+//! to do with SQLite's own journal. When that table has grown large enough, the rows that have
+//! ended move permanently to the table `block`, and `journal` is rewritten with the remaining rows.
+//! So each row is either in one block, or defined by its last entry in `journal`.
 
 #[cfg(test)]
 mod tests;
@@ -69,7 +73,8 @@ CREATE TABLE znode (
 /// table `value`.
 const CLIENT_NAMES: &str = "ALTER TABLE znode ADD COLUMN client_name INTEGER;";
 
-/// Adds a table with the `Location` of each session, as JSON. A session belongs to one process, so it has one location for all its holds.
+/// Adds a table with the `Location` of each session, as JSON. A session belongs to one process, so
+/// it has one location for all its holds.
 const LOCATIONS: &str =
     "CREATE TABLE location (session INTEGER PRIMARY KEY, location TEXT NOT NULL) STRICT;";
 
@@ -141,7 +146,8 @@ struct KnownValues {
     bytes: usize,
 }
 
-/// The key by which rows are grouped into blocks, so that a query can skip the blocks that it does not need.
+/// The key by which rows are grouped into blocks, so that a query can skip the blocks that it does
+/// not need.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum BlockKind {
     Items {
@@ -322,7 +328,8 @@ impl RecordingFile {
             return Ok(None);
         }
 
-        // The znode needs a new row. If the open row at this path describes the same znode, the new row inherits its acquisition. If it describes an earlier znode, that znode has ended.
+        // The znode needs a new row. If the open row at this path describes the same znode, the new
+        // row inherits its acquisition. If it describes an earlier znode, that znode has ended.
         let creation = znode.record.stat.creation();
         let ended = self.end(path, at);
         let replaced = ended
@@ -621,7 +628,9 @@ fn encode(rows: &[&Row]) -> rusqlite::Result<Vec<u8>> {
 
 /// Returns whether one row can describe both states of a znode.
 ///
-/// A change of data normally needs a new row. The exception is a znode that is neither a lock nor a contender, such as a member of a group: those rewrite their data all the time, so only their first non-empty value is kept.
+/// A change of data normally needs a new row. The exception is a znode that is neither a lock nor a
+/// contender, such as a member of a group: those rewrite their data all the time, so only their
+/// first non-empty value is kept.
 ///
 /// A row stores only when a hold or a stall began, so the end of either also needs a new row.
 fn is_same_version(before: &RecordedZnode, after: &RecordedZnode) -> bool {

@@ -4,7 +4,8 @@
 //! encoded with postcard. Changing these types requires a migration step in the schema of the
 //! files.
 //!
-//! A *claim* is the znode with which a consumer takes an item. If the claim ends while the item stays in the queue, the item was *returned*.
+//! A *claim* is the znode with which a consumer takes an item. If the claim ends while the item
+//! stays in the queue, the item was *returned*.
 
 use std::collections::BTreeMap;
 
@@ -57,7 +58,8 @@ pub(super) fn item_row(item: &Departure, removals: &Removals, masks: &[PathPatte
     let stored = |claim: &PastClaim| StoredClaim::new(claim, item, removals, masks);
     let mut claims = Vec::from_iter(item.claims.iter().map(stored));
 
-    // If the last claim ended just before the item left, and no console action was involved, the consumer has finished the item. That end is not stored as a return.
+    // If the last claim ended just before the item left, and no console action was involved, the
+    // consumer has finished the item. That end is not stored as a return.
     if let Some(last) = claims.last_mut()
         && last.returned_by.is_none()
         && removed_by.is_none()

@@ -22,7 +22,8 @@ use super::periods::Periods;
 use super::reader::{Scope, for_each_item, read_addresses};
 use super::{Recorder, unless_damaged};
 
-/// The maximum number of rows that one request for waiting times reads. It is lower than the limit for a search, because an open page requests the waiting times repeatedly.
+/// The maximum number of rows that one request for waiting times reads. It is lower than the limit
+/// for a search, because an open page requests the waiting times repeatedly.
 const MAX_ROWS_FOR_WAITS: usize = 50_000;
 const MAX_ROWS_FOR_SEARCH: usize = 500_000;
 /// An item is written a little after it has left, so it may be in the next file.
@@ -35,7 +36,8 @@ pub struct ItemsQuery {
     pub at: Timestamp,
     /// A text that the item's name must contain, ignoring case.
     pub text: String,
-    /// Selects the znodes of one item that kept coming back under new names, by the id that they share.
+    /// Selects the znodes of one item that kept coming back under new names, by the id that they
+    /// share.
     pub chain: Option<u64>,
     pub limit: usize,
 }
@@ -247,9 +249,11 @@ fn dot_of(row: &Row) -> Option<ItemDot> {
     })
 }
 
-/// Chooses at most `ItemWaits::MAX_DOTS` points for the chart: first items that came back to the queue, then the longest waits, and then a pseudo-random sample of the rest.
+/// Chooses at most `ItemWaits::MAX_DOTS` points for the chart: first items that came back to the
+/// queue, then the longest waits, and then a pseudo-random sample of the rest.
 ///
-/// The sample is chosen by a hash of each point's own values, so most points stay on the chart while its range moves with the current time.
+/// The sample is chosen by a hash of each point's own values, so most points stay on the chart
+/// while its range moves with the current time.
 fn choose_dots(dots: Vec<ItemDot>) -> Vec<ItemDot> {
     const MAX_RETURNING: usize = 500;
     const MAX_LONGEST: usize = 50;
@@ -291,7 +295,8 @@ fn take_lowest<K: Ord>(
     dots.drain(..count).collect()
 }
 
-/// Returns a pseudo-random but stable sort key for a point. It uses Fibonacci hashing, which spreads successive times evenly.
+/// Returns a pseudo-random but stable sort key for a point. It uses Fibonacci hashing, which
+/// spreads successive times evenly.
 fn scatter(dot: &ItemDot) -> u64 {
     let time = dot.left.0.cast_unsigned().wrapping_add(dot.wait_ms);
     time.wrapping_mul(0x9e37_79b9_7f4a_7c15)

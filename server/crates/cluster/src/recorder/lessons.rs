@@ -1,4 +1,6 @@
-//! Saves the *lessons* in the summary database, so that they survive a restart. A lesson is what the model has learned from watching one queue or family of locks, such as how long its holds usually take.
+//! Saves the *lessons* in the summary database, so that they survive a restart. A lesson is what
+//! the model has learned from watching one queue or family of locks, such as how long its holds
+//! usually take.
 
 use rusqlite::{Connection, Transaction, params};
 use zooscope_model::Lessons;

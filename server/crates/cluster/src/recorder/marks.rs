@@ -1,4 +1,5 @@
-//! Saves *marks* in the summary database. A mark is an event of the ensemble that charts show on their time axis: an election, an outage, or a period of slow writes.
+//! Saves *marks* in the summary database. A mark is an event of the ensemble that charts show on
+//! their time axis: an election, an outage, or a period of slow writes.
 
 use rusqlite::{Connection, Transaction, params};
 use zooscope_protocol::Timestamp;

@@ -160,7 +160,8 @@ impl Periods {
         self.periods_with(|file| file.kept)
     }
 
-    /// Returns the periods that lack the short claims of queue consumers, the oldest first. A file loses those claims together with its queue items, which can happen before it is thinned out.
+    /// Returns the periods that lack the short claims of queue consumers, the oldest first. A file
+    /// loses those claims together with its queue items, which can happen before it is thinned out.
     pub(super) fn thinned_claims(&self) -> Vec<ThinnedPeriod> {
         self.periods_with(|file| file.item_rows.is_none().then_some(KeptHolds::Long))
     }
@@ -207,7 +208,8 @@ impl Periods {
         without_overlaps(between.chain(within).chain(self.open_gap.clone()).collect())
     }
 
-    /// Returns the periods in which the setting `leave_out` kept the children of a directory out of the mirror, one for each affected file. The period of the newest file has no end.
+    /// Returns the periods in which the setting `leave_out` kept the children of a directory out of
+    /// the mirror, one for each affected file. The period of the newest file has no end.
     pub(super) fn left_out_gaps(&self, directory: &ZnodePath) -> Vec<RecordingGap> {
         let gap = |(index, file): (usize, &RecordedFile)| {
             file.leave_out.top_of(directory)?;
@@ -220,9 +222,12 @@ impl Periods {
         self.files.iter().enumerate().filter_map(gap).collect()
     }
 
-    /// Returns the gap between the file at `index` and the file before it, or `None` if one ends exactly where the other begins.
+    /// Returns the gap between the file at `index` and the file before it, or `None` if one ends
+    /// exactly where the other begins.
     ///
-    /// After the clock was set back, the files are not in the order of their times, so other files may cover a part of that gap. The gap then ends at the first time that a later file covers, and begins at the last time before that which an earlier file covers.
+    /// After the clock was set back, the files are not in the order of their times, so other files
+    /// may cover a part of that gap. The gap then ends at the first time that a later file covers,
+    /// and begins at the last time before that which an earlier file covers.
     fn gap_before(&self, index: usize) -> Option<RecordingGap> {
         let (earlier, later) = self.files.split_at(index);
         let before = earlier.last()?;
@@ -243,7 +248,8 @@ impl Periods {
             .map(|file| file.until.min(until))
             .max();
 
-        // Files are numbered consecutively. A missing number means that a file in between is unreadable or gone, so the cause that `after` has stored does not explain this gap.
+        // Files are numbered consecutively. A missing number means that a file in between is
+        // unreadable or gone, so the cause that `after` has stored does not explain this gap.
         let is_next = number(&after.path) <= number(&before.path) + 1;
         let cause = match &after.cause {
             Some(cause) if is_next => cause.clone(),

@@ -1,4 +1,6 @@
-//! Builds the charts of a queue from its recorded samples, by dividing a time range into columns of equal width. Each sample counts until the next one. A column shows the highest depth, age and number of consumers in its time, and the mean rates.
+//! Builds the charts of a queue from its recorded samples, by dividing a time range into columns of
+//! equal width. Each sample counts until the next one. A column shows the highest depth, age and
+//! number of consumers in its time, and the mean rates.
 
 use std::path::Path;
 
@@ -165,7 +167,8 @@ impl QueueColumns {
         }
     }
 
-    /// Adds a sample to each column that overlaps the time from `since` to `until`. The age of the oldest item is counted only up to `oldest_seen`.
+    /// Adds a sample to each column that overlaps the time from `since` to `until`. The age of the
+    /// oldest item is counted only up to `oldest_seen`.
     fn add_part(
         &mut self,
         sample: &Sample,

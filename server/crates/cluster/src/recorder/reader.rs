@@ -1,4 +1,5 @@
-//! Reads the files of a recording. No file stays open after a query, because a file that is in use cannot be compacted.
+//! Reads the files of a recording. No file stays open after a query, because a file that is in use
+//! cannot be compacted.
 
 use std::collections::hash_map::Entry;
 use std::collections::{BTreeMap, BinaryHeap, HashMap};
@@ -179,7 +180,8 @@ pub(super) fn nearest_change(
     Ok(times.into_iter().min_by_key(|at| at.0.abs_diff(from.0)))
 }
 
-/// Returns the time of the nearest sample in which a queue's depth differs from the previous sample.
+/// Returns the time of the nearest sample in which a queue's depth differs from the previous
+/// sample.
 fn nearest_depth_change(
     file: &Connection,
     queue: &ZnodePath,
@@ -201,7 +203,8 @@ fn nearest_depth_change(
 
 /// Returns up to `count` times at which a visible contender joined or ended, the nearest first.
 ///
-/// The journal is read first, and then the blocks in the order of their distance from `from`. The search stops when no remaining block can have a nearer time than those already found.
+/// The journal is read first, and then the blocks in the order of their distance from `from`. The
+/// search stops when no remaining block can have a nearer time than those already found.
 pub(super) fn change_times(
     file: &Connection,
     from: Timestamp,
@@ -223,7 +226,8 @@ pub(super) fn change_times(
     let add = |nearest: &mut BinaryHeap<(u64, Timestamp)>, rows: Vec<Row>| {
         let is_wanted = |own: &ZnodePath| lock.is_none_or(|lock| lock == own);
         for row in rows {
-            // A row that begins at the very start of the file belongs to its initial snapshot. That contender joined earlier, so the start of the row is not a change.
+            // A row that begins at the very start of the file belongs to its initial snapshot. That
+            // contender joined earlier, so the start of the row is not a change.
             let joined = Some(row.since).filter(|since| since.0 > start);
             let times = joined.into_iter().chain(row.until);
             let mut changes = times.filter_map(|at| Some((distance(at)?, at))).peekable();
@@ -387,7 +391,9 @@ pub(super) fn for_each_item(
 
 /// Returns the blocks that may have rows of a scope, in the order in which they were written.
 ///
-/// In the table, `kind` is 2 for queue items, and 1 for the znodes of locks themselves. If the scope names a lock, blocks of kind 1 are included even if they ended before the range, and each block's Bloom filter is checked for the lock.
+/// In the table, `kind` is 2 for queue items, and 1 for the znodes of locks themselves. If the
+/// scope names a lock, blocks of kind 1 are included even if they ended before the range, and each
+/// block's Bloom filter is checked for the lock.
 fn find_blocks(
     file: &Connection,
     scope: &Scope<'_>,
@@ -485,7 +491,8 @@ impl<'a> RecordBuilder<'a> {
         })
     }
 
-    /// Looks up why a contender ended in the table `cause`. That table has the causes that became known only after the row was compressed into a block.
+    /// Looks up why a contender ended in the table `cause`. That table has the causes that became
+    /// known only after the row was compressed into a block.
     fn late_cause(&self, row: &Row) -> rusqlite::Result<Option<ContenderEnd>> {
         if row.lock.is_none() || row.until.is_none() {
             return Ok(None);

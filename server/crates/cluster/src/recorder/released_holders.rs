@@ -1,4 +1,7 @@
-//! Saves the holders whose znodes an operator has deleted, and whose sessions may still exist. Such a client may still believe that it holds the lock, which the console reports as a problem. Saving the holders in the summary database keeps that problem open across a restart of the console.
+//! Saves the holders whose znodes an operator has deleted, and whose sessions may still exist. Such
+//! a client may still believe that it holds the lock, which the console reports as a problem.
+//! Saving the holders in the summary database keeps that problem open across a restart of the
+//! console.
 
 use rusqlite::{Connection, Transaction};
 use zooscope_model::ReleasedHolder;

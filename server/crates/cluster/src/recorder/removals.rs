@@ -1,4 +1,6 @@
-//! Remembers the znodes that console actions have deleted recently. ZooKeeper's events do not say who deleted a znode, so the recorder checks this list to see whether an action ended a hold or removed a queue item.
+//! Remembers the znodes that console actions have deleted recently. ZooKeeper's events do not say
+//! who deleted a znode, so the recorder checks this list to see whether an action ended a hold or
+//! removed a queue item.
 
 use std::collections::{HashMap, HashSet, VecDeque};
 

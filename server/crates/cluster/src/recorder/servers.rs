@@ -100,7 +100,8 @@ fn move_figures(
     Ok(())
 }
 
-/// Saves the state of the ensemble at the time `at`. If the previous row has the same state and is recent, only the end of that row is extended.
+/// Saves the state of the ensemble at the time `at`. If the previous row has the same state and is
+/// recent, only the end of that row is extended.
 fn save_state(
     transaction: &Transaction<'_>,
     state: &Ensemble,
@@ -184,7 +185,9 @@ pub(crate) fn history(
     Ok(history)
 }
 
-/// Fills short holes in a chart that has one column for each round of sampling. A slow round leaves columns empty. Up to two of them get the values of the previous round, which were still the newest at that time.
+/// Fills short holes in a chart that has one column for each round of sampling. A slow round leaves
+/// columns empty. Up to two of them get the values of the previous round, which were still the
+/// newest at that time.
 fn fill_late_rounds(history: &mut LoadHistory) {
     const MAX_FILLED: usize = 2;
 
@@ -202,7 +205,9 @@ fn fill_late_rounds(history: &mut LoadHistory) {
     }
 }
 
-/// Reads the highest value of each metric in columns that are at least `min_column_ms` wide. It chooses one of the three stored widths that suits this size and still reaches back to `from`, and merges its columns as needed.
+/// Reads the highest value of each metric in columns that are at least `min_column_ms` wide. It
+/// chooses one of the three stored widths that suits this size and still reaches back to `from`,
+/// and merges its columns as needed.
 fn read_columns(
     connection: &Connection,
     (from, to): (i64, i64),
@@ -276,7 +281,8 @@ fn has_columns(connection: &Connection, width: i64, from: i64) -> rusqlite::Resu
     };
 
     Ok(match (oldest(width)?, oldest(COARSE_MS)?) {
-        // If the oldest column of this width lies within the oldest coarse column, the history itself begins there, and the coarse columns reach no further back.
+        // If the oldest column of this width lies within the oldest coarse column, the history
+        // itself begins there, and the coarse columns reach no further back.
         (Some(fine), Some(coarse)) => fine <= from || column_start(fine, COARSE_MS) == coarse,
         (_, coarse) => coarse.is_none(),
     })

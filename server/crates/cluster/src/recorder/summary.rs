@@ -37,7 +37,8 @@ const MIN_SAVE_INTERVAL: Duration = Duration::from_millis(500);
 /// The long-term history of a cluster, most of which is kept for 14 days. It consists of:
 ///
 /// - the statistics of waiting and holding at locks (the contention *sums*),
-/// - what the model has learned about each lock and queue, such as usual hold times (the *lessons*),
+/// - what the model has learned about each lock and queue, such as usual hold times (the
+///   *lessons*),
 /// - the holders that an operator has released, and that may still be running,
 /// - the states of the servers, and their elections and outages (the *marks*).
 #[derive(Debug)]

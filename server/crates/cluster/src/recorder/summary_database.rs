@@ -1,6 +1,9 @@
-//! Opens and migrates `history/CLUSTER/summary.db`. This database has the contention statistics, the incidents and the load of the servers, which are small and can therefore be kept for a long time.
+//! Opens and migrates `history/CLUSTER/summary.db`. This database has the contention statistics,
+//! the incidents and the load of the servers, which are small and can therefore be kept for a long
+//! time.
 //!
-//! Each SQL constant below is one migration step, and its comment describes the schema as of that step. The current schema is the result of all steps in [`SCHEMA`].
+//! Each SQL constant below is one migration step, and its comment describes the schema as of that
+//! step. The current schema is the result of all steps in [`SCHEMA`].
 
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -45,7 +48,8 @@ pub(super) const SCHEMA: DatabaseSchema = DatabaseSchema {
 
 /// Creates the first version of the tables.
 ///
-/// - `wait` has one row for each combination of time column, lock and session in the contention map. Time columns start at multiples of their width.
+/// - `wait` has one row for each combination of time column, lock and session in the contention
+///   map. Time columns start at multiples of their width.
 /// - `damage` has the time at which this file replaced a damaged one.
 /// - `mark` has elections and outages. `server` is empty unless the event concerns one server.
 /// - `hold.durations` has four bytes for each hold: its milliseconds, big-endian.
@@ -65,7 +69,8 @@ CREATE TABLE hold (family TEXT PRIMARY KEY, at INTEGER NOT NULL, durations BLOB 
 CREATE TABLE released (id INTEGER PRIMARY KEY, holder TEXT NOT NULL) STRICT;
 ";
 
-/// Adds the history of the servers. `ensemble.state` is JSON. `load` has the highest value of each `Metric` in each column of time. Some files of version 5 have both tables already.
+/// Adds the history of the servers. `ensemble.state` is JSON. `load` has the highest value of each
+/// `Metric` in each column of time. Some files of version 5 have both tables already.
 const SERVER_TABLES: &str = "
 CREATE TABLE IF NOT EXISTS ensemble (since INTEGER PRIMARY KEY, until INTEGER NOT NULL, state TEXT NOT NULL) STRICT;
 CREATE TABLE IF NOT EXISTS load (
@@ -151,11 +156,16 @@ UPDATE incident SET record = json_remove(
 ) WHERE json_valid(record);
 ";
 
-/// Replaces the table `hold` by `lesson`, which stores what the model has learned about each path. `lesson.record` is JSON.
+/// Replaces the table `hold` by `lesson`, which stores what the model has learned about each path.
+/// `lesson.record` is JSON.
 ///
-/// Earlier versions stored the durations of a queue's claims and pauses under made-up paths that end in `/(claims)` and `/(pauses)`. They also stored a single longest duration, while a lesson has a list of long durations, called peaks.
+/// Earlier versions stored the durations of a queue's claims and pauses under made-up paths that
+/// end in `/(claims)` and `/(pauses)`. They also stored a single longest duration, while a lesson
+/// has a list of long durations, called peaks.
 ///
-/// The longest duration of a queue becomes three peaks, eight hours apart, so that it looks recurrent and still counts as normal. The longest hold of a lock may have been a hang, so it becomes only one peak.
+/// The longest duration of a queue becomes three peaks, eight hours apart, so that it looks
+/// recurrent and still counts as normal. The longest hold of a lock may have been a hang, so it
+/// becomes only one peak.
 ///
 /// In the same version, three types of incidents were removed; see `upgrade_findings`.
 const LESSONS: &str = "
@@ -194,7 +204,8 @@ DROP TABLE hold;
 /// `is_ended_by_setting`.
 const SETTINGS: &str = "";
 
-/// Renames the field `peaks` of each lesson to `examples`. In the same version, incidents gained the optional fields `gone_at`, `has_recurred` and `lesson`.
+/// Renames the field `peaks` of each lesson to `examples`. In the same version, incidents gained
+/// the optional fields `gone_at`, `has_recurred` and `lesson`.
 const EXAMPLES: &str = r#"UPDATE lesson SET record = replace(record, '"peaks":', '"examples":');"#;
 
 /// Adds the table `turns`, which has one row per time column for each lock, or for the remaining
@@ -213,7 +224,8 @@ ALTER TABLE coverage ADD COLUMN has_all_sums INTEGER NOT NULL DEFAULT 0;
 ALTER TABLE coverage ADD COLUMN bytes INTEGER NOT NULL DEFAULT 0;
 ";
 
-/// The size in pages at which SQLite checkpoints its write-ahead log. With the default of 1,000 pages, the log would be larger than the database itself in its first days.
+/// The size in pages at which SQLite checkpoints its write-ahead log. With the default of 1,000
+/// pages, the log would be larger than the database itself in its first days.
 const MAX_LOG_PAGES: u32 = 48;
 /// The delay before the cluster restarts to reopen a file that has become usable. It is long enough
 /// for the recorder to retry, and for the incidents about the disk to be resolved.

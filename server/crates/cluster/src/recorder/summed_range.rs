@@ -1,4 +1,6 @@
-//! Computes the statistics of a lock's timeline for a range that has too many turns to read them one by one. A turn is one client's attempt to get the lock. The statistics then come from the totals in the summary database, and only the end of the range shows individual contenders.
+//! Computes the statistics of a lock's timeline for a range that has too many turns to read them
+//! one by one. A turn is one client's attempt to get the lock. The statistics then come from the
+//! totals in the summary database, and only the end of the range shows individual contenders.
 
 use zooscope_model::contention::{Cell, ClientName, LockSums, Place, SumsRange};
 use zooscope_protocol::history::{LockDurations, LockThroughput, LockTimeline};

@@ -1,8 +1,12 @@
-//! Chooses the rows that remain when a file is *thinned out* to save space, and reads past moments from such a file.
+//! Chooses the rows that remain when a file is *thinned out* to save space, and reads past moments
+//! from such a file.
 //!
-//! A contender that is worth keeping, for example because it held its lock for long, is called an *anchor*. If a waiter were kept without the holder ahead of it, the waiter would look like the holder. So each anchor also keeps all contenders of its lock that overlap it in time.
+//! A contender that is worth keeping, for example because it held its lock for long, is called an
+//! *anchor*. If a waiter were kept without the holder ahead of it, the waiter would look like the
+//! holder. So each anchor also keeps all contenders of its lock that overlap it in time.
 //!
-//! At a given moment, a lock's contenders are therefore only known to be complete if one of them is an anchor. A lock that has a waiter but no anchor at that moment is not shown.
+//! At a given moment, a lock's contenders are therefore only known to be complete if one of them is
+//! an anchor. A lock that has a waiter but no anchor at that moment is not shown.
 
 use std::collections::{BTreeSet, HashSet};
 use std::hash::BuildHasher as _;
@@ -30,7 +34,8 @@ struct Anchors {
     /// The locks at which a client has waited. At other locks, no holder needs to be kept to
     /// explain a waiter.
     contended: HashSet<u64>,
-    /// The hashes of the anchors that consist of several rows, because their data changed during the hold. Their earlier rows are kept too, however short they are.
+    /// The hashes of the anchors that consist of several rows, because their data changed during
+    /// the hold. Their earlier rows are kept too, however short they are.
     rewritten: HashSet<u64>,
 }
 
@@ -96,7 +101,9 @@ impl Anchors {
         });
     }
 
-    /// Returns whether a row remains in the thinned file. A consumer's claim on a queue item remains only if it is an anchor itself. A lock's directory, and its children that are not contenders, remain if they overlap an anchor of that lock.
+    /// Returns whether a row remains in the thinned file. A consumer's claim on a queue item
+    /// remains only if it is an anchor itself. A lock's directory, and its children that are not
+    /// contenders, remain if they overlap an anchor of that lock.
     fn keeps(&self, row: &ZnodeRecord, kept: KeptHolds) -> bool {
         if row.znode.queue.is_some() {
             return is_anchor(row, kept);
@@ -155,7 +162,8 @@ fn has_waited(row: &ZnodeRecord) -> bool {
     row.acquired.is_none_or(|at| at > row.since)
 }
 
-/// Returns whether a contender is worth keeping: it was ended by a console action or an expired session, it lasted long, or it had to wait and `kept` includes contended holds.
+/// Returns whether a contender is worth keeping: it was ended by a console action or an expired
+/// session, it lasted long, or it had to wait and `kept` includes contended holds.
 fn is_anchor(row: &ZnodeRecord, kept: KeptHolds) -> bool {
     let was_forced = matches!(
         row.end,

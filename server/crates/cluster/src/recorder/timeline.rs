@@ -156,7 +156,9 @@ impl LockRecords {
         self.missed = None;
     }
 
-    /// Prepares the timeline of a queue, which shows the consumers' claims on items in place of contenders. Working out the name of a consumer is costly, so only the `limit` longest visible claims are shown. The other visible claims still count in the statistics.
+    /// Prepares the timeline of a queue, which shows the consumers' claims on items in place of
+    /// contenders. Working out the name of a consumer is costly, so only the `limit` longest
+    /// visible claims are shown. The other visible claims still count in the statistics.
     pub fn select_claims(&mut self, limit: usize, is_visible: impl Fn(&ZnodePath) -> bool) {
         let (from, to) = (self.from, self.to);
         self.thinned = std::mem::take(&mut self.thinned_claims);
@@ -184,14 +186,17 @@ impl LockRecords {
         }
     }
 
-    /// Returns an artificial revision with the lock and all its contenders, as if they had existed at the same time. The model's views can then work out the client behind each contender.
+    /// Returns an artificial revision with the lock and all its contenders, as if they had existed
+    /// at the same time. The model's views can then work out the client behind each contender.
     pub fn revision(&self) -> Revision {
         Revision::recorded(ClusterInfo::default(), self.to, self.moment.clone())
     }
 
-    /// Builds the timeline. The statistics are computed first, from all visible contenders. Only then is the list cut down to the `limit` contenders that stayed longest.
+    /// Builds the timeline. The statistics are computed first, from all visible contenders. Only
+    /// then is the list cut down to the `limit` contenders that stayed longest.
     ///
-    /// Given a revision, `members_of` returns a function that describes the client behind a contender's path, or returns `None` if the caller may not see that contender.
+    /// Given a revision, `members_of` returns a function that describes the client behind a
+    /// contender's path, or returns `None` if the caller may not see that contender.
     pub fn timeline<F: Fn(&ZnodePath) -> Option<Member>>(
         self,
         limit: usize,
@@ -217,7 +222,8 @@ impl LockRecords {
             moment,
         } = self;
 
-        // Thinned periods are excluded from the statistics. Mostly long holds remain in them, which would distort the result.
+        // Thinned periods are excluded from the statistics. Mostly long holds remain in them, which
+        // would distort the result.
         let is_full = |at: Timestamp| !thinned.iter().any(|period| period.contains(at));
         let is_counted = |tenure: &Tenure| is_full(tenure.ended.unwrap_or(to).min(known_until));
         if let Some(missed) = &mut missed {
@@ -229,7 +235,9 @@ impl LockRecords {
         let is_single_znode = contenders.keys().any(|(path, _)| *path == lock);
         let missed = missed.as_deref().filter(|_| !is_single_znode && !is_queue);
 
-        // A revision has only one znode for each path. But all holders of a single-znode lock have the same path, and so do all claims of one item. Each such client is therefore looked up in a revision of its own, and the results are cached.
+        // A revision has only one znode for each path. But all holders of a single-znode lock have
+        // the same path, and so do all claims of one item. Each such client is therefore looked up
+        // in a revision of its own, and the results are cached.
         let mut clients = BTreeMap::new();
         let mut single_holder = |record: &ZnodeRecord| {
             let znode = &record.znode.record;
@@ -429,7 +437,8 @@ fn merge_semaphore_znodes(
 
     merged.sort_by_key(|(lease, member)| (lease.since, member.czxid));
     for (lease, member) in &mut merged {
-        // Look for the request of this session that was deleted closest to the time at which the lease was granted or given up. The request must not be newer than the lease.
+        // Look for the request of this session that was deleted closest to the time at which the
+        // lease was granted or given up. The request must not be newer than the lease.
         let decided = lease.acquired.or(lease.until).unwrap_or(OPEN);
         let key = |offset_ms: i64, czxid: i64| {
             let time = Timestamp(decided.0.saturating_add(offset_ms));
@@ -453,7 +462,8 @@ fn merge_semaphore_znodes(
     merged
 }
 
-/// Returns whether a contender is a request for a semaphore's lease. That is the case if its directory is neither the lock itself nor named `leases`.
+/// Returns whether a contender is a request for a semaphore's lease. That is the case if its
+/// directory is neither the lock itself nor named `leases`.
 fn is_request(contender: &ZnodePath, lock: &ZnodePath) -> bool {
     let is_part = |parent: ZnodePath| parent != *lock && parent.name() != "leases";
     contender != lock && contender.parent().is_some_and(is_part)

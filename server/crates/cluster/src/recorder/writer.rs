@@ -45,7 +45,8 @@ const ITEM_DELAY_MS: i64 = 1_000;
 /// A tick is one call of [`RecordingThread::tick`], which happens every [`COMMIT_INTERVAL`].
 const TICKS_PER_MINUTE: u64 = 60;
 const TICKS_PER_QUEUE_SAMPLE: u64 = 10;
-/// For this many ticks after the start, queues are sampled every second. The history is still so short that charts would show the usual ten-second steps.
+/// For this many ticks after the start, queues are sampled every second. The history is still so
+/// short that charts would show the usual ten-second steps.
 const TICKS_WITH_ALL_SAMPLES: u64 = 5 * TICKS_PER_MINUTE;
 /// The maximum number of queues whose samples are written in one regular round of sampling.
 const MAX_SAMPLES: usize = 50;
@@ -90,7 +91,8 @@ struct Recording {
     first_size: i64,
     revision: Arc<Revision>,
     queues: HashMap<ZnodePath, Queue>,
-    /// The attempts at locks whose outcome the recorded znodes do not show, by lock and outcome. Each entry has their number since the last commit, and the time of the last one.
+    /// The attempts at locks whose outcome the recorded znodes do not show, by lock and outcome.
+    /// Each entry has their number since the last commit, and the time of the last one.
     counts: BTreeMap<(ZnodePath, CountedTurn), (u32, Timestamp)>,
 }
 
@@ -193,7 +195,8 @@ impl RecordingThread {
         Ok(())
     }
 
-    /// Records the next revision. For a replayed data directory, `ends` has the cause of each deletion. For a live cluster it is `None`, and the causes are inferred later.
+    /// Records the next revision. For a replayed data directory, `ends` has the cause of each
+    /// deletion. For a live cluster it is `None`, and the causes are inferred later.
     pub(crate) fn receive(
         &mut self,
         revision: Arc<Revision>,
@@ -249,9 +252,13 @@ impl RecordingThread {
             .then(|| RecordedChanges::between(previous, &self.newest))
     }
 
-    /// Writes the changes since the last recorded revision. `missed` is the number of revisions that were dropped before the newest one. The caller passes `changes` if it has already computed them.
+    /// Writes the changes since the last recorded revision. `missed` is the number of revisions
+    /// that were dropped before the newest one. The caller passes `changes` if it has already
+    /// computed them.
     ///
-    /// If the mirror is not live, this only opens a gap. Otherwise, it first closes any open gap, because the changes right after a gap have no exact time, and must be marked as not observed.
+    /// If the mirror is not live, this only opens a gap. Otherwise, it first closes any open gap,
+    /// because the changes right after a gap have no exact time, and must be marked as not
+    /// observed.
     fn record(
         &mut self,
         missed: u64,
@@ -310,7 +317,8 @@ impl RecordingThread {
             recording.file.add_gap(gap)?;
         }
 
-        // A change counts as observed only if it happened just now. After a gap, its time is unknown. If the tree is unchanged, the lock existed before and was only recognised now.
+        // A change counts as observed only if it happened just now. After a gap, its time is
+        // unknown. If the tree is unchanged, the lock existed before and was only recognised now.
         let is_observed = gap.is_none() && !recording.revision.tree.is_same(&newest.tree);
         let changes =
             changes.unwrap_or_else(|| RecordedChanges::between(&recording.revision, &newest));
@@ -318,7 +326,8 @@ impl RecordingThread {
             let (sum, last) = recording.counts.entry((lock.clone(), kind)).or_default();
             (*sum, *last) = (sum.saturating_add(count), at);
         }
-        // These waiters both acquired and released their lock since the previous revision. They must be marked as holders before their rows end below.
+        // These waiters both acquired and released their lock since the previous revision. They
+        // must be marked as holders before their rows end below.
         for holder in newest.brief_holders() {
             recording.file.acquire(holder, at, is_observed);
         }
@@ -397,7 +406,8 @@ impl RecordingThread {
             .set_session_interval(interval.filter(|_| is_live));
     }
 
-    /// Writes why znodes were deleted, for the deletions whose cause has become known since the last call.
+    /// Writes why znodes were deleted, for the deletions whose cause has become known since the
+    /// last call.
     fn write_causes(&mut self) -> Result<(), Error> {
         if self.newest.info.status != ClusterStatus::Live {
             return Ok(());
@@ -647,7 +657,8 @@ impl RecordingThread {
         }
     }
 
-    /// Ends the file if the mirror has dropped its tree to free memory. `Recording::revision` refers to that tree, and would otherwise keep it alive.
+    /// Ends the file if the mirror has dropped its tree to free memory. `Recording::revision`
+    /// refers to that tree, and would otherwise keep it alive.
     fn check_dropped_tree(&mut self) {
         let is_dropped = self.newest.info.status.is_without_tree();
         let is_too_large = self.newest.info.status == ClusterStatus::TooLarge;
@@ -656,7 +667,9 @@ impl RecordingThread {
             recording.file.commit(recording.until).ok();
             Some(recording.until)
         } else if is_too_large && self.cause == Some(GapCause::Reconfigured) {
-            // The open gap was attributed to a change of settings, which only explains the time of one scan. The gap now continues because the tree does not fit into memory, so it keeps its start and gets that cause.
+            // The open gap was attributed to a change of settings, which only explains the time of
+            // one scan. The gap now continues because the tree does not fit into memory, so it
+            // keeps its start and gets that cause.
             let periods = self.recorder.periods.lock();
             periods.open_gap.as_ref().map(|gap| gap.since)
         } else {

@@ -2,7 +2,9 @@
 //! budget, so it does not matter how many pages are open. `srvr` and `server_stats` are exempt,
 //! because they show whether a server is lost.
 //!
-//! The budget works like a debt, which is kept for each server and kind of query. Each query adds [`WAIT_FACTOR`] times its duration to the debt, and the debt shrinks as time passes. While the debt exceeds [`MAX_DEBT`], that kind of query is paused.
+//! The budget works like a debt, which is kept for each server and kind of query. Each query adds
+//! [`WAIT_FACTOR`] times its duration to the debt, and the debt shrinks as time passes. While the
+//! debt exceeds [`MAX_DEBT`], that kind of query is paused.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
@@ -12,9 +14,11 @@ use parking_lot::Mutex;
 use zooscope_protocol::cluster::ensemble::{PauseCause, PausedQuery, StatusQuery};
 use zooscope_protocol::tree::session::QueryError;
 
-/// Each query adds this multiple of its duration to the debt. In the long run, one kind of query therefore takes at most a tenth of a server's time.
+/// Each query adds this multiple of its duration to the debt. In the long run, one kind of query
+/// therefore takes at most a tenth of a server's time.
 const WAIT_FACTOR: u32 = 10;
-/// A query is paused only when its debt exceeds this. That way, one slow answer, for example after a garbage collection, does not cause a pause.
+/// A query is paused only when its debt exceeds this. That way, one slow answer, for example after
+/// a garbage collection, does not cause a pause.
 const MAX_DEBT: Duration = Duration::from_secs(20);
 /// The pause after a timeout or an oversized answer. It doubles with each further failure.
 const FIRST_PAUSE: Duration = Duration::from_secs(5);
@@ -27,14 +31,18 @@ const MAX_PAUSE: Duration = Duration::from_secs(300);
 /// longest write took 17 to 48 ms instead of 9 (observed with 3.9.6).
 const MANY_WATCHES: u64 = 50_000;
 const REST_PER_WATCH: Duration = Duration::from_micros(600);
-/// The number of `mntr` answers between two rests. A health check compares each answer with the previous one, and reports a problem only after two such comparisons, which takes three answers.
+/// The number of `mntr` answers between two rests. A health check compares each answer with the
+/// previous one, and reports a problem only after two such comparisons, which takes three answers.
 const ANSWERS_PER_RUN: u32 = 3;
 /// How long a refused four-letter word is not sent again. ZooKeeper logs each refusal, and its
 /// whitelist changes only with a restart.
 const REFUSAL_PAUSE: Duration = Duration::from_secs(600);
-/// The first pause after a four-letter word was refused by a server that has been interrupted before. It doubles with each further refusal.
+/// The first pause after a four-letter word was refused by a server that has been interrupted
+/// before. It doubles with each further refusal.
 ///
-/// It is shorter than [`REFUSAL_PAUSE`], because the interruption may be part of a rolling restart that changes the whitelist. This server's own restart may come next, and may be too quick for the console to notice.
+/// It is shorter than [`REFUSAL_PAUSE`], because the interruption may be part of a rolling restart
+/// that changes the whitelist. This server's own restart may come next, and may be too quick for
+/// the console to notice.
 const FIRST_REFUSAL_PAUSE: Duration = Duration::from_secs(15);
 /// The number of timeouts of `srvr` after which a server counts as lost. One is not enough, because
 /// `srvr` may just have waited behind the slow query that is now paused.
@@ -60,7 +68,9 @@ pub(super) struct ServerBudget {
     /// The fastest response time of `srvr`. This much of each query's duration is attributed to the
     /// network.
     round_trip: Option<Duration>,
-    /// A score for the consecutive failures of `srvr`, from which [`Self::is_lost`] decides. A timeout adds 1, and an unreachable or non-serving server adds [`TIMEOUTS_UNTIL_LOST`]. An answer resets it.
+    /// A score for the consecutive failures of `srvr`, from which [`Self::is_lost`] decides. A
+    /// timeout adds 1, and an unreachable or non-serving server adds [`TIMEOUTS_UNTIL_LOST`]. An
+    /// answer resets it.
     silence: u32,
     /// Whether the server's AdminServer has ever answered.
     pub(super) has_admin: bool,
@@ -194,7 +204,8 @@ impl ServerBudget {
         }
     }
 
-    /// Returns the remaining debt of a query. An optional query should wait this long, so that it does not use up the budget of the regular ones.
+    /// Returns the remaining debt of a query. An optional query should wait this long, so that it
+    /// does not use up the budget of the regular ones.
     pub(super) fn debt(&self, query: StatusQuery, now: Instant) -> Duration {
         let account = self.accounts.get(&query);
         account.map_or(Duration::ZERO, |account| {

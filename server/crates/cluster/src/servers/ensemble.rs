@@ -248,7 +248,10 @@ pub(super) fn sessions<'a>(
 impl EnsembleWatches {
     fn merge(results: Vec<(&ServerAnswer, Result<ServerWatches, QueryError>)>) -> Self {
         let mut merged = Self::default();
-        // Collect the sessions that have just arrived at a server, or are connected to a server whose watches are unknown. Their watches do not count as reported, even if another server lists the session: after a client moves, its old server keeps listing the connection for a while, but the watches are on the new server.
+        // Collect the sessions that have just arrived at a server, or are connected to a server
+        // whose watches are unknown. Their watches do not count as reported, even if another server
+        // lists the session: after a client moves, its old server keeps listing the connection for
+        // a while, but the watches are on the new server.
         let mut moved = BTreeSet::new();
 
         for (answer, result) in results {
@@ -264,7 +267,9 @@ impl EnsembleWatches {
                     moved.extend(watches.arrived);
                 }
                 Err(error) => {
-                    // An address that turned out to be a load balancer is skipped. The connections that it showed belong to a server that may also have answered at its own address.
+                    // An address that turned out to be a load balancer is skipped. The connections
+                    // that it showed belong to a server that may also have answered at its own
+                    // address.
                     if error != QueryError::LoadBalanced {
                         let connections = answer.connections.iter().flatten();
                         moved.extend(connections.map(|connection| connection.session));

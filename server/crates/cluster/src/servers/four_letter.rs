@@ -137,7 +137,8 @@ pub(super) async fn watches(
 /// Lists all watches with `wchp`. `wchc` has the same pairs of path and session, so the whitelist
 /// only needs `wchp`.
 pub(super) async fn all_watches(server: &Endpoint) -> Result<WatchedPaths, QueryError> {
-    /// The limit on stored watches. It bounds the memory if a server lists more watches than it reported just before.
+    /// The limit on stored watches. It bounds the memory if a server lists more watches than it
+    /// reported just before.
     const MAX_WATCHES: u64 = WatchLimit::Forced.watches();
 
     let mut paths = WatchedPaths::new();

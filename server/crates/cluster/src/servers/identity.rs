@@ -30,7 +30,8 @@ pub(super) enum Destination {
 struct Trace {
     name: String,
     id: Option<u64>,
-    /// Whether the address is queried with four-letter words. AdminServer commands do not increase the `Received` counter.
+    /// Whether the address is queried with four-letter words. AdminServer commands do not increase
+    /// the `Received` counter.
     uses_words: bool,
     answers: Vec<Statistics>,
     /// Whether the address also answered "not serving" between its other answers. A single server
@@ -82,7 +83,9 @@ pub(super) async fn check_single_server(server: &PolledServer) -> Result<(), Que
         _ => {}
     }
 
-    // The comparison uses a budget of its own. If a server's four-letter words are blocked, the shared budget has recorded `srvr` as failing. A successful answer here would then look like the return of a lost server, and would end all its pauses.
+    // The comparison uses a budget of its own. If a server's four-letter words are blocked, the
+    // shared budget has recorded `srvr` as failing. A successful answer here would then look like
+    // the return of a lost server, and would end all its pauses.
     let mut copy = server.clone();
     copy.uses_four_letter_words &= server.available_admin().is_none();
     copy.budget = Arc::default();
@@ -131,7 +134,9 @@ impl Trace {
             return false;
         }
 
-        // The counters of two different idle servers can also rise in step. But then two consecutive answers have the same number, which never happens at one server, because it counts each query. So the interleaved counters must rise strictly.
+        // The counters of two different idle servers can also rise in step. But then two
+        // consecutive answers have the same number, which never happens at one server, because it
+        // counts each query. So the interleaved counters must rise strictly.
         let rises = |first: &Statistics, second: &Statistics| first.received < second.received;
         if self.uses_words && self.answers.is_sorted_by(rises) {
             return answers.is_sorted_by(|first, second| rises(first, second));

@@ -244,7 +244,9 @@ impl Targets {
                 (Some(index), _) if matches.len() == 1 && rivals == 1 => {
                     targets.addressed[*index].origin = Origin::Configured(member.id);
                 }
-                // The connect string has as many matching ports on this host as there are members that could use them. This member is then queried already, although it is unknown at which port.
+                // The connect string has as many matching ports on this host as there are members
+                // that could use them. This member is then queried already, although it is unknown
+                // at which port.
                 _ if matches.len() >= rivals => {}
                 (_, Some(port)) => targets
                     .addressed

@@ -166,7 +166,8 @@ impl SessionMerger {
 
 /// Returns whether a client has missed its ping, which is due after a third of the session timeout.
 ///
-/// Only a silent client can count as disconnected. Being absent from all lists of connections is not enough, because a client may have moved to another server between two answers.
+/// Only a silent client can count as disconnected. Being absent from all lists of connections is
+/// not enough, because a client may have moved to another server between two answers.
 fn is_silent(remaining_ms: i64, timeout_ms: i64) -> bool {
     timeout_ms.saturating_sub(remaining_ms) > timeout_ms / 3 + MAX_TICK_MS
 }

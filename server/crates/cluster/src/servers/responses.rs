@@ -98,7 +98,8 @@ pub(super) struct SessionDump {
     pub(super) unmirrored: BTreeMap<ZnodePath, SessionId>,
 }
 
-/// Selects the ephemeral znodes whose owners are taken from a `dump`: those in `tree` that the console may not read, so that it has no stat that names their owner.
+/// Selects the ephemeral znodes whose owners are taken from a `dump`: those in `tree` that the
+/// console may not read, so that it has no stat that names their owner.
 #[derive(Debug, Clone, Default)]
 pub(super) struct OwnerFilter {
     pub(super) chroot: ZnodePath,

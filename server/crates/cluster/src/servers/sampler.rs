@@ -577,7 +577,9 @@ impl Contact {
         match (self, answer) {
             (_, Ok(statistics)) => Self::Answering(Box::new(statistics)),
             (_, Err(Failure::NotServing)) => Self::Lost(Failure::NotServing),
-            // An address whose server turns out not to be a member goes back to "never reached". It may have counted as lost before, because an unrelated standalone server also says "not serving" while it starts, and can only be recognized afterwards.
+            // An address whose server turns out not to be a member goes back to "never reached". It
+            // may have counted as lost before, because an unrelated standalone server also says
+            // "not serving" while it starts, and can only be recognized afterwards.
             (_, Err(failure @ Failure::Blind(BlindSpot::NoAddress)))
             | (Self::NeverReached(_), Err(failure)) => Self::NeverReached(failure),
             (Self::Answering(_) | Self::Lost(_), Err(failure)) => Self::Lost(failure),
@@ -690,7 +692,9 @@ impl Address {
         let is_distinct =
             |address: &Self| address.contact.is_answering() && address.identity.is_compared();
 
-        // The id of an address is ignored if a comparison has shown that it leads to the same server as another address. That id may come from the console's session, and a name with several IP addresses can send the session to one server, and the queries to another.
+        // The id of an address is ignored if a comparison has shown that it leads to the same
+        // server as another address. That id may come from the console's session, and a name with
+        // several IP addresses can send the session to one server, and the queries to another.
         let own_id = |address: &Self| {
             address
                 .id()

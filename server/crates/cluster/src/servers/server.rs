@@ -475,7 +475,9 @@ impl PolledServer {
 
         let error = connections.as_ref().err().or(dump.as_ref().err());
         let failure = match error.copied() {
-            // The query may be paused because of timeouts. Those can also come from a firewall that has begun to drop the requests, so a cheap status query checks whether the server still answers.
+            // The query may be paused because of timeouts. Those can also come from a firewall that
+            // has begun to drop the requests, so a cheap status query checks whether the server
+            // still answers.
             Some(QueryError::Paused) => self.status().await.err(),
             error => error.filter(|error| !error.is_too_costly()),
         };

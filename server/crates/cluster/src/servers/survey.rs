@@ -248,7 +248,9 @@ impl Survey {
                 continue;
             };
 
-            // `srvr` counts its own request, so two equal counts from `srvr` must come from different servers. AdminServer commands are not counted, so there one server can repeat a count. An answer with `needs_whitelist` is known to come from `srvr`.
+            // `srvr` counts its own request, so two equal counts from `srvr` must come from
+            // different servers. AdminServer commands are not counted, so there one server can
+            // repeat a count. An answer with `needs_whitelist` is known to come from `srvr`.
             let is_srvr = answer.needs_whitelist;
             let others = series
                 .iter()

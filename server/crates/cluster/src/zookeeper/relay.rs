@@ -1,11 +1,15 @@
-//! An in-process proxy between `zookeeper_client` and the servers, which adds what that client (0.11.2) lacks:
+//! An in-process proxy between `zookeeper_client` and the servers, which adds what that client
+//! (0.11.2) lacks:
 //!
-//! - It connects through the [`Dialer`], which provides TLS and SOCKS, and it logs in with Kerberos.
+//! - It connects through the [`Dialer`], which provides TLS and SOCKS, and it logs in with
+//!   Kerberos.
 //! - It lets the console tell `null` data from empty data, and write `null`.
-//! - It limits the length of replies and the number of queued watch events. The client has no limit for either (`session/mod.rs`).
+//! - It limits the length of replies and the number of queued watch events. The client has no limit
+//!   for either (`session/mod.rs`).
 //! - On a busy ensemble, it forwards watch events in bunches, to save processor time.
 //!
-//! The client connects to the relay on a loopback port. If a server exceeds a limit, the relay closes the connection, which leads to a new session.
+//! The client connects to the relay on a loopback port. If a server exceeds a limit, the relay
+//! closes the connection, which leads to a new session.
 
 mod fields;
 mod handshake;
@@ -219,7 +223,9 @@ impl RelayState {
         self.last_zxid.fetch_max(zxid, Ordering::Relaxed);
         self.replies.fetch_add(1, Ordering::Relaxed);
 
-        // Count how often the zxid goes backwards, but only in replies to ordinary requests, which have a positive xid. Some replies with a reserved xid, such as that to a login, always have the zxid 0.
+        // Count how often the zxid goes backwards, but only in replies to ordinary requests, which
+        // have a positive xid. Some replies with a reserved xid, such as that to a login, always
+        // have the zxid 0.
         if xid > 0 && zxid < self.reply_zxid.swap(zxid, Ordering::Relaxed) {
             self.setbacks.fetch_add(1, Ordering::Relaxed);
         }
@@ -271,7 +277,9 @@ impl Upstream {
         }
     }
 
-    /// Serves one connection of the client. This reads the `ConnectRequest`, checks the secret that proves that the client belongs to this process, and opens the session on the server. It then forwards messages in both directions.
+    /// Serves one connection of the client. This reads the `ConnectRequest`, checks the secret that
+    /// proves that the client belongs to this process, and opens the session on the server. It then
+    /// forwards messages in both directions.
     async fn serve(&self, mut client: TcpStream) -> Result<(), RelayError> {
         client.set_nodelay(true)?;
         let mut first = [0; 4];
@@ -370,9 +378,13 @@ impl Upstream {
         Ok(())
     }
 
-    /// Forwards replies and events to the client, and enforces the limits on them. `unanswered` counts the requests that have no reply yet.
+    /// Forwards replies and events to the client, and enforces the limits on them. `unanswered`
+    /// counts the requests that have no reply yet.
     ///
-    /// Each message begins with its length, its xid and a zxid. These are read first, because they tell an event from a reply. An event of the recursive watch waits until the client's queue has room. A reply updates the last zxid, and has its `null` data marked if it answers a read.
+    /// Each message begins with its length, its xid and a zxid. These are read first, because they
+    /// tell an event from a reply. An event of the recursive watch waits until the client's queue
+    /// has room. A reply updates the last zxid, and has its `null` data marked if it answers a
+    /// read.
     async fn forward_replies(
         &self,
         server: &mut (impl AsyncRead + Unpin),

@@ -80,7 +80,8 @@ pub(super) fn highest_period(samples: &[Sample], minimum: Minimum) -> Option<Ran
         for (end, (weight, excess)) in ends {
             let (weight, excess) = (weight - weight_before, excess - excess_before);
             if excess > 0.0 && weight >= minimum.weight {
-                // The score is the squared excess divided by a term that is proportional to its variance. That makes periods of different lengths comparable.
+                // The score is the squared excess divided by a term that is proportional to its
+                // variance. That makes periods of different lengths comparable.
                 let score = excess * excess / (weight * (total.weight - weight));
                 if score > best.0 {
                     best = (score, start..end);
@@ -120,7 +121,8 @@ pub(super) fn significance(samples: &[Sample], period: &Range<usize>, series: Se
         return 0.0;
     }
 
-    // A residual is the distance of one column from the mean of its part, in standard deviations. If all values were independent, the residuals would have a variance of 1 and no correlation.
+    // A residual is the distance of one column from the mean of its part, in standard deviations.
+    // If all values were independent, the residuals would have a variance of 1 and no correlation.
     let mut residuals = Vec::new();
     for (columns, total) in parts.into_iter().zip([before, inside]) {
         let filled = columns.iter().filter(|sample| sample.weight > 0.0);
@@ -130,7 +132,9 @@ pub(super) fn significance(samples: &[Sample], period: &Range<usize>, series: Se
         }));
     }
 
-    // Measure how much more the residuals vary than that (`dispersion`), and how alike neighbouring ones are (`correlation`). Both make a difference by chance more likely, so they inflate the variance. The correlation enters with the factor of a first-order autoregressive series.
+    // Measure how much more the residuals vary than that (`dispersion`), and how alike neighbouring
+    // ones are (`correlation`). Both make a difference by chance more likely, so they inflate the
+    // variance. The correlation enters with the factor of a first-order autoregressive series.
     let squares: f64 = residuals.iter().map(|residual| residual * residual).sum();
     let neighbours: f64 = residuals.windows(2).map(|pair| pair[0] * pair[1]).sum();
     let correlation = (neighbours / squares.max(1.0)).clamp(0.0, MAX_CORRELATION);

@@ -13,7 +13,8 @@ use super::sums::{LockSums, TurnSums};
 
 const MAX_BARS: u64 = 75;
 const MAX_CLIENTS: usize = 12;
-/// The possible widths of a bar, in seconds. A chart uses the smallest width that is a whole number of columns and needs few enough bars.
+/// The possible widths of a bar, in seconds. A chart uses the smallest width that is a whole number
+/// of columns and needs few enough bars.
 const WIDTHS_S: [u64; 15] = [
     1, 2, 5, 10, 15, 30, 60, 120, 300, 600, 1_800, 3_600, 7_200, 10_800, 21_600,
 ];
@@ -82,7 +83,9 @@ impl<'a> Grid<'a> {
         column(bars.start)..column(bars.end).min(self.range.columns.len())
     }
 
-    /// Builds the chart of the waiting time in `cells`, without marks. Each of `locks` gets a series of its own. So do the clients that have caused or suffered the most waiting in `focus`, which may cover only a part of the range.
+    /// Builds the chart of the waiting time in `cells`, without marks. Each of `locks` gets a
+    /// series of its own. So do the clients that have caused or suffered the most waiting in
+    /// `focus`, which may cover only a part of the range.
     pub(super) fn chart(
         self,
         cells: &[&Cell],

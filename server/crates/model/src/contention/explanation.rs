@@ -4,7 +4,8 @@
 //! either. So the explanation looks for a change in the holds or the requests, and then only checks
 //! that the waiting time rose at the same time.
 //!
-//! The data is divided into *columns*, which are time slots of equal width. A *turn* or *request* is one attempt at a lock, and a *key* is one lock of a family.
+//! The data is divided into *columns*, which are time slots of equal width. A *turn* or *request*
+//! is one attempt at a lock, and a *key* is one lock of a family.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -28,9 +29,11 @@ const MIN_PERIOD_MS: u64 = 45_000;
 /// The minimum factor of a change. Thousands of periods are tried for each lock, so a change must
 /// be both large and far beyond chance.
 const MIN_FACTOR: f64 = 1.5;
-/// The minimum factor by which the holds of one client must grow for that client to be named as the cause.
+/// The minimum factor by which the holds of one client must grow for that client to be named as the
+/// cause.
 const MIN_CLIENT_FACTOR: f64 = 2.0;
-/// The number of standard errors by which the holds must have grown. The next constant is the same bound for the request rate.
+/// The number of standard errors by which the holds must have grown. The next constant is the same
+/// bound for the request rate.
 const MIN_HOLD_SIGNIFICANCE: f64 = 6.0;
 const MIN_REQUEST_SIGNIFICANCE: f64 = 5.0;
 /// The minimum growth of the hold time. A smaller difference can come from network round trips
@@ -271,7 +274,9 @@ impl<'a> History<'a> {
         best.map(|(_, change)| change)
     }
 
-    /// Names the cause of the longer holds in a period: one slow client if there is one, or else the holds in general. Returns `None` if the growth is too small, or too few earlier holds are known.
+    /// Names the cause of the longer holds in a period: one slow client if there is one, or else
+    /// the holds in general. Returns `None` if the growth is too small, or too few earlier holds
+    /// are known.
     fn judge_holds(&self, columns: Range<usize>) -> Option<Change> {
         let all = Comparison::of(&self.total, &columns);
         if all.before.holds < MIN_TURNS {
@@ -306,7 +311,9 @@ impl<'a> History<'a> {
                 before: all.before.without(&own.before),
                 after: all.after.without(&own.after),
             };
-            // A client without earlier holds is not always new: it may take the lock rarely, and have been slow all along. So it counts as new only if, at its present share of the holds, it would have had many earlier ones.
+            // A client without earlier holds is not always new: it may take the lock rarely, and
+            // have been slow all along. So it counts as new only if, at its present share of the
+            // holds, it would have had many earlier ones.
             let expected = own.after.holds * all.before.holds / all.after.holds.max(1);
             let is_new = own.before.holds <= 1 && expected >= MIN_MISSING_HOLDS;
             let own = Comparison {
@@ -315,7 +322,8 @@ impl<'a> History<'a> {
             };
 
             let (before_ms, after_ms) = own.longer_by(MIN_CLIENT_FACTOR)?;
-            // On a logarithmic scale, the holds of the others must have grown less than half as much. That is what the square root expresses.
+            // On a logarithmic scale, the holds of the others must have grown less than half as
+            // much. That is what the square root expresses.
             let is_alone = others.hold_factor()? < own.hold_factor()?.sqrt().min(MIN_FACTOR);
             let cause = WaitCause::SlowClient {
                 client: self.label(name),
@@ -365,7 +373,8 @@ impl<'a> History<'a> {
         })
     }
 
-    /// Whether clients waited over 20 % more per unit of time in a period than before it. This is assumed for a lock whose waiters cannot be seen.
+    /// Whether clients waited over 20 % more per unit of time in a period than before it. This is
+    /// assumed for a lock whose waiters cannot be seen.
     fn has_more_waiting(&self, columns: &Range<usize>) -> bool {
         let average = |columns: Range<usize>| {
             let recorded_ms: u64 = self.recorded_ms[columns.clone()].iter().sum();
@@ -436,7 +445,10 @@ impl<'a> History<'a> {
 
         let named_ms: u64 = holders.iter().map(|(caused_ms, _)| caused_ms).sum();
         let is_host = |name| !self.range.name_sources.contains_key(name);
-        // Clients without a name are counted under their host. If one host has nearly all holds, the clients on it cannot be told apart, and naming the host would explain nothing. The bound is 90 % and not 100 %, because a client whose name changes with each turn is counted under its host only after the first few turns.
+        // Clients without a name are counted under their host. If one host has nearly all holds,
+        // the clients on it cannot be told apart, and naming the host would explain nothing. The
+        // bound is 90 % and not 100 %, because a client whose name changes with each turn is
+        // counted under its host only after the first few turns.
         let mut clients = sums.clients.iter();
         let is_one_host =
             clients.any(|(name, own)| is_host(name) && percent(own.holds, sums.total.holds) >= 90);
@@ -448,7 +460,8 @@ impl<'a> History<'a> {
         let second_ms = holders.get(1).map_or(0, |(caused_ms, _)| *caused_ms);
         let percent = percent(first_ms, sums.total.waited_ms);
 
-        // A few unlucky holds can cause much waiting. So a client with less than 40 % of the waiting must also have held the lock at least twice as long as the average holder.
+        // A few unlucky holds can cause much waiting. So a client with less than 40 % of the
+        // waiting must also have held the lock at least twice as long as the average holder.
         let held_ms = sums.clients.get(first).map_or(0, |own| own.held_ms);
         let holds_most = held_ms * holders.len() as u64 >= sums.total.held_ms * 2;
         let stands_out = first_ms >= 2 * second_ms && (percent >= 40 || holds_most);
@@ -464,7 +477,8 @@ impl<'a> History<'a> {
         })
     }
 
-    /// Returns the name of a client together with the paths from which it may come, so that it can be redacted for a reader who may not see them.
+    /// Returns the name of a client together with the paths from which it may come, so that it can
+    /// be redacted for a reader who may not see them.
     fn label(&self, name: &ClientName) -> ClientLabel {
         let sources = self.range.name_sources.get(name).into_iter().flatten();
         let path = &self.subject.path;

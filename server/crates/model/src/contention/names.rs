@@ -83,7 +83,9 @@ impl Names {
         (key.name.is_some() || key.host.is_some()).then(|| Arc::new(key))
     }
 
-    /// Whether a name seems to identify a client and not just one request. It does unless the session or the lock's family has had a long streak of names that were never seen before. Each call counts as one use of the name.
+    /// Whether a name seems to identify a client and not just one request. It does unless the
+    /// session or the lock's family has had a long streak of names that were never seen before.
+    /// Each call counts as one use of the name.
     fn lasts(&mut self, name: &str, lock: &ZnodePath, session: Option<SessionId>) -> bool {
         let hash = BuildHasherDefault::<DefaultHasher>::default().hash_one(name);
         let is_new = !self.seen.contains(&hash);

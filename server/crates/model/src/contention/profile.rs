@@ -53,7 +53,8 @@ pub fn profile(range: &SumsRange, query: &ProfileQuery<'_>) -> ContentionProfile
         columns: (selected.as_ref()).map_or(range.all_columns(), |bars| grid.columns_of(bars)),
     };
 
-    // Possible elections are kept out of the totals, because their waiters may be standbys, which are not blocked. They are listed separately, unless the query asks for exactly that path.
+    // Possible elections are kept out of the totals, because their waiters may be standbys, which
+    // are not blocked. They are listed separately, unless the query asks for exactly that path.
     let (mut elections, mut wanted): (Places<'_>, Places<'_>) =
         (range.places.iter()).partition(|(place, _)| range.is_possible_election(place));
     let all = period.subjects(&wanted);
@@ -74,7 +75,8 @@ pub fn profile(range: &SumsRange, query: &ProfileQuery<'_>) -> ContentionProfile
     // The text filter does not apply within a family, because its figures and its explanation cover
     // all its locks.
     wanted.retain(|(place, cells)| path.is_none() || matches(place, cells, &text));
-    // Choose the rows to rank. One lock has none. A family, or a search without `*`, lists single locks. Otherwise each large family is one row.
+    // Choose the rows to rank. One lock has none. A family, or a search without `*`, lists single
+    // locks. Otherwise each large family is one row.
     let filtered;
     let parts = if path.is_none() && text.is_empty() {
         &all
@@ -92,7 +94,8 @@ pub fn profile(range: &SumsRange, query: &ProfileQuery<'_>) -> ContentionProfile
 
     let mut explanation =
         (path.filter(|_| !may_be_election)).and_then(|_| explain(range, &whole, &all));
-    // If the explanation has found a change, its list of clients and the clients in the chart come from the period of that change.
+    // If the explanation has found a change, its list of clients and the clients in the chart come
+    // from the period of that change.
     let change = explanation.as_mut().and_then(|it| it.change.as_mut());
     let changed = change.map(|change| {
         let sums = SumsRange::sum(&whole.cells, &changed_columns(range, change));
@@ -184,7 +187,8 @@ fn changed_columns(range: &SumsRange, change: &WaitChange) -> Range<usize> {
 }
 
 impl<'a> Period<'a> {
-    /// Groups the locks into the rows of the ranking: one for each large family, and one for each lock outside those families.
+    /// Groups the locks into the rows of the ranking: one for each large family, and one for each
+    /// lock outside those families.
     fn subjects(&self, places: &Places<'a>) -> Vec<Subject<'a>> {
         let mut families: BTreeMap<Option<ZnodePath>, Places<'a>> = BTreeMap::new();
         for &(place, cells) in places {
@@ -310,7 +314,8 @@ fn ranking<'a, 'b>(subjects: &'a [Subject<'b>], query: &ProfileQuery<'_>) -> Vec
     ranked
 }
 
-/// Returns the figures of the `limit` clients that have caused the most waiting, and the sum for all other clients.
+/// Returns the figures of the `limit` clients that have caused the most waiting, and the sum for
+/// all other clients.
 fn clients(sums: &LockSums<ClientName>, limit: usize) -> (Vec<ClientFigures>, ClientFigures) {
     let mut clients = Vec::from_iter(&sums.clients);
     clients.sort_by_key(|(_, own)| Reverse((own.caused_ms, own.waited_ms, own.held_ms)));

@@ -46,7 +46,9 @@ struct FollowedLock {
     changed_at: Timestamp,
     waiters: HashMap<ZnodePath, Waiter>,
     holders: HashMap<ZnodePath, Holder>,
-    /// A running total of the waiting time for each holder. It grows by the time that all waiters wait, divided by the number of holders. A holder has caused the amount by which this total grew during its hold, so no holder needs to be visited when time passes.
+    /// A running total of the waiting time for each holder. It grows by the time that all waiters
+    /// wait, divided by the number of holders. A holder has caused the amount by which this total
+    /// grew during its hold, so no holder needs to be visited when time passes.
     caused_ms: f64,
     capacity: Option<u32>,
     /// The session and client of the waiter that is about to become the next holder.
@@ -281,7 +283,8 @@ impl Profiler {
 
         let holds = session.and_then(|session| self.holds.get_mut(&session));
         for outer in holds.into_iter().flatten() {
-            // The inner turn must have queued after the outer holder did, and its whole wait must lie within the outer hold.
+            // The inner turn must have queued after the outer holder did, and its whole wait must
+            // lie within the outer hold.
             let is_around = outer.czxid < czxid
                 && outer.since <= waited_until
                 && outer.since.millis_until(waited_until) + MAX_CLOCK_ERROR_MS >= waited_ms;
@@ -425,7 +428,8 @@ impl FollowedLock {
 
         let holders = self.holders.len() as u64;
         if holders > 0 {
-            // The time counts as busy in proportion to the leases in use. Adding half the capacity rounds the division to the nearest millisecond.
+            // The time counts as busy in proportion to the leases in use. Adding half the capacity
+            // rounds the division to the nearest millisecond.
             let capacity = self.capacity.map_or(1, u64::from).max(holders);
             self.sums.busy_ms += (passed_ms * holders + capacity / 2) / capacity;
             self.caused_ms += (passed_ms * self.waiters.len() as u64) as f64 / holders as f64;

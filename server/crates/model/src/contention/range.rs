@@ -129,7 +129,9 @@ impl SumsRange {
         sums
     }
 
-    /// Computes the figures for some columns. `sums` must be the sums of exactly these columns. The share of busy time is given only if `is_one_lock` is set, because it means nothing for a sum over several locks.
+    /// Computes the figures for some columns. `sums` must be the sums of exactly these columns. The
+    /// share of busy time is given only if `is_one_lock` is set, because it means nothing for a sum
+    /// over several locks.
     pub fn figures(
         &self,
         sums: &LockSums<ClientName>,

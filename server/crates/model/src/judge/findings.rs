@@ -171,7 +171,8 @@ fn directory_finding(state: &ClusterState, path: &ZnodePath, finding: &Finding) 
     let mut finding = finding.clone();
     finding.about = directory_scope(state, path);
 
-    // Once the sequence counter has reached its end, new contenders all get the same number, and several may hold the lock at once. Add their number to the finding.
+    // Once the sequence counter has reached its end, new contenders all get the same number, and
+    // several may hold the lock at once. Add their number to the finding.
     if let Some(&FindingFact::SequenceEnd(SequenceEnd { next, last, .. })) =
         finding.statement.fact()
         && let Some(lock) = state.lock(path)

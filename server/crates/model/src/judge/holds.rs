@@ -76,7 +76,9 @@ impl<'a> JudgedLock<'a> {
 
     /// Describes a hold as a stall. Without a `tenure`, describes a hold that begins now.
     ///
-    /// The hold is compared with the earlier holds that the console has seen, or else with a hold time that is estimated from the stat of the directory. The highest possible severity is lowered if the waiters may not really be blocked.
+    /// The hold is compared with the earlier holds that the console has seen, or else with a hold
+    /// time that is estimated from the stat of the directory. The highest possible severity is
+    /// lowered if the waiters may not really be blocked.
     pub(super) fn stall(self, tenure: Option<&Tenure>, victims: Victims) -> Stall {
         let Self { state, path, lock } = self;
         let since = tenure.map_or(state.at, |tenure| self.held_since(tenure));
@@ -162,7 +164,9 @@ impl<'a> JudgedLock<'a> {
             return None;
         }
 
-        // Contenders whose names have different prefixes (labels) may want different resources. That doubt remains until the locks of this family are known to serve all labels in one line.
+        // Contenders whose names have different prefixes (labels) may want different resources.
+        // That doubt remains until the locks of this family are known to serve all labels in one
+        // line.
         let labels = track.labels.as_ref()?;
         let known = self.state.lessons().get(&family_pattern(self.path));
         let has_one_line = known.is_some_and(|known| known.has_one_line);

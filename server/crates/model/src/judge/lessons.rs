@@ -1,4 +1,6 @@
-//! Connects a reported incident with the long holds, claims or pauses that caused it. This answers two questions: whether a hold, claim or pause is running at the same locks or queues now, and whether the console has learned a higher time limit from the incident.
+//! Connects a reported incident with the long holds, claims or pauses that caused it. This answers
+//! two questions: whether a hold, claim or pause is running at the same locks or queues now, and
+//! whether the console has learned a higher time limit from the incident.
 
 use std::ops::RangeInclusive;
 
@@ -98,9 +100,13 @@ impl<'a> StallPeriod<'a> {
         running.min_by_key(|stall| stall.since)
     }
 
-    /// Returns the time limit that the incident has raised, or is going to raise. The console learns from long durations that end by themselves, so an incident can make it more tolerant.
+    /// Returns the time limit that the incident has raised, or is going to raise. The console
+    /// learns from long durations that end by themselves, so an incident can make it more tolerant.
     ///
-    /// For each affected baseline, this computes the warning time as if the incident had never happened. It compares that with the warning time now, after the incident is over, and after the clients have shown that they were only slow. The first of these that is clearly higher is returned. A limit that a setting states is never raised.
+    /// For each affected baseline, this computes the warning time as if the incident had never
+    /// happened. It compares that with the warning time now, after the incident is over, and after
+    /// the clients have shown that they were only slow. The first of these that is clearly higher
+    /// is returned. A limit that a setting states is never raised.
     pub fn lesson(&self, state: &ClusterState, now: Timestamp) -> Option<Lesson> {
         let mut baselines = self.baselines(state).into_iter();
 

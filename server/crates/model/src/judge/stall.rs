@@ -11,7 +11,8 @@
 //! The longer `Thresholds::held` says how long a lock may be held. It covers a waiter that has only
 //! just arrived at a very old hold, and locks with neither a known past nor visible waiters.
 //!
-//! The *ordinary time* of a path is the longest duration that has occurred there repeatedly and has ended by itself; see `learn::baseline`.
+//! The *ordinary time* of a path is the longest duration that has occurred there repeatedly and has
+//! ended by itself; see `learn::baseline`.
 
 use zooscope_protocol::fact::limit::{LimitBasis, TimeLimit};
 use zooscope_protocol::{Severity, Timestamp, ZnodePath};
@@ -102,7 +103,9 @@ impl Past {
             .then(|| BaselineKey::of_queue(&key.path, Measure::Claim));
         let ordinary = own.max(claims.and_then(|claims| ordinary_time(state, &claims, since)));
 
-        // A known past allows a warning earlier than the default. That is wrong if even the median duration would be overdue then, and no ordinary time raises the limit yet. Such a past therefore counts as unknown.
+        // A known past allows a warning earlier than the default. That is wrong if even the median
+        // duration would be overdue then, and no ordinary time raises the limit yet. Such a past
+        // therefore counts as unknown.
         let baseline = state.lessons().baseline(&key.path, key.measure);
         let is_known = baseline.and_then(Baseline::median_ms).is_some_and(|ms| {
             ordinary.is_some() || u64::from(ms) < state.thresholds.min_overdue_ms()

@@ -177,7 +177,9 @@ impl Waits {
             .map_or(0, |index| self.blocked_by_session[index])
     }
 
-    /// Returns another lock for which the holders of this lock are waiting. Only locks for which `blocks` returns true count. For a semaphore, all holders must be waiting, because one running holder keeps it moving.
+    /// Returns another lock for which the holders of this lock are waiting. Only locks for which
+    /// `blocks` returns true count. For a semaphore, all holders must be waiting, because one
+    /// running holder keeps it moving.
     pub(crate) fn awaited_by_holders(
         &self,
         path: &ZnodePath,

@@ -1,11 +1,18 @@
-//! Learns how long things normally take at one path: the holds of a lock, the claims of a queue's consumers, or the pauses in which no item leaves a queue. All three are called *durations* here.
+//! Learns how long things normally take at one path: the holds of a lock, the claims of a queue's
+//! consumers, or the pauses in which no item leaves a queue. All three are called *durations* here.
 //!
 //! A baseline answers two questions:
 //!
-//! - How long do most durations last? This is the *usual time*: the median of the last few durations.
-//! - How long can a duration last although nothing is wrong, as in a nightly job? This is the *ordinary time*. To find it, the baseline keeps long durations as *examples*. A length becomes ordinary once durations of that length have ended by themselves on two separate occasions.
+//! - How long do most durations last? This is the *usual time*: the median of the last few
+//!   durations.
+//! - How long can a duration last although nothing is wrong, as in a nightly job? This is the
+//!   *ordinary time*. To find it, the baseline keeps long durations as *examples*. A length becomes
+//!   ordinary once durations of that length have ended by themselves on two separate occasions.
 //!
-//! An outage must not teach the baseline that long durations are normal. So a duration that exceeds both times begins an *incident*, and the long durations that follow belong to the same incident. A whole incident counts as one example, counts only after it is over, and does not change the usual time.
+//! An outage must not teach the baseline that long durations are normal. So a duration that exceeds
+//! both times begins an *incident*, and the long durations that follow belong to the same incident.
+//! A whole incident counts as one example, counts only after it is over, and does not change the
+//! usual time.
 
 mod examples;
 mod schedule;
@@ -73,7 +80,8 @@ pub(crate) struct BaselineKey {
     pub(super) sibling: Option<Sibling>,
 }
 
-/// The learned durations of one kind, for one queue or one family of locks. See the module's documentation for the terms.
+/// The learned durations of one kind, for one queue or one family of locks. See the module's
+/// documentation for the terms.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Baseline {
@@ -95,11 +103,16 @@ pub(crate) struct Baseline {
     incident: Option<Incident>,
     /// The long durations, sorted with the longest first.
     examples: Arc<Vec<Example>>,
-    /// The locks of the family that have a *past* of their own, which means that each has had several holds outside incidents. Such a lock is judged mainly by its own examples, while a new lock is judged by those of the whole family. The locks are in the order in which they were added.
+    /// The locks of the family that have a *past* of their own, which means that each has had
+    /// several holds outside incidents. Such a lock is judged mainly by its own examples, while a
+    /// new lock is judged by those of the whole family. The locks are in the order in which they
+    /// were added.
     siblings_with_past: Arc<Vec<Sibling>>,
 }
 
-/// An unbroken series of unusually long durations. They are kept out of `Baseline::recent_ms`, so that an outage does not change the usual time. If the series goes on for a day, it is accepted as the new normal and added after all.
+/// An unbroken series of unusually long durations. They are kept out of `Baseline::recent_ms`, so
+/// that an outage does not change the usual time. If the series goes on for a day, it is accepted
+/// as the new normal and added after all.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 struct Deferred {
     span: Span,
@@ -135,16 +148,21 @@ pub(super) struct Uses {
     pub(super) as_example: bool,
 }
 
-/// Shows whether the long durations of one period, such as a reported incident, raise the ordinary time. Each field is the ordinary time under a different assumption, or `None` if no long duration is ordinary under that assumption.
+/// Shows whether the long durations of one period, such as a reported incident, raise the ordinary
+/// time. Each field is the ordinary time under a different assumption, or `None` if no long
+/// duration is ordinary under that assumption.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Effect {
     /// The ordinary time if the period had never happened.
     pub(crate) without: Option<OrdinaryTime>,
-    /// The ordinary time with the examples from the period, except those of an incident that still lasts.
+    /// The ordinary time with the examples from the period, except those of an incident that still
+    /// lasts.
     pub(crate) present: Option<OrdinaryTime>,
     /// The ordinary time that will apply once the incident is over.
     pub(crate) when_over: Option<OrdinaryTime>,
-    /// The ordinary time that will apply if the incident is over and its examples are confirmed as well. A long hold is confirmed when the same session takes the lock again, and a long pause when the consumers catch up. Either shows that the clients were slow and not hung.
+    /// The ordinary time that will apply if the incident is over and its examples are confirmed as
+    /// well. A long hold is confirmed when the same session takes the lock again, and a long pause
+    /// when the consumers catch up. Either shows that the clients were slow and not hung.
     pub(crate) if_confirmed: Option<OrdinaryTime>,
 }
 
@@ -230,7 +248,8 @@ impl Baseline {
         recent.map(u64::from).chain(longest_example).max()
     }
 
-    /// Whether the holds show that the path is a lock and not an election. Both look the same in the tree, but a leader stays for long, while the holders of a lock mostly leave soon.
+    /// Whether the holds show that the path is a lock and not an election. Both look the same in
+    /// the tree, but a leader stays for long, while the holders of a lock mostly leave soon.
     pub(crate) fn shows_lock(&self, thresholds: &Thresholds) -> bool {
         self.has_proved_lock || self.are_short(thresholds.short_hold_ms())
     }
@@ -275,7 +294,8 @@ impl Baseline {
         self.time_by(&examples, key, Slot::Next(since))
     }
 
-    /// Returns a copy of the examples as they count for one lock or queue at the time `at`. The present break in the path's use is added to their idle time, so that it does not age them.
+    /// Returns a copy of the examples as they count for one lock or queue at the time `at`. The
+    /// present break in the path's use is added to their idle time, so that it does not age them.
     fn examples_for(&self, key: &BaselineKey, at: Timestamp) -> Vec<Example> {
         let idle_ms = self.idle_ms(at);
         let is_newcomer = !self.examples.is_empty() && !self.has_past(key.sibling);
@@ -293,9 +313,13 @@ impl Baseline {
         examples
     }
 
-    /// Computes the ordinary time from a list of examples, for a duration that begins at the time of `slot`.
+    /// Computes the ordinary time from a list of examples, for a duration that begins at the time
+    /// of `slot`.
     ///
-    /// A new lock of a family uses the examples of the whole family. A lock that has a past of its own uses its own examples, and adopts a longer time from the family only if at least two other locks have reached that time. So one slow lock does not raise the limit of all its siblings.
+    /// A new lock of a family uses the examples of the whole family. A lock that has a past of its
+    /// own uses its own examples, and adopts a longer time from the family only if at least two
+    /// other locks have reached that time. So one slow lock does not raise the limit of all its
+    /// siblings.
     fn time_by(&self, examples: &[Example], key: &BaselineKey, slot: Slot) -> Option<OrdinaryTime> {
         let shared = ordinary_time(examples, key.measure, slot)?;
         if key.sibling.is_none() || !self.has_past(key.sibling) {
@@ -315,7 +339,8 @@ impl Baseline {
         ordinary_time(&own, key.measure, slot).max(of_several)
     }
 
-    /// Whether a lock is among `siblings_with_past`. This is always true for a queue, and for a lock without a family.
+    /// Whether a lock is among `siblings_with_past`. This is always true for a queue, and for a
+    /// lock without a family.
     fn has_past(&self, sibling: Option<Sibling>) -> bool {
         sibling.is_none_or(|sibling| self.siblings_with_past.contains(&sibling))
     }
@@ -328,7 +353,9 @@ impl Baseline {
         }
     }
 
-    /// Returns how much of the time since the path's last use must be subtracted from the age of its examples. Examples expire after a few days, but a path should not lose them only because it was not used. So a break of a day or more ages them by only half a day.
+    /// Returns how much of the time since the path's last use must be subtracted from the age of
+    /// its examples. Examples expire after a few days, but a path should not lose them only because
+    /// it was not used. So a break of a day or more ages them by only half a day.
     fn idle_ms(&self, until: Timestamp) -> u64 {
         match self.used_at.map_or(0, |at| at.millis_until(until)) {
             ms @ DAY_MS.. => ms - DAY_MS / 2,
@@ -364,7 +391,9 @@ impl Baseline {
             None => self.note_recovery(ended.until()),
         }
 
-        // A path counts as a lock while most of its recent holds are short. So a long hold is deferred even if it is ordinary. Otherwise a few such holds would make the lock look like an election.
+        // A path counts as a lock while most of its recent holds are short. So a long hold is
+        // deferred even if it is ordinary. Otherwise a few such holds would make the lock look like
+        // an election.
         let short_hold_ms = thresholds.short_hold_ms();
         let is_lock = key.measure == Measure::Hold && self.are_short(short_hold_ms);
         let would_hide_lock = is_lock && ended.ms >= short_hold_ms;
@@ -372,7 +401,9 @@ impl Baseline {
             self.add_recent(&ended, exceeded_ms.is_some() || would_hide_lock);
         }
 
-        // `awaits` is set if the session has held the lock before. If such a session has another short hold, an hour or more after the lock became known, the path is certainly not an election.
+        // `awaits` is set if the session has held the lock before. If such a session has another
+        // short hold, an hour or more after the lock became known, the path is certainly not an
+        // election.
         let known_ms = self.known_since.map(|at| at.millis_until(ended.since));
         let is_usual_turn = is_lock && !would_hide_lock && ended.awaits.is_some();
         self.has_proved_lock |= is_usual_turn && known_ms >= Some(HOUR_MS);
@@ -384,9 +415,11 @@ impl Baseline {
         exceeded_ms.is_some()
     }
 
-    /// Checks whether a long duration is a surprise, and so belongs to an incident. That is the case if it is at least twice the usual time, and also exceeds the ordinary time.
+    /// Checks whether a long duration is a surprise, and so belongs to an incident. That is the
+    /// case if it is at least twice the usual time, and also exceeds the ordinary time.
     ///
-    /// Returns the ordinary time that was exceeded, which is 0 if there is none. Returns `None` if the duration is no surprise.
+    /// Returns the ordinary time that was exceeded, which is 0 if there is none. Returns `None` if
+    /// the duration is no surprise.
     fn exceeded_ms(
         &self,
         key: &BaselineKey,
@@ -412,7 +445,8 @@ impl Baseline {
         (ended.ms > ordinary_ms.saturating_mul(factor)).then_some(ordinary_ms)
     }
 
-    /// Records that the path is in use again. If it was unused for long, that break is added to the idle time of each example; see `idle_ms`.
+    /// Records that the path is in use again. If it was unused for long, that break is added to the
+    /// idle time of each example; see `idle_ms`.
     fn note_use(&mut self, ended: &Example) {
         let idle_ms = self.idle_ms(ended.since);
         self.change_examples(
@@ -444,7 +478,11 @@ impl Baseline {
             return;
         }
 
-        // After an overdue duration, the incident stays open for `gap_ms`, and a long duration within that time continues it. At a new path, however, frequent long durations may be normal work, and joining them into one incident would keep them from becoming ordinary. So the gap starts at zero, and grows to `INCIDENT_GAP_MS` during the first day on which the path is known.
+        // After an overdue duration, the incident stays open for `gap_ms`, and a long duration
+        // within that time continues it. At a new path, however, frequent long durations may be
+        // normal work, and joining them into one incident would keep them from becoming ordinary.
+        // So the gap starts at zero, and grows to `INCIDENT_GAP_MS` during the first day on which
+        // the path is known.
         let known_ms = self.known_since.map_or(0, |at| at.millis_until(since));
         let gap_ms = match is_overdue {
             true => known_ms.min(DAY_MS) * INCIDENT_GAP_MS / DAY_MS,
@@ -479,7 +517,8 @@ impl Baseline {
 
     /// Adds a duration to `recent_ms`, or to the [`Deferred`] ones if `is_deferred` is set.
     ///
-    /// Holds of siblings that overlap and end together count as one, because a process that leads many shards ends all its terms when it stops.
+    /// Holds of siblings that overlap and end together count as one, because a process that leads
+    /// many shards ends all its terms when it stops.
     fn add_recent(&mut self, ended: &Example, is_deferred: bool) {
         let at = ended.until();
         if !self.recent_ms.is_empty() && self.at.millis_until(at) < ended.ms.min(SAME_MOMENT_MS) {
@@ -590,7 +629,9 @@ impl Baseline {
                 .any(|it| (it.since, it.czxid) == (example.since, example.czxid))
         };
 
-        // The examples of the period may also be the last evidence needed to recognise a scheduled job. The time of such a job applies only at its next run, so it is computed separately, and the longer time is used.
+        // The examples of the period may also be the last evidence needed to recognise a scheduled
+        // job. The time of such a job applies only at its next run, so it is computed separately,
+        // and the longer time is used.
         let time_by = |examples: &[Example]| {
             let scheduled = self.time_by(examples, key, Slot::Last(since));
             self.time_by(examples, key, Slot::Next(until))
@@ -625,7 +666,9 @@ impl Baseline {
 
     /// Forgets the examples from a period that an operator has marked as a fault.
     ///
-    /// That period may have raised the limit. `excused_ms` is the range of lengths that only the raised limit has allowed. Later examples of such a length are forgotten too, because they may be the same fault again.
+    /// That period may have raised the limit. `excused_ms` is the range of lengths that only the
+    /// raised limit has allowed. Later examples of such a length are forgotten too, because they
+    /// may be the same fault again.
     pub(super) fn forget(
         &mut self,
         key: &BaselineKey,

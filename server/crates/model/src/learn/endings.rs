@@ -12,7 +12,9 @@ use crate::tree::Tree;
 use crate::tree::thresholds::Thresholds;
 
 const MAX_CYCLES: usize = 64;
-/// A session counts as a *regular worker*, which is expected to take the lock again, after this many holds, or if its first hold is `REGULAR_AGE_MS` old. One recent hold is not enough, because a job may take its lock briefly just before its real work, and then exit.
+/// A session counts as a *regular worker*, which is expected to take the lock again, after this
+/// many holds, or if its first hold is `REGULAR_AGE_MS` old. One recent hold is not enough, because
+/// a job may take its lock briefly just before its real work, and then exit.
 const REGULAR_TURNS: u8 = 3;
 const REGULAR_AGE_MS: u64 = 10_000;
 /// If the first turn of a session is older than this, the session is a long-running worker, and not
@@ -29,7 +31,9 @@ pub(crate) struct Endings {
     /// For each session and family of locks, the time at which the session's first hold ended, and
     /// the number of its holds.
     regulars: RecentMap<(SessionId, ZnodePath), (Timestamp, u8), 5_000>,
-    /// The number of holds that each lock of a family has had outside incidents. The count starts again whenever it reaches `MIN_RECENT`, at which point the baseline is told that the lock has a past of its own.
+    /// The number of holds that each lock of a family has had outside incidents. The count starts
+    /// again whenever it reaches `MIN_RECENT`, at which point the baseline is told that the lock
+    /// has a past of its own.
     usual_holds: RecentMap<Sibling, usize, 5_000>,
     /// The most recent deadlocks, each with a flag that is true while the deadlock lasts.
     cycles: Arc<Vec<(Cycle, bool)>>,
@@ -53,7 +57,9 @@ pub(crate) struct Cycle {
 impl Endings {
     /// Counts a finished hold for its session, and decides whether the hold needs a confirmation.
     ///
-    /// If the session was already a regular worker of this family when it queued, it is expected back. Should it stay away, the worker probably hung and was restarted. So the hold counts as an example only after the session has taken the lock again.
+    /// If the session was already a regular worker of this family when it queued, it is expected
+    /// back. Should it stay away, the worker probably hung and was restarted. So the hold counts as
+    /// an example only after the session has taken the lock again.
     pub(super) fn note_turn(
         &mut self,
         session: SessionId,
@@ -143,7 +149,9 @@ impl Endings {
         }
     }
 
-    /// Checks how the current deadlocks end. If a waiter gives up, the deadlock was real, and its holds count as ended by force. If a holder leaves first, it was not blocked after all: the holder and the waiter of its session were separate threads, and the hold was just long.
+    /// Checks how the current deadlocks end. If a waiter gives up, the deadlock was real, and its
+    /// holds count as ended by force. If a holder leaves first, it was not blocked after all: the
+    /// holder and the waiter of its session were separate threads, and the hold was just long.
     pub(super) fn observe_cycles(&mut self, tree: &Tree, lessons: &mut Lessons, at: Timestamp) {
         let is_gone = |znode: &ZnodePath| tree.get(znode).is_none();
 

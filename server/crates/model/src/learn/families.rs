@@ -32,7 +32,9 @@ pub(crate) struct Families {
     pub(crate) by_pattern: OrdMap<ZnodePath, Arc<Family>>,
     /// The families without members, by the time at which they lost the last one.
     pub(crate) empty: OrdSet<(Timestamp, ZnodePath)>,
-    /// The families that were large enough for folding when their members last changed. Only these can be folded, but `folded_family` checks the size again, because removed locks stop counting after a while.
+    /// The families that were large enough for folding when their members last changed. Only these
+    /// can be folded, but `folded_family` checks the size again, because removed locks stop
+    /// counting after a while.
     pub(crate) foldable: OrdSet<ZnodePath>,
 }
 
@@ -143,7 +145,10 @@ impl Observations {
         };
     }
 
-    /// Makes this state fold the same families as a `later` one. This is needed for a recorded moment, which may have too few locks of a family to fold it. The locks that only `later` knows are added as if they had just been removed. Takes time linear in the number of families.
+    /// Makes this state fold the same families as a `later` one. This is needed for a recorded
+    /// moment, which may have too few locks of a family to fold it. The locks that only `later`
+    /// knows are added as if they had just been removed. Takes time linear in the number of
+    /// families.
     pub(crate) fn remember_families(&mut self, later: &Self, catalog: &Catalog, at: Timestamp) {
         for (pattern, known) in &later.families.by_pattern {
             let Some(family) = self.families.by_pattern.get_mut(pattern) else {

@@ -1,8 +1,12 @@
-//! Finds locks by their behaviour: clients take turns at a path, and come back for more. This needs neither a telling name nor a report from the servers.
+//! Finds locks by their behaviour: clients take turns at a path, and come back for more. This needs
+//! neither a telling name nor a report from the servers.
 //!
-//! Here, a *turn* is the time for which one znode is first at the path. A *handover* is a turn that follows the turn of another session, and whose own session has had a turn before. Restarting processes are not mistaken for a lock, because each new process has a new session.
+//! Here, a *turn* is the time for which one znode is first at the path. A *handover* is a turn that
+//! follows the turn of another session, and whose own session has had a turn before. Restarting
+//! processes are not mistaken for a lock, because each new process has a new session.
 //!
-//! The evidence is collected for each family of paths, over a *run* of turns. An unusually long turn discards the evidence, and begins a new run.
+//! The evidence is collected for each family of paths, over a *run* of turns. An unusually long
+//! turn discards the evidence, and begins a new run.
 
 use std::collections::BTreeMap;
 
@@ -89,7 +93,9 @@ struct Candidate {
 }
 
 impl Handovers {
-    /// Notes which znodes have become first or have left in one change of the tree. A family whose clients have taken turns often enough is marked as a lock in `lessons`, and the mark is removed if they stop behaving that way. Takes logarithmic time for each difference.
+    /// Notes which znodes have become first or have left in one change of the tree. A family whose
+    /// clients have taken turns often enough is marked as a lock in `lessons`, and the mark is
+    /// removed if they stop behaving that way. Takes logarithmic time for each difference.
     pub(super) fn update(&mut self, change: &Change<'_>, lessons: &mut Lessons) {
         if !change.is_complete {
             if !change.differences.is_empty() {
@@ -109,7 +115,8 @@ impl Handovers {
         self.last_turns.get(&(session, family.clone())).is_some()
     }
 
-    /// Ends the turn at one path if its holder has left, and begins the turn of a new holder. `deleted` has the stats of the possible contenders that this change has deleted there.
+    /// Ends the turn at one path if its holder has left, and begins the turn of a new holder.
+    /// `deleted` has the stats of the possible contenders that this change has deleted there.
     fn follow(
         &mut self,
         path: ZnodePath,
@@ -161,7 +168,8 @@ impl Handovers {
         self.places.insert(path, place);
     }
 
-    /// Changes the score of a family for one finished turn, and then sets or withdraws the family's role as a lock. `previous_session` had the turn before it at the same path.
+    /// Changes the score of a family for one finished turn, and then sets or withdraws the family's
+    /// role as a lock. `previous_session` had the turn before it at the same path.
     fn end_turn(
         &mut self,
         path: &ZnodePath,
@@ -224,8 +232,11 @@ impl Handovers {
 
         // Two signs speak against a lock:
         //
-        // - A later contender left before the holder, after staying for more than a tenth of this turn. That is too long for a failed attempt, so it has probably worked at the same time.
-        // - The session held several paths of the family at once, like a process that owns several shards.
+        // - A later contender left before the holder, after staying for more than a tenth of this
+        //   turn. That is too long for a failed attempt, so it has probably worked at the same
+        //   time.
+        // - The session held several paths of the family at once, like a process that owns several
+        //   shards.
         let has_shared_work = turn.overtaken_ms * 10 > duration_ms;
         let owns_siblings = last_turn.is_some_and(|ended| ended > turn.since);
 
@@ -240,7 +251,9 @@ impl Handovers {
             lessons.update(&family, change.at, |known| {
                 known.role = Some(turn.holder.role.clone());
 
-                // Copy the collected holds to the lessons. That is skipped if the path was already listed as a lock, because the lessons then have these holds already, and also know which of them were ended by force.
+                // Copy the collected holds to the lessons. That is skipped if the path was already
+                // listed as a lock, because the lessons then have these holds already, and also
+                // know which of them were ended by force.
                 if change
                     .old_catalog
                     .locks
@@ -333,7 +346,8 @@ fn is_settled(catalog: &Catalog, path: &ZnodePath) -> bool {
         || outer_directory(path).is_some_and(|outer| is_known(&outer))
 }
 
-/// Returns the znode that would be the holder if the path were a lock: the first of its sequential children, or the znode at the path itself.
+/// Returns the znode that would be the holder if the path were a lock: the first of its sequential
+/// children, or the znode at the path itself.
 fn holder_at(catalog: &Catalog, tree: &Tree, path: &ZnodePath) -> Option<Holder> {
     let directory = catalog.directory(tree, path)?;
     let guess = catalog.locks.get(path).map(AsRef::as_ref);

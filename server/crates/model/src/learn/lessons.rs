@@ -34,7 +34,9 @@ pub struct PathLessons {
     pub used_at: Timestamp,
     /// What the clients use the path for, if their behaviour has shown more than the tree does.
     pub(crate) role: Option<Role>,
-    /// Whether contenders with different labels leave in the order of their sequence numbers, which shows that they wait for each other. The *label* is the part of a contender's name before its number.
+    /// Whether contenders with different labels leave in the order of their sequence numbers, which
+    /// shows that they wait for each other. The *label* is the part of a contender's name before
+    /// its number.
     pub(crate) has_one_line: bool,
     /// Whether contenders keep finishing before the one ahead of them, so that several may hold the
     /// lock at once.
@@ -217,7 +219,9 @@ impl Lessons {
         }
     }
 
-    /// Forgets paths to make room. The paths are grouped into [`Crowds`] of similar names, and the rarely used paths of large crowds go first. Other paths go only if that frees too little: between half and nine tenths of `MAX_PATHS` are kept.
+    /// Forgets paths to make room. The paths are grouped into [`Crowds`] of similar names, and the
+    /// rarely used paths of large crowds go first. Other paths go only if that frees too little:
+    /// between half and nine tenths of `MAX_PATHS` are kept.
     fn forget_some(&mut self) {
         const MIN_CROWD: usize = 100;
 

@@ -44,16 +44,21 @@ mod watchers;
 /// moves up among these.
 pub(crate) const MAX_TENURES: usize = 16;
 
-/// What the console has observed at one lock by following it from change to change. The tree alone shows none of this.
+/// What the console has observed at one lock by following it from change to change. The tree alone
+/// shows none of this.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct LockTrack {
     /// The tenures of the lock's first holders, in their order.
     pub(crate) tenures: Vec<Tenure>,
-    /// The last transaction in the directory at the time when a long hold ended. The contenders that were created up to then have waited through that hold, so they may be the standbys of an election. In a rolling restart each standby leads briefly. Their short holds therefore count neither as evidence of a lock nor as a flapping leader.
+    /// The last transaction in the directory at the time when a long hold ended. The contenders
+    /// that were created up to then have waited through that hold, so they may be the standbys of
+    /// an election. In a rolling restart each standby leads briefly. Their short holds therefore
+    /// count neither as evidence of a lock nor as a flapping leader.
     pub(crate) standbys_until: Option<Zxid>,
     /// The time since which the lock has had waiters, if the console saw the first one arrive.
     pub(crate) contended_since: Option<Timestamp>,
-    /// Whether the stat of the directory has shown, during the tenure of the first holder, that this is a lock and not an election; see `estimated_holds`.
+    /// Whether the stat of the directory has shown, during the tenure of the first holder, that
+    /// this is a lock and not an election; see `estimated_holds`.
     pub(crate) has_estimate: bool,
     /// The attempts that have failed during the tenure of the first holder.
     pub(crate) attempts: Option<Box<FailedAttempts>>,
@@ -129,7 +134,8 @@ impl LockTrack {
             .map_or(u64::MAX, |since| since.millis_until(now))
     }
 
-    /// Whether the track has anything that may lead to a finding, even if the lock has no waiters now.
+    /// Whether the track has anything that may lead to a finding, even if the lock has no waiters
+    /// now.
     fn is_unusual(&self) -> bool {
         self.attempts.is_some()
             || self.overload.is_some()
@@ -203,7 +209,11 @@ impl<'a> LockStep<'a> {
                 continue;
             }
 
-            // A new holder normally acquired the lock in this change. But if the lock itself is new to the console, two kinds of holder may have held it for a while already. One is a private znode, which the console may not read and gets no event for. The other is the first znode of a group: a group is recognised only when its second znode appears, and may later turn out to be a lock.
+            // A new holder normally acquired the lock in this change. But if the lock itself is new
+            // to the console, two kinds of holder may have held it for a while already. One is a
+            // private znode, which the console may not read and gets no event for. The other is the
+            // first znode of a group: a group is recognised only when its second znode appears, and
+            // may later turn out to be a lock.
             let is_seen = change.is_complete && (holder.has_stat() && !is_group || known.is_some());
             after.push(Tenure {
                 noticed: Some(change.at),
@@ -301,7 +311,9 @@ impl Observations {
         let gave_up = count_with(&events, TurnOutcome::GaveUp);
         self.clients.observe(&step, &events);
 
-        // Correct the events in two cases. If the lock may have several holders at once, a waiter that seemed to give up may have held the lock. And if the mirror has missed changes, the single turns are unknown, so one event replaces them all.
+        // Correct the events in two cases. If the lock may have several holders at once, a waiter
+        // that seemed to give up may have held the lock. And if the mirror has missed changes, the
+        // single turns are unknown, so one event replaces them all.
         let sharing = Sharing::after(old.sharing.as_deref(), &step, &events, &mut self.lessons);
         if sharing.is_some() && self.lessons.is_shared(path) {
             doubt_give_ups(&mut events);
@@ -371,7 +383,8 @@ impl Observations {
             return;
         }
 
-        // If the kind of the lock has changed, publish an event for that. It makes the contention profiler list the lock's contenders again.
+        // If the kind of the lock has changed, publish an event for that. It makes the contention
+        // profiler list the lock's contenders again.
         let [old, new] = [earlier.as_deref(), record.as_ref()].map(|it| {
             let record = it.filter(|it| it.exists())?;
             Some((record.status.kind, record.may_be_election()))
@@ -454,7 +467,9 @@ impl Observations {
             }
         }
 
-        // Whether the holds are usually long decides if a hold time is estimated from the directory's stat. Only a lock with waiters has such an estimate, so the other locks are unaffected.
+        // Whether the holds are usually long decides if a hold time is estimated from the
+        // directory's stat. Only a lock with waiters has such an estimate, so the other locks are
+        // unaffected.
         if !with_other_estimates.is_empty() {
             let contended = self.locks.with_waiters().map(|(path, _)| path);
             let affected =
@@ -469,7 +484,8 @@ impl Observations {
         paths
     }
 
-    /// Whether a lock looks like a mutex, but its clients have behaved as if several could hold it at once. Its apparent waiters may then be holders.
+    /// Whether a lock looks like a mutex, but its clients have behaved as if several could hold it
+    /// at once. Its apparent waiters may then be holders.
     pub(crate) fn may_be_shared(&self, lock: &ZnodePath) -> bool {
         let record = self.locks.get(lock);
         record.is_some_and(|record| has_one_holder(&record.detected))
@@ -518,7 +534,9 @@ fn stalled_waiter(
 
     let is_pending = first.state == MemberState::Pending;
     let is_stalled = if is_pending {
-        // A Curator client checks its pending lease again whenever another lease is deleted. No lease is created after the pending one, so a later change among the leases was such a deletion.
+        // A Curator client checks its pending lease again whenever another lease is deleted. No
+        // lease is created after the pending one, so a later change among the leases was such a
+        // deletion.
         let leases = directory.tree.get(&first.path.parent()?)?.stat();
         is_curator && leases.pzxid > first.czxid
     } else {
@@ -541,7 +559,8 @@ fn stalled_waiter(
 /// Returns the lowest limit that any client of a kazoo semaphore may be using. If the limit was
 /// edited, running clients still use the old value, which is unknown.
 ///
-/// The limit is the maximum number of leases, which kazoo stores as the data of the directory. After an edit, a limit of 1 is assumed.
+/// The limit is the maximum number of leases, which kazoo stores as the data of the directory.
+/// After an edit, a limit of 1 is assumed.
 fn lowest_limit(directory: &Directory<'_>, lock: &DetectedLock) -> Option<u32> {
     /// kazoo writes the limit right after it has created the directory.
     const MAX_SETUP_MS: u64 = 2_000;

@@ -75,7 +75,8 @@ pub(crate) struct QueueFlow {
     czxid: Zxid,
     pub(super) samples: VecDeque<Sample>,
     ticks: u64,
-    /// Whether the claims are created in the same directory as the items. The directory's counters then count both, which makes them useless for rates.
+    /// Whether the claims are created in the same directory as the items. The directory's counters
+    /// then count both, which makes them useless for rates.
     pub(crate) counts_claims: bool,
     pub(crate) in_rate: Option<f64>,
     pub(crate) out_rate: Option<f64>,
@@ -99,7 +100,8 @@ struct HeadItem {
     deleted: u32,
 }
 
-/// The state of a queue at one tick. `created` and `deleted` are the numbers of children that its directory has ever gained and lost, according to the directory's stat.
+/// The state of a queue at one tick. `created` and `deleted` are the numbers of children that its
+/// directory has ever gained and lost, according to the directory's stat.
 #[derive(Debug, Clone, Copy, Default, PartialEq)]
 pub(crate) struct Sample {
     pub(crate) at: Timestamp,
@@ -322,7 +324,8 @@ impl Observations {
         }
     }
 
-    /// Learns from the items that were created or deleted in one change: how long their claims lasted, and whether they are items that have come back.
+    /// Learns from the items that were created or deleted in one change: how long their claims
+    /// lasted, and whether they are items that have come back.
     pub(super) fn observe_items(&mut self, change: &Change<'_>) {
         let Change {
             old_tree,

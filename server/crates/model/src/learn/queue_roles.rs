@@ -20,7 +20,8 @@ use crate::tree::{DifferenceKind, Name};
 const MAX_GAP_MS: u64 = 2_000;
 /// The maximum number of unpaired deletions that are remembered for one name.
 const MAX_NAMESAKES: usize = 16;
-/// The number of znodes that must have left together with an item before their directory counts as a directory of claims.
+/// The number of znodes that must have left together with an item before their directory counts as
+/// a directory of claims.
 const MIN_PAIRS: u32 = 3;
 /// If more than this many znodes in a row leave a directory without a matching item, its earlier
 /// matches are put down to chance.
@@ -159,7 +160,9 @@ impl QueueRoles {
             || released.is_some_and(|at| at.millis_until(change.at) <= MAX_GAP_MS)
     }
 
-    /// Pairs the deleted items and claims whose names have the same [`pairing_key`], including those that were deleted shortly before. An item and a claim form a pair only if neither could have another partner. The rest is remembered, because a partner may still be deleted.
+    /// Pairs the deleted items and claims whose names have the same [`pairing_key`], including
+    /// those that were deleted shortly before. An item and a claim form a pair only if neither
+    /// could have another partner. The rest is remembered, because a partner may still be deleted.
     fn pair(
         &mut self,
         key: Name,

@@ -1,6 +1,8 @@
 //! Measures a rate over the last 30 seconds in constant memory.
 //!
-//! Time is divided into fixed *steps* of five seconds, counted from the Unix epoch. A meter has one count for each step. The rate is computed from complete steps only, so all rates change at the same moments.
+//! Time is divided into fixed *steps* of five seconds, counted from the Unix epoch. A meter has one
+//! count for each step. The rate is computed from complete steps only, so all rates change at the
+//! same moments.
 
 use zooscope_protocol::Timestamp;
 
@@ -38,7 +40,9 @@ impl RateMeter {
         self.counts[0] = self.counts[0].saturating_add(count);
     }
 
-    /// Returns the events per second, with two decimals. `complete_since` is the time since which no event can have been missed. Returns `None` until a whole step has passed since then, and since the meter was created.
+    /// Returns the events per second, with two decimals. `complete_since` is the time since which
+    /// no event can have been missed. Returns `None` until a whole step has passed since then, and
+    /// since the meter was created.
     pub(crate) fn rate(&self, complete_since: Timestamp, now: Timestamp) -> Option<f64> {
         let end = step_of(now);
         let first_whole = step_of(self.since.max(complete_since)) + 1;

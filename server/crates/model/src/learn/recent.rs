@@ -7,7 +7,8 @@ use crate::set_entry;
 /// Keeps the last `KEPT` keys that were written, and at most twice as many. A clone costs two
 /// pointers.
 ///
-/// New entries go into `current`. When that map is full, it replaces `earlier`, whose entries are dropped.
+/// New entries go into `current`. When that map is full, it replaces `earlier`, whose entries are
+/// dropped.
 #[derive(Debug, Clone)]
 pub(super) struct RecentMap<K: Ord, V, const KEPT: usize> {
     current: OrdMap<K, V>,

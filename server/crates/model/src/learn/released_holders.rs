@@ -1,4 +1,7 @@
-//! Follows the holders and leaders whose znodes an operator has deleted through the console. ZooKeeper does not notify these clients, so they may keep working until their sessions end. If such a client unlocks later, it may delete the znode of another client, and so do harm for even longer; see [`UnlockChain`].
+//! Follows the holders and leaders whose znodes an operator has deleted through the console.
+//! ZooKeeper does not notify these clients, so they may keep working until their sessions end. If
+//! such a client unlocks later, it may delete the znode of another client, and so do harm for even
+//! longer; see [`UnlockChain`].
 
 use serde::{Deserialize, Serialize};
 use zooscope_protocol::fact::NameSources;
@@ -59,7 +62,10 @@ pub struct UnlockChain {
     /// The creation time of the previous znode with this name.
     #[serde(skip)]
     previous_since: Option<Timestamp>,
-    /// A score for the evidence that no chain is running, counted since the released holder's session ended. It rises by 1 whenever a znode is deleted so late that its own holder must have deleted it. It falls by 1, but not below 0, whenever the previous holder could have deleted it. See `has_clean_turns`.
+    /// A score for the evidence that no chain is running, counted since the released holder's
+    /// session ended. It rises by 1 whenever a znode is deleted so late that its own holder must
+    /// have deleted it. It falls by 1, but not below 0, whenever the previous holder could have
+    /// deleted it. See `has_clean_turns`.
     #[serde(skip)]
     clean_turns: u8,
 }
@@ -89,7 +95,9 @@ impl UnlockChain {
         self.hold_ms.saturating_mul(2).div_ceil(1_000).max(1)
     }
 
-    /// Whether the znode has stayed absent, or stayed the same, for so long that every client in a chain must have unlocked by now. An absent znode needs [`Self::pause_s`]. An existing one needs that time too, but at least 30 seconds.
+    /// Whether the znode has stayed absent, or stayed the same, for so long that every client in a
+    /// chain must have unlocked by now. An absent znode needs [`Self::pause_s`]. An existing one
+    /// needs that time too, but at least 30 seconds.
     fn has_paused(&self, now: Timestamp) -> bool {
         const MIN_HOLD_S: u64 = 30;
 
@@ -100,16 +108,21 @@ impl UnlockChain {
 
     /// Whether enough turns at the lock were *clean* to rule out a chain.
     ///
-    /// Within a chain, each znode is deleted by the previous holder when that one finishes its work. So two successive znodes together exist for only about one hold. A turn is clean if its znode and the previous one together existed for clearly longer than that.
+    /// Within a chain, each znode is deleted by the previous holder when that one finishes its
+    /// work. So two successive znodes together exist for only about one hold. A turn is clean if
+    /// its znode and the previous one together existed for clearly longer than that.
     ///
-    /// Most turns of a healthy lock are clean, even if it is never free. Within a chain, only an unusually long hold gives a clean turn.
+    /// Most turns of a healthy lock are clean, even if it is never free. Within a chain, only an
+    /// unusually long hold gives a clean turn.
     fn has_clean_turns(&self) -> bool {
         const MIN_CLEAN_TURNS: u8 = 10;
 
         self.clean_turns >= MIN_CLEAN_TURNS
     }
 
-    /// Notes which znode now has the released holder's name. If the earlier znode has gone, its turn counts as clean if it ended more than 1.1 times `hold_ms` after the turn before it began. `is_complete` is false if the console may have missed changes.
+    /// Notes which znode now has the released holder's name. If the earlier znode has gone, its
+    /// turn counts as clean if it ended more than 1.1 times `hold_ms` after the turn before it
+    /// began. `is_complete` is false if the console may have missed changes.
     fn follow(&mut self, czxid: Option<Zxid>, now: Timestamp, is_complete: bool) {
         if !is_complete || self.since.is_none() {
             self.previous_since = Some(now);
@@ -139,7 +152,9 @@ impl ReleasedHolder {
         let mut next = self.clone();
         next.has_reacquired = self.has_reacquired || self.holds_again(scene.catalog, scene.tree);
 
-        // Clean turns are only statistical evidence, so they end the chain only if it probably never began. A client that has taken the lock again has certainly unlocked first. A client whose session merely ended was more likely stopped before it could unlock.
+        // Clean turns are only statistical evidence, so they end the chain only if it probably
+        // never began. A client that has taken the lock again has certainly unlocked first. A
+        // client whose session merely ended was more likely stopped before it could unlock.
         let is_over = self.possible_chain().is_some_and(|chain| {
             is_complete && chain.has_paused(scene.at)
                 || !self.has_reacquired && chain.has_clean_turns()

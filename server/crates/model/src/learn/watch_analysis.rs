@@ -236,7 +236,8 @@ impl WatchAnalysis {
         both.flat_map(move |(latest, previous)| of_kind(latest).intersection(of_kind(previous)))
     }
 
-    /// Checks whether the watches contradict that `holder` holds the lock. A failure needs two successive reports. A pass needs one recent report, which the tree has not lagged behind.
+    /// Checks whether the watches contradict that `holder` holds the lock. A failure needs two
+    /// successive reports. A pass needs one recent report, which the tree has not lagged behind.
     pub(crate) fn check_holder(
         &self,
         lock: &ZnodePath,
@@ -671,7 +672,9 @@ impl<'a> WatchedLock<'a> {
         stuck.collect()
     }
 
-    /// Finds the sessions that watch a contender although they have no znode at the lock, each with the watched znode. Such a client may still be waiting after its znode was deleted. `own_session` is the console's session, which is ignored.
+    /// Finds the sessions that watch a contender although they have no znode at the lock, each with
+    /// the watched znode. Such a client may still be waiting after its znode was deleted.
+    /// `own_session` is the console's session, which is ignored.
     fn find_phantoms(&self, own_session: Option<SessionId>) -> BTreeSet<(ZnodePath, SessionId)> {
         let is_semaphore = matches!(
             self.lock.rule,

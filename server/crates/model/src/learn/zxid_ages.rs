@@ -1,4 +1,6 @@
-//! Tells whether an empty directory has been unused for long enough to count as left over. ZooKeeper stores only the zxid of the last change among a directory's children, and not its time. So this module tracks which zxids are older than the threshold.
+//! Tells whether an empty directory has been unused for long enough to count as left over.
+//! ZooKeeper stores only the zxid of the last change among a directory's children, and not its
+//! time. So this module tracks which zxids are older than the threshold.
 
 use imbl::OrdMap;
 use zooscope_protocol::{Timestamp, Zxid};
@@ -46,11 +48,14 @@ impl ZxidAges {
         }
     }
 
-    /// Records that the transaction `zxid` has just happened, so that it becomes old after the threshold.
+    /// Records that the transaction `zxid` has just happened, so that it becomes old after the
+    /// threshold.
     fn add_recent(&mut self, zxid: Zxid, threshold_s: u64, now: Timestamp) {
         let due = old_at(now, threshold_s);
 
-        // An ensemble that has lost transactions uses their zxids again. An earlier entry may then cover this zxid, and would make it old too soon. So the earlier entries are capped below this zxid, and the zxids from there on become old only at `due`.
+        // An ensemble that has lost transactions uses their zxids again. An earlier entry may then
+        // cover this zxid, and would make it old too soon. So the earlier entries are capped below
+        // this zxid, and the zxids from there on become old only at `due`.
         let is_reused = self.0.range(..due).any(|(_, known)| *known >= zxid);
         if is_reused || !self.0.contains_key(&due) {
             let previous = Zxid(zxid.0.saturating_sub(1));
@@ -72,7 +77,8 @@ impl ZxidAges {
     }
 }
 
-/// Returns the time from which a transaction at `time` counts as old, rounded up to the next multiple of a step; see `STEPS`.
+/// Returns the time from which a transaction at `time` counts as old, rounded up to the next
+/// multiple of a step; see `STEPS`.
 fn old_at(time: Timestamp, threshold_s: u64) -> Timestamp {
     let threshold_ms = threshold_s.saturating_mul(1_000);
     let step_ms = i64::try_from(threshold_ms / STEPS)

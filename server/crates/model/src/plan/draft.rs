@@ -36,7 +36,8 @@ struct DigestInput<'a> {
     draft: &'a Draft,
 }
 
-/// The input of the digest for an action on an item that keeps coming back to its queue. It omits the item's present znode, which may be replaced before the execution.
+/// The input of the digest for an action on an item that keeps coming back to its queue. It omits
+/// the item's present znode, which may be replaced before the execution.
 #[derive(Serialize)]
 struct ItemDigestInput<'a> {
     salt: &'a str,

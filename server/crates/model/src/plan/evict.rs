@@ -163,7 +163,9 @@ impl SessionHoldings<'_> {
     }
 }
 
-/// Merges the steps of several releases into those of one eviction. `Pin` and `Touch` write a znode's data back to it, which happens before the transaction, so they come first. If several holders have the same parent, only one `Pin` for it is kept.
+/// Merges the steps of several releases into those of one eviction. `Pin` and `Touch` write a
+/// znode's data back to it, which happens before the transaction, so they come first. If several
+/// holders have the same parent, only one `Pin` for it is kept.
 fn transaction<'a>(steps: impl Iterator<Item = &'a Step>) -> Vec<Step> {
     let mut pinned = BTreeSet::new();
     let steps = steps

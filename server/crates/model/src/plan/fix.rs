@@ -1,8 +1,13 @@
-//! Plans a fix: the deletion of a znode that blocks a lock for a known reason, although its owner does not hold the lock. There are four cases:
+//! Plans a fix: the deletion of a znode that blocks a lock for a known reason, although its owner
+//! does not hold the lock. There are four cases:
 //!
-//! - A Curator semaphore is *wedged*: several clients have created a lease that is not granted yet, and they wait for each other. After one of these leases is deleted, the client of the other one acquires, and the client of the deleted one tries again at the tail (observed).
-//! - In kazoo before 2.9, a reader can wait for a writer that queued after it. The reader continues when the writer's znode is deleted. The writer stays blocked until it wakes.
-//! - The waiters of a semaphore queue in an inner lock, and the first znode there was forgotten by its client. The next waiter takes its turn when that znode is deleted.
+//! - A Curator semaphore is *wedged*: several clients have created a lease that is not granted yet,
+//!   and they wait for each other. After one of these leases is deleted, the client of the other
+//!   one acquires, and the client of the deleted one tries again at the tail (observed).
+//! - In kazoo before 2.9, a reader can wait for a writer that queued after it. The reader continues
+//!   when the writer's znode is deleted. The writer stays blocked until it wakes.
+//! - The waiters of a semaphore queue in an inner lock, and the first znode there was forgotten by
+//!   its client. The next waiter takes its turn when that znode is deleted.
 //! - The znode of a holder has outlived its session.
 
 use zooscope_protocol::action::refusal::LockRefusal;

@@ -1,8 +1,12 @@
-//! Plans to give back an item that a consumer has taken. The consumer's *claim*, the znode with which it locks the item, is deleted, so that other consumers can take the item.
+//! Plans to give back an item that a consumer has taken. The consumer's *claim*, the znode with
+//! which it locks the item, is deleted, so that other consumers can take the item.
 //!
-//! The tree does not show whether the consumer is still processing the item. So this is allowed only if the servers report that its session has no connection, or if the operator forces it.
+//! The tree does not show whether the consumer is still processing the item. So this is allowed
+//! only if the servers report that its session has no connection, or if the operator forces it.
 //!
-//! Another consumer may create a claim with the same name in the meantime. To detect that, the plan first writes the claim's own data back to it, and compares the stat that the write returns. The write disturbs no client, because none watches that data.
+//! Another consumer may create a claim with the same name in the meantime. To detect that, the plan
+//! first writes the claim's own data back to it, and compares the stat that the write returns. The
+//! write disturbs no client, because none watches that data.
 
 use zooscope_protocol::action::refusal::ItemRefusal;
 use zooscope_protocol::action::{

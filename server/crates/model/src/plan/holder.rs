@@ -158,9 +158,13 @@ impl<'a> LockMember<'a> {
         })
     }
 
-    /// Allows the release of an ephemeral holder although the lock's recipe is a guess, or a release was never tried with that recipe. The release rule is then replaced by one whose consequences are unknown.
+    /// Allows the release of an ephemeral holder although the lock's recipe is a guess, or a
+    /// release was never tried with that recipe. The release rule is then replaced by one whose
+    /// consequences are unknown.
     ///
-    /// This exception does not apply to a persistent znode, to the lock of a known application, or to a contender that may be waiting for another library. In those cases a guessed recipe is refused.
+    /// This exception does not apply to a persistent znode, to the lock of a known application, or
+    /// to a contender that may be waiting for another library. In those cases a guessed recipe is
+    /// refused.
     pub(super) fn accept_uncertainty(&mut self, state: &ClusterState) -> Result<(), Refusal> {
         let is_uncertain = match self.release.pin {
             IdentityPin::Never => self.release.old_holder == OldHolder::Unknown,

@@ -135,7 +135,9 @@ impl<'a> QueuedItem<'a> {
         .into())
     }
 
-    /// Returns the step that creates and deletes the claim for the item of this name, so that the transaction fails if a consumer has the item. Returns `None` if the queue's consumers use no claims.
+    /// Returns the step that creates and deletes the claim for the item of this name, so that the
+    /// transaction fails if a consumer has the item. Returns `None` if the queue's consumers use no
+    /// claims.
     pub(super) fn try_lock_step(&self, name: &str) -> Result<Option<Step>, Refusal> {
         if self.queue.claims.is_none() {
             return Ok(None);

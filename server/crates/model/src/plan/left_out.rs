@@ -1,4 +1,5 @@
-//! Refuses actions whose safety depends on znodes that the console does not read, because the setting `leave_out` excludes their subtree from the mirror.
+//! Refuses actions whose safety depends on znodes that the console does not read, because the
+//! setting `leave_out` excludes their subtree from the mirror.
 
 use std::iter::successors;
 
@@ -96,7 +97,9 @@ fn left_out_sibling(state: &ClusterState, directory: &ZnodePath) -> Option<Znode
         return Some(top);
     }
 
-    // The leases of Salt's semaphore do not look like members, because they are persistent and have no numbers. But a sibling with the suffix of kazoo's inner lock exists only beside a semaphore, so its name is evidence enough.
+    // The leases of Salt's semaphore do not look like members, because they are persistent and have
+    // no numbers. But a sibling with the suffix of kazoo's inner lock exists only beside a
+    // semaphore, so its name is evidence enough.
     let mut siblings = counterparts(directory).into_iter();
     siblings.find(|sibling| {
         is_left_out(state, sibling) && (has_members || sibling.name().ends_with(INNER_LOCK_SUFFIX))

@@ -42,7 +42,9 @@ pub fn check_change(state: &ClusterState, znode: &ZnodePath) -> Result<Vec<Warni
     check_mirrored(state, znode)?;
     check_parts(state, znode)?;
 
-    // The members of a lock or queue that has its own actions must never be edited directly. If a setting switches those actions off, `other_application` below would return only a warning, which a policy rule can override. So that case is refused first.
+    // The members of a lock or queue that has its own actions must never be edited directly. If a
+    // setting switches those actions off, `other_application` below would return only a warning,
+    // which a policy rule can override. So that case is refused first.
     let owner = owner(state, znode);
     if owner.as_ref().is_some_and(Owner::has_own_actions) {
         check_actions_on(state, znode)?;

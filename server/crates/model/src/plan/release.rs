@@ -110,7 +110,8 @@ pub(super) fn warnings(state: &ClusterState, holder: &LockMember<'_>) -> Vec<War
 pub(super) fn application_warnings<'a>(
     holders: impl IntoIterator<Item = &'a LockMember<'a>>,
 ) -> Vec<Warning> {
-    // Skip the locks that are known only from the behaviour of their clients, because they already get `Warning::ObservedLock`.
+    // Skip the locks that are known only from the behaviour of their clients, because they already
+    // get `Warning::ObservedLock`.
     let holders = holders
         .into_iter()
         .filter(|holder| holder.lock.recipe.confidence != Confidence::Observed);

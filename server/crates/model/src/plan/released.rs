@@ -53,7 +53,9 @@ impl ReleasedHolder {
     }
 }
 
-/// Returns the length up to which a hold of this lock counts as normal: the second-longest of its recent holds. If too few holds are known, it returns the shortest time after which any hold can cause a warning.
+/// Returns the length up to which a hold of this lock counts as normal: the second-longest of its
+/// recent holds. If too few holds are known, it returns the shortest time after which any hold can
+/// cause a warning.
 fn long_hold_ms(state: &ClusterState, lock: &ZnodePath) -> u64 {
     let holds = state.lessons().holds(lock);
     let long_ms = holds.and_then(Baseline::second_longest_ms);

@@ -1,4 +1,5 @@
-//! The catalogue: the locks and queues of a tree, and the indexes that are needed to find them. The cost of an update is proportional to the change.
+//! The catalogue: the locks and queues of a tree, and the indexes that are needed to find them. The
+//! cost of an update is proportional to the change.
 //!
 //! Invariant: an updated catalogue equals one that is built from scratch.
 
@@ -40,13 +41,16 @@ use sizes::Sizes;
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Catalog {
     pub(crate) declarations: Arc<Declarations>,
-    /// What the servers' reports of watches have shown about each directory, with the directory's czxid. The directory's [`MemberIndex`] has a copy, but that index is removed when the last member leaves, while this entry stays.
+    /// What the servers' reports of watches have shown about each directory, with the directory's
+    /// czxid. The directory's [`MemberIndex`] has a copy, but that index is removed when the last
+    /// member leaves, while this entry stays.
     pub(crate) evidence: OrdMap<ZnodePath, (Zxid, WatchEvidence)>,
     /// What the behaviour of the clients has shown about paths whose names do not identify them.
     pub(crate) roles: Roles,
     pub(crate) claim_places: ClaimPlaces,
     pub(crate) member_indexes: MemberIndexes,
-    /// The directories whose children may be contenders or locks, although their names do not show it. Only the servers' watches can decide.
+    /// The directories whose children may be contenders or locks, although their names do not show
+    /// it. Only the servers' watches can decide.
     pub(crate) undecided: OrdMap<ZnodePath, ()>,
     pub(crate) locks: OrdMap<ZnodePath, Arc<DetectedLock>>,
     pub(crate) queues: OrdMap<ZnodePath, Arc<DetectedQueue>>,
@@ -136,7 +140,8 @@ impl Catalog {
             catalog.applications.add(&path, znode, applications);
 
             let declared = catalog.declarations.of(&path);
-            // Skip a childless znode, unless a declaration or its name may make it a lock or a queue, or a part of one.
+            // Skip a childless znode, unless a declaration or its name may make it a lock or a
+            // queue, or a part of one.
             let is_leaf = znode.child_count() == 0 && declared.is_none();
             if is_leaf
                 && !path.name().ends_with(INNER_LOCK_SUFFIX)
@@ -169,7 +174,8 @@ impl Catalog {
             || Sizes::includes(znode)
     }
 
-    /// Whether an empty tree has become a large one, as in the first scan. Building a new catalogue is then faster than an update.
+    /// Whether an empty tree has become a large one, as in the first scan. Building a new catalogue
+    /// is then faster than an update.
     pub(crate) fn is_first_scan(before: &Tree, after: &Tree) -> bool {
         before.len() == 1 && after.len() > 1_000
     }
@@ -283,7 +289,8 @@ impl Catalog {
             }
         }
 
-        // Some declarations do not affect the member index: a kind without a pattern for names, and the directory of a queue's claims. Find the paths at which those have changed.
+        // Some declarations do not affect the member index: a kind without a pattern for names, and
+        // the directory of a queue's claims. Find the paths at which those have changed.
         let kinds = |all: &Declarations, path| (all.stated_kind(path), all.stated_leaf_kind(path));
         let restated = directories
             .iter()
@@ -300,7 +307,9 @@ impl Catalog {
         changed
     }
 
-    /// Replaces the learned roles, and examines the paths whose role has changed, and their parents. A role may be stored under a pattern such as `/locks/order-*`, and then applies to all siblings that match it. Returns the examined paths.
+    /// Replaces the learned roles, and examines the paths whose role has changed, and their
+    /// parents. A role may be stored under a pattern such as `/locks/order-*`, and then applies to
+    /// all siblings that match it. Returns the examined paths.
     pub(crate) fn set_roles(&mut self, tree: &Tree, roles: &Roles) -> BTreeSet<ZnodePath> {
         let earlier = std::mem::replace(&mut self.roles, roles.clone());
         let patterns = earlier.diff(roles).map(|change| match change {
@@ -462,7 +471,8 @@ impl Catalog {
         }
     }
 
-    /// Whether a directory was declared or seen to contain the claims with which consumers lock the items of a queue.
+    /// Whether a directory was declared or seen to contain the claims with which consumers lock the
+    /// items of a queue.
     pub(crate) fn holds_claims(&self, path: &ZnodePath) -> bool {
         self.claim_places.contains(path) || self.roles.get(path) == Some(&Role::Claims)
     }
@@ -515,7 +525,8 @@ impl Catalog {
             let detected = place.and_then(|place| {
                 detect(&place, &self.applications, &self.roles, &self.declarations)
             });
-            // The directory is shared if a second queue keeps its claims there, or if it is also a real lock.
+            // The directory is shared if a second queue keeps its claims there, or if it is also a
+            // real lock.
             let is_shared = self.claim_places.queues(claims).nth(1).is_some()
                 || matches!(detected, Some(Detection::Lock(lock)) if !lock.may_be_claims());
             let names = ClaimNames::learned(&self.roles, directory.path, claims);

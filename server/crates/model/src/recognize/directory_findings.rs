@@ -52,7 +52,8 @@ fn sequence_end(path: &ZnodePath, znode: &Znode) -> Option<Finding> {
     Some(Finding::new(fact, severity, scope, vec![path.clone()]))
 }
 
-/// Reports a child of a queue's directory that is not an item, with its effect on consumers. `items` is the directory of the items, and `kind` is their kind.
+/// Reports a child of a queue's directory that is not an item, with its effect on consumers.
+/// `items` is the directory of the items, and `kind` is their kind.
 pub(crate) fn foreign_item(
     queue: &Directory<'_>,
     items: &ZnodePath,
@@ -69,7 +70,8 @@ pub(crate) fn foreign_item(
         let child = directory.znode.child(name);
         child.is_some_and(|child| child.stat().num_children > 0)
     };
-    // `name` is `None` if the counts show a foreign child, but it is not among the children at both ends of the directory, which are the only ones examined.
+    // `name` is `None` if the counts show a foreign child, but it is not among the children at both
+    // ends of the directory, which are the only ones examined.
     let effect_of = |name: Option<&str>| {
         let is_parent = name.is_some_and(has_children);
         let has_item_prefix = name.is_some_and(|name| name.starts_with("queue-"));
@@ -81,7 +83,8 @@ pub(crate) fn foreign_item(
                 (Severity::Warn, ForeignChildEffect::StopsKazooQueue)
             }
             MemberKind::KazooEntry => (Severity::Warn, ForeignChildEffect::TakenAsItem),
-            // A child that was not found at either end sorts between the items, so it has their prefix.
+            // A child that was not found at either end sorts between the items, so it has their
+            // prefix.
             MemberKind::CuratorItem if (has_item_prefix && !is_parent) || name.is_none() => {
                 (Severity::Info, ForeignChildEffect::DeletedByCurator)
             }
@@ -121,7 +124,8 @@ pub(crate) fn foreign_item(
     Some(Finding::new(fact, severity, scope, Vec::from_iter(child)))
 }
 
-/// Whether an item's name ends with two or more sequence numbers. That happens if a client requeues an item with its whole old name as the prefix.
+/// Whether an item's name ends with two or more sequence numbers. That happens if a client requeues
+/// an item with its whole old name as the prefix.
 fn has_two_numbers(name: &str) -> bool {
     let digits = name.bytes().rev().take_while(u8::is_ascii_digit).count();
     let is_item = ["queue-", "qn-", "entry-"]

@@ -20,12 +20,16 @@ pub fn family_pattern(lock: &ZnodePath) -> ZnodePath {
     family.unwrap_or_else(|| lock.clone())
 }
 
-/// Counts similar paths, so that a caller that must forget some paths can start with the most repetitive ones. A *crowd* is a set of paths that differ only in their ids, or that share a parent. Short-lived paths usually come in large crowds.
+/// Counts similar paths, so that a caller that must forget some paths can start with the most
+/// repetitive ones. A *crowd* is a set of paths that differ only in their ids, or that share a
+/// parent. Short-lived paths usually come in large crowds.
 #[derive(Debug, Default)]
 pub(crate) struct Crowds(BTreeMap<String, usize>);
 
 impl Crowds {
-    /// Adds a path, and returns how many earlier paths differ from it only in their ids. If there are none, the path joins the crowd of its parent instead, and the result is the previous size of that crowd.
+    /// Adds a path, and returns how many earlier paths differ from it only in their ids. If there
+    /// are none, the path joins the crowd of its parent instead, and the result is the previous
+    /// size of that crowd.
     pub(crate) fn rank(&mut self, path: &ZnodePath) -> usize {
         let pattern = without_ids(path.as_str());
         match self.join(&pattern) {

@@ -33,7 +33,9 @@ pub(crate) use semaphore::kazoo_limit;
 pub(crate) enum HolderRule {
     /// The first member holds. Each other one waits for its predecessor.
     First { members: MemberKind, mode: LockMode },
-    /// The directory has one lock for each [label](label_of), which is the text before the sequence number. The first member with each label holds. Every other member waits for its predecessor with the same label.
+    /// The directory has one lock for each [label](label_of), which is the text before the sequence
+    /// number. The first member with each label holds. Every other member waits for its predecessor
+    /// with the same label.
     FirstOfLabel,
     /// Several libraries share the directory. The first contender of each library holds, unless it
     /// is known to wait for another library.
@@ -52,11 +54,13 @@ pub(crate) enum HolderRule {
     /// Like `Group`, but the members may have any of the [kinds of names that a process may
     /// choose](MemberKind::REGISTRATIONS).
     Registrations,
-    /// A double barrier. The members wait until its [signal znode](MemberKind::companion_name), such as `ready`, exists. Then all of them hold.
+    /// A double barrier. The members wait until its [signal znode](MemberKind::companion_name),
+    /// such as `ready`, exists. Then all of them hold.
     Barrier(MemberKind),
     /// kazoo's semaphore: leases in the directory, waiters in a lock beside it.
     KazooSemaphore,
-    /// Curator's semaphore: leases and waiters in two subdirectories. One of the leases may be *pending*: the first waiter has created it, but does not hold it until there is room.
+    /// Curator's semaphore: leases and waiters in two subdirectories. One of the leases may be
+    /// *pending*: the first waiter has created it, but does not hold it until there is room.
     CuratorSemaphore,
     /// Zuul's semaphore: the data of the znode lists the holders. They have no znodes, and waiters
     /// are not stored.
@@ -94,7 +98,8 @@ trait Contenders {
 }
 
 impl HolderRule {
-    /// Whether the directory has members for this rule. This is always true for a single znode, and for the two semaphores, whose recipes check the directory themselves.
+    /// Whether the directory has members for this rule. This is always true for a single znode, and
+    /// for the two semaphores, whose recipes check the directory themselves.
     pub(crate) fn applies_to(&self, directory: &Directory<'_>) -> bool {
         match *self {
             Self::First { members, .. }
@@ -152,7 +157,8 @@ impl HolderRule {
         directory: &Directory<'_>,
         still_waits: impl Fn(&Member) -> bool,
     ) -> Vec<ZnodePath> {
-        // Usually only a few waiters were served, so start with a short list and enlarge it as needed.
+        // Usually only a few waiters were served, so start with a short list and enlarge it as
+        // needed.
         let mut limit = 8;
         loop {
             let waiters = self.waiters(directory, limit);

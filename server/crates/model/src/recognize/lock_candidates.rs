@@ -41,7 +41,8 @@ pub(crate) fn lock_candidates(tree: &Tree, catalog: &Catalog) -> Vec<ZnodePath> 
     candidates.collect()
 }
 
-/// Returns the updated evidence for each directory about which a report of watches shows something new. `own_session` is the console's session, whose watches do not make a znode a lock.
+/// Returns the updated evidence for each directory about which a report of watches shows something
+/// new. `own_session` is the console's session, whose watches do not make a znode a lock.
 pub(crate) fn new_evidence(
     tree: &Tree,
     catalog: &Catalog,
@@ -89,7 +90,8 @@ fn single_candidates<'a>(
         .filter(move |path| is_single_candidate(catalog, &directory, path))
 }
 
-/// Whether the child at `path` would count as a single-znode lock if another session watched it. It must not already belong to a known lock, queue or application.
+/// Whether the child at `path` would count as a single-znode lock if another session watched it. It
+/// must not already belong to a known lock, queue or application.
 fn is_single_candidate(catalog: &Catalog, directory: &Directory<'_>, path: &ZnodePath) -> bool {
     // A directory that is only likely a group is still examined, because the locks of several
     // sessions in one directory look like a group.
@@ -152,13 +154,18 @@ fn follow_watched_znodes(
                 evidence.watched_znodes.insert(Name::from(path.name()));
             }
         } else if !others.is_empty() && !has_lock_word(directory.path) {
-            // The znode has watchers, but none looks like a waiter, so it is no longer taken for a lock. A znode without watchers is kept, because a lock need not have a waiter. So is one in a directory that is named like a lock, because the threads of one session may wait for several locks.
+            // The znode has watchers, but none looks like a waiter, so it is no longer taken for a
+            // lock. A znode without watchers is kept, because a lock need not have a waiter. So is
+            // one in a directory that is named like a lock, because the threads of one session may
+            // wait for several locks.
             evidence.watched_znodes.remove(path.name());
         }
     }
 }
 
-/// Updates the set of contenders that wait for a contender of another library in the same directory. A contender is added if its session watches such an earlier contender. It is removed if its session is known to watch nothing at this lock.
+/// Updates the set of contenders that wait for a contender of another library in the same
+/// directory. A contender is added if its session watches such an earlier contender. It is removed
+/// if its session is known to watch nothing at this lock.
 fn follow_waiters_across_libraries(
     evidence: &mut WatchEvidence,
     catalog: &Catalog,

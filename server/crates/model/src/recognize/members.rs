@@ -1,4 +1,6 @@
-//! The *members* of a directory: those of its children whose names show that they may be contenders, items or claims. They are grouped by their naming scheme, the [`MemberKind`]. Adding or removing a member costs O(log n).
+//! The *members* of a directory: those of its children whose names show that they may be
+//! contenders, items or claims. They are grouped by their naming scheme, the [`MemberKind`]. Adding
+//! or removing a member costs O(log n).
 
 use std::ops::Bound::{Excluded, Included, Unbounded};
 use std::sync::Arc;
@@ -185,7 +187,9 @@ pub(crate) fn classify_child(
     })
 }
 
-/// Whether a child is unrelated to a recipe whose members have the `own` kinds. The other children that the recipe creates are not foreign: its claims, and its [companion](MemberKind::companion_name), such as a barrier's `ready`.
+/// Whether a child is unrelated to a recipe whose members have the `own` kinds. The other children
+/// that the recipe creates are not foreign: its claims, and its
+/// [companion](MemberKind::companion_name), such as a barrier's `ready`.
 fn is_foreign_child(
     declared: Option<&DeclaredRecipe>,
     directory: &ZnodePath,
@@ -491,7 +495,9 @@ impl<'a> Directory<'a> {
         self.tree.get(&path).map(|znode| (path, znode))
     }
 
-    /// Looks at the subdirectory `name` of a recipe, such as the `leases` of a semaphore. Returns the number of its members of this kind, and the number of its other children. Returns `None` if it is missing or has only other children.
+    /// Looks at the subdirectory `name` of a recipe, such as the `leases` of a semaphore. Returns
+    /// the number of its members of this kind, and the number of its other children. Returns `None`
+    /// if it is missing or has only other children.
     pub(crate) fn part(&self, name: &str, kind: MemberKind) -> Option<(usize, usize)> {
         let (path, part) = self.child(name)?;
         let members = self.other(&path)?.member_count(kind);

@@ -213,7 +213,8 @@ impl OutlineBuilder {
     /// [`Self::add`] or [`Self::missing`].
     pub fn list(&mut self, directory: PendingDirectory, children: usize) {
         if let Some(partial) = self.open.get_mut(&directory) {
-            // The extra 1 stands for the listing itself, and is counted off below. This way a directory without children is completed too.
+            // The extra 1 stands for the listing itself, and is counted off below. This way a
+            // directory without children is completed too.
             partial.unread = children + 1;
         }
         self.finish_child(Some(directory));

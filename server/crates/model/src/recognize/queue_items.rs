@@ -206,7 +206,9 @@ impl<'a> QueueItems<'a> {
         Some((self.queue.claims.as_ref()?.child(&claim).ok()?, owner))
     }
 
-    /// Returns the name that the claim of an item has or would have. A claim beside its item may have any of the [`CLAIM_SUFFIXES`], so this looks for one that exists, and otherwise assumes the first.
+    /// Returns the name that the claim of an item has or would have. A claim beside its item may
+    /// have any of the [`CLAIM_SUFFIXES`], so this looks for one that exists, and otherwise assumes
+    /// the first.
     fn claim_name<'n>(&self, name: &'n str) -> Cow<'n, str> {
         if !self.queue.has_claims_beside_items() {
             return self.queue.claim_names.claim_of(name);
@@ -261,7 +263,8 @@ impl<'a> QueueItems<'a> {
         self.queue.kind == QueueKind::Id
     }
 
-    /// Returns a text that sorts in queue order. The numbers are written as hexadecimal digits of fixed width, with their sign bit flipped so that negative numbers sort first.
+    /// Returns a text that sorts in queue order. The numbers are written as hexadecimal digits of
+    /// fixed width, with their sign bit flipped so that negative numbers sort first.
     fn rank(&self, position: &Position) -> String {
         let number = position.sequence.cast_unsigned() ^ (1 << 31);
         if self.is_by_number() {

@@ -151,7 +151,8 @@ struct Recipe {
     names: &'static [&'static str],
     /// How the layout is known.
     evidence: Evidence,
-    /// The name of the application that uses this recipe, if that application has no [`KnownApplication`] of its own.
+    /// The name of the application that uses this recipe, if that application has no
+    /// [`KnownApplication`] of its own.
     used_by: Option<&'static str>,
     structure: Structure,
     /// How sure a match is. It is `Likely` if other applications may create the same layout, and
@@ -173,7 +174,9 @@ struct Recipe {
     matches: fn(&Directory<'_>) -> bool,
     /// A further test of the directory. If it fails, the confidence is lowered to `Likely`.
     is_certain: fn(&Directory<'_>) -> bool,
-    /// Whether locks and elections both create these znodes, so that the layout does not tell which of the two a directory is. A mutex whose confidence is only `Likely` is always treated this way.
+    /// Whether locks and elections both create these znodes, so that the layout does not tell which
+    /// of the two a directory is. A mutex whose confidence is only `Likely` is always treated this
+    /// way.
     is_shared: fn(&Directory<'_>) -> bool,
 }
 
@@ -490,7 +493,9 @@ fn detect_built_in(
         .filter(|(_, detected)| detected.is_visible(directory))
 }
 
-/// Whether a directory is an inner part of a lock or a queue, such as the `locks` of a Curator semaphore. Such a directory is not reported by itself, because the whole lock or queue is recognised at the [outer directory](outer_directory).
+/// Whether a directory is an inner part of a lock or a queue, such as the `locks` of a Curator
+/// semaphore. Such a directory is not reported by itself, because the whole lock or queue is
+/// recognised at the [outer directory](outer_directory).
 fn is_part(directory: &Directory<'_>) -> bool {
     let outer = outer_directory(directory.path);
     let outer = outer.as_ref().and_then(|path| directory.other(path));
@@ -502,7 +507,9 @@ fn is_part(directory: &Directory<'_>) -> bool {
     })
 }
 
-/// Returns the directory of the lock or queue to which the directory `part` may belong, judging by its name. For example, `/s/leases` may be a part of a Curator semaphore `/s`, and `/s-__lock__` of a kazoo semaphore `/s`.
+/// Returns the directory of the lock or queue to which the directory `part` may belong, judging by
+/// its name. For example, `/s/leases` may be a part of a Curator semaphore `/s`, and `/s-__lock__`
+/// of a kazoo semaphore `/s`.
 pub(crate) fn outer_directory(part: &ZnodePath) -> Option<ZnodePath> {
     match part.name() {
         "leases" | "locks" | "entries" | "taken" => part.parent(),
@@ -531,7 +538,8 @@ pub(crate) fn counterparts(directory: &ZnodePath) -> Vec<ZnodePath> {
     paths.collect()
 }
 
-/// The names of the subdirectories of Curator's semaphore and of kazoo's `LockingQueue`. Each name is paired with that of the other subdirectory of the same recipe.
+/// The names of the subdirectories of Curator's semaphore and of kazoo's `LockingQueue`. Each name
+/// is paired with that of the other subdirectory of the same recipe.
 pub(crate) const PARTS: [(&str, &str); 4] = [
     ("leases", "locks"),
     ("locks", "leases"),
@@ -592,7 +600,9 @@ pub(crate) fn dependent_directories(
     };
 
     found.insert(directory.clone());
-    // A subdirectory such as `leases` or `locks` is recognised by its siblings, and Flink's `locks` also by the data of its parent. So a change of this directory can affect those subdirectories.
+    // A subdirectory such as `leases` or `locks` is recognised by its siblings, and Flink's `locks`
+    // also by the data of its parent. So a change of this directory can affect those
+    // subdirectories.
     found.extend(
         PARTS
             .iter()

@@ -19,7 +19,8 @@ pub(crate) type Roles = OrdMap<ZnodePath, Role>;
 pub enum Role {
     /// A directory in which the child with the lowest number holds the lock.
     NumberedLock,
-    /// A directory with one lock for each label, which is the text before the sequence number. The child with the lowest number of each label holds.
+    /// A directory with one lock for each label, which is the text before the sequence number. The
+    /// child with the lowest number of each label holds.
     ResourceLocks,
     /// An ephemeral znode whose creator holds the lock.
     EphemeralLock,

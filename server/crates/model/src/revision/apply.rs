@@ -51,7 +51,9 @@ pub enum Input<'a> {
     /// These znodes, each with its czxid, were deleted because their sessions expired. Each counts
     /// as a forced end, and may have left an election without a leader.
     Expiries(Vec<(ZnodePath, Zxid)>),
-    /// An operator has marked an incident as a fault, so the console must not learn from it that such long holds, claims or pauses are normal. If the incident had raised a time limit, the later durations that only the raised limit allowed are forgotten too.
+    /// An operator has marked an incident as a fault, so the console must not learn from it that
+    /// such long holds, claims or pauses are normal. If the incident had raised a time limit, the
+    /// later durations that only the raised limit allowed are forgotten too.
     Fault(&'a StallPeriod<'a>, Option<Lesson>),
     /// The complete list of released holders, the oldest first. The newest 1,000 are kept.
     ReleasedHolders(Vec<ReleasedHolder>),
@@ -130,7 +132,8 @@ impl Revision {
         };
         state.info.revision = state.id;
 
-        // The events for the waits and holds that began or ended describe only the step from one revision to the next, so they are not carried over.
+        // The events for the waits and holds that began or ended describe only the step from one
+        // revision to the next, so they are not carried over.
         if !state.observations.turns.is_empty() {
             state.observations.turns = Arc::default();
         }

@@ -60,9 +60,14 @@ struct Subjects<'a> {
 impl Causes {
     /// Groups the findings of a revision.
     ///
-    /// The findings are first sorted by their subject, such as a lock or a queue. Each subject then becomes a symptom of another problem that explains it, is dropped as harmless, or is kept as the root of a problem. Groups are built only afterwards, when all symptoms of each root are known. Finally, the locks of one family that a single session holds for too long are merged into one problem, and the groups are ranked.
+    /// The findings are first sorted by their subject, such as a lock or a queue. Each subject then
+    /// becomes a symptom of another problem that explains it, is dropped as harmless, or is kept as
+    /// the root of a problem. Groups are built only afterwards, when all symptoms of each root are
+    /// known. Finally, the locks of one family that a single session holds for too long are merged
+    /// into one problem, and the groups are ranked.
     ///
-    /// A restricted revision groups only its visible findings, so a wait behind a hidden lock is a problem of its own.
+    /// A restricted revision groups only its visible findings, so a wait behind a hidden lock is a
+    /// problem of its own.
     pub(crate) fn of(revision: &Revision) -> Self {
         let subjects = Subjects::of(revision);
         let findings = subjects.findings;
@@ -215,9 +220,13 @@ impl<'a> Subjects<'a> {
 
     /// Returns the other problem that explains a main finding, if there is one.
     ///
-    /// A fault of an application is explained as [`application_causes`] has determined. Any finding of a lock is explained by the deadlock that the lock is part of.
+    /// A fault of an application is explained as [`application_causes`] has determined. Any finding
+    /// of a lock is explained by the deadlock that the lock is part of.
     ///
-    /// If the finding only says that a lock does not move, its holder may be waiting for another lock, and so on. This function follows that chain, and stops at a deadlock or at a lock with a more specific problem. If there is neither, the last lock in the chain with a serious wait is the root.
+    /// If the finding only says that a lock does not move, its holder may be waiting for another
+    /// lock, and so on. This function follows that chain, and stops at a deadlock or at a lock with
+    /// a more specific problem. If there is neither, the last lock in the chain with a serious wait
+    /// is the root.
     fn root_of(&self, finding: &Finding) -> Option<ProblemKey> {
         /// The maximum number of locks to follow. A longer chain may be a cycle that does not count
         /// as a deadlock, or not yet.

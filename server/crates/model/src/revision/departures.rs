@@ -70,7 +70,8 @@ struct DeletionCounter {
     czxid: Zxid,
     /// The number of deletions that the mirror has seen, or that were already reported as missed.
     accounted: u32,
-    /// The number of deletions that the stat counted at the last comparison, but that the mirror had not seen.
+    /// The number of deletions that the stat counted at the last comparison, but that the mirror
+    /// had not seen.
     surplus: u32,
 }
 

@@ -27,7 +27,8 @@ impl Revision {
             })
     }
 
-    /// Estimates the number of lines in a server's answer to the four-letter command `dump`, which lists every session and every ephemeral znode.
+    /// Estimates the number of lines in a server's answer to the four-letter command `dump`, which
+    /// lists every session and every ephemeral znode.
     pub fn dump_lines(&self) -> usize {
         self.session_report.clients.len() + self.catalog.ephemerals.total()
     }

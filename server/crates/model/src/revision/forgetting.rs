@@ -118,7 +118,9 @@ impl Revision {
     }
 }
 
-/// Whether it is time to forget some of the `count` unused paths. `spared` is the number of surplus paths that had to be kept last time. Those do not count, because many of them would otherwise cause a sort at every change.
+/// Whether it is time to forget some of the `count` unused paths. `spared` is the number of surplus
+/// paths that had to be kept last time. Those do not count, because many of them would otherwise
+/// cause a sort at every change.
 fn is_crowded(count: usize, spared: usize) -> bool {
     count > KEPT + SLACK + spared
 }

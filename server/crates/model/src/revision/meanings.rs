@@ -4,7 +4,8 @@
 //! An event has only a kind and a path, and one revision can contain many changes. So a meaning
 //! states only the facts that are true whatever the unread states in between looked like.
 //!
-//! A *meaning* describes a change in terms of locks and queues, for example that a client has released a lock and which client holds it now.
+//! A *meaning* describes a change in terms of locks and queues, for example that a client has
+//! released a lock and which client holds it now.
 
 mod line;
 mod value;
@@ -140,7 +141,9 @@ impl Meanings {
             if let Some(seq) = change.seq {
                 meanings.of_events.push((seq, meaning));
             } else if after.info.fallback.is_some() || change.is_private() {
-                // Only changes for which ZooKeeper sends no event are added. Any other change without an event number did have an event, but that event could not wait for its meaning any longer, and is already listed.
+                // Only changes for which ZooKeeper sends no event are added. Any other change
+                // without an event number did have an event, but that event could not wait for its
+                // meaning any longer, and is already listed.
                 let path = change.path.clone();
                 meanings.unannounced.push((change.kind, path, meaning));
             }

@@ -156,7 +156,8 @@ impl Walk<'_> {
         let is_left_out = source.is_left_out() || target.is_left_out();
         let kind = match (source, target) {
             (Presence::Present(source), Presence::Present(target)) => {
-                // The sequence counter of `/` cannot be compared, because it also counts the creation of ZooKeeper's and the console's own znodes.
+                // The sequence counter of `/` cannot be compared, because it also counts the
+                // creation of ZooKeeper's and the console's own znodes.
                 let has_counter = are_roots == (false, false) && !is_left_out;
                 let counter = || has_counter && has_lower_counter(source, target);
                 difference(source, target).or_else(|| counter().then_some(DifferenceKind::Counter))

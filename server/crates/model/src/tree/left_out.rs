@@ -1,4 +1,5 @@
-//! The subtrees that the console does not mirror, because the setting `leave_out` excludes them. The tree contains the *top* znode of such a subtree, but nothing below it.
+//! The subtrees that the console does not mirror, because the setting `leave_out` excludes them.
+//! The tree contains the *top* znode of such a subtree, but nothing below it.
 
 use std::sync::Arc;
 

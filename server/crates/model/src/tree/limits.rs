@@ -58,7 +58,9 @@ impl RequestLimit {
         }
     }
 
-    /// Returns the exact size of an operation that creates a znode without a TTL. This is also an upper bound for checking, deleting or changing that znode, because those operations have no ACL and one or two integers fewer.
+    /// Returns the exact size of an operation that creates a znode without a TTL. This is also an
+    /// upper bound for checking, deleting or changing that znode, because those operations have no
+    /// ACL and one or two integers fewer.
     pub fn write_bytes(&self, path: &ZnodePath, data_len: usize, acl: &[AclEntry]) -> usize {
         let entry_bytes = |entry: &AclEntry| 3 * INT_BYTES + entry.scheme.len() + entry.id.len();
         let acl_bytes: usize = acl.iter().map(entry_bytes).sum();
@@ -70,7 +72,9 @@ impl RequestLimit {
         self.path_bytes(path) + INT_BYTES + data_len
     }
 
-    /// Returns the size of an operation that has only a path and one integer, such as a deletion with its version. A read is 3 bytes smaller, because it has a one-byte watch flag instead of the integer.
+    /// Returns the size of an operation that has only a path and one integer, such as a deletion
+    /// with its version. A read is 3 bytes smaller, because it has a one-byte watch flag instead of
+    /// the integer.
     pub fn path_bytes(&self, path: &ZnodePath) -> usize {
         MULTI_HEADER_BYTES + INT_BYTES + self.chroot_bytes + path.as_str().len() + INT_BYTES
     }

@@ -7,13 +7,16 @@ use zooscope_protocol::finding::Threshold;
 
 use crate::tree::limits::DEFAULT_PACKET_BYTES;
 
-/// The window in which the console counts how often consumers put an item back into its queue. The count is compared with [`Thresholds::returns`].
+/// The window in which the console counts how often consumers put an item back into its queue. The
+/// count is compared with [`Thresholds::returns`].
 pub(crate) const RETURN_WINDOW_MS: u64 = 600_000;
 
 /// A leader that stays for less than this counts towards the threshold for leader changes.
 pub(crate) const SHORT_TERM_MS: u64 = 60_000;
 
-/// Once a hold or a claim has lasted this long, the console tracks how it ends. This is shorter than the threshold for a finding, because the evidence for a session expiry must be collected before the expiry happens.
+/// Once a hold or a claim has lasted this long, the console tracks how it ends. This is shorter
+/// than the threshold for a finding, because the evidence for a session expiry must be collected
+/// before the expiry happens.
 pub(crate) const LONG_HOLD_MS: u64 = 10_000;
 
 /// The thresholds of findings, in seconds unless stated otherwise.
@@ -33,7 +36,8 @@ pub struct Thresholds {
     pub growing: u64,
     /// How long a consumer may keep an item.
     pub taken: u64,
-    /// An item is reported if consumers put it back into its queue this many times within ten minutes.
+    /// An item is reported if consumers put it back into its queue this many times within ten
+    /// minutes.
     pub returns: u32,
     /// The number of consecutive leaders, each staying for less than a minute, at which an election
     /// is reported.
@@ -94,7 +98,8 @@ impl Thresholds {
 
     /// Returns how long a newly started console may need before it warns about an ongoing fault.
     pub fn time_to_detect(&self, threshold: Threshold) -> Duration {
-        /// Extra time before a threshold starts to count. A client must first try the lock and fail, or Solr must be given time to recover a leader by itself.
+        /// Extra time before a threshold starts to count. A client must first try the lock and
+        /// fail, or Solr must be given time to recover a leader by itself.
         const LEAD_IN_S: u64 = 180;
         const MAX_S: u64 = 7 * 24 * 3_600;
 
@@ -142,17 +147,21 @@ impl Thresholds {
         self.held.info.min(self.waiting.warn).min(stated_s)
     }
 
-    /// Returns the shortest time after which a hold, a claim or a pause of a queue can cause a warning, even if it is usually much shorter.
+    /// Returns the shortest time after which a hold, a claim or a pause of a queue can cause a
+    /// warning, even if it is usually much shorter.
     pub(crate) fn min_overdue_ms(&self) -> u64 {
         self.waiting.warn.saturating_mul(1_000)
     }
 
-    /// Returns the length from which a gap between two departing items counts as a pause of the queue. A hold, claim or pause below this length also never raises the limit that the console learns for its path.
+    /// Returns the length from which a gap between two departing items counts as a pause of the
+    /// queue. A hold, claim or pause below this length also never raises the limit that the console
+    /// learns for its path.
     pub(crate) fn long_pause_ms(&self) -> u64 {
         self.min_overdue_ms() / 3
     }
 
-    /// Returns the length below which a hold counts as short. Such a hold ends before it reaches the threshold for the mildest finding, [`Severity::Info`].
+    /// Returns the length below which a hold counts as short. Such a hold ends before it reaches
+    /// the threshold for the mildest finding, [`Severity::Info`].
     pub(crate) fn short_hold_ms(&self) -> u64 {
         self.held.info.saturating_mul(1_000)
     }

@@ -25,7 +25,9 @@ struct Survey<'a> {
     activity: PathActivity,
 }
 
-/// The past durations in the answer were learned from all locks of a family and all items of a queue. These may include znodes that are hidden from the reader and have since been deleted. The caller must remove those durations if anything can be hidden there.
+/// The past durations in the answer were learned from all locks of a family and all items of a
+/// queue. These may include znodes that are hidden from the reader and have since been deleted. The
+/// caller must remove those durations if anything can be hidden there.
 impl Query for ActivityQuery<'_> {
     type Answer = PathActivity;
 
@@ -149,7 +151,9 @@ impl Survey<'_> {
         );
     }
 
-    /// Adds the past durations that the console has learned for a path that is not a lock or queue right now. Many locks have a directory only while they are held, and an empty queue is not recognised after a restart.
+    /// Adds the past durations that the console has learned for a path that is not a lock or queue
+    /// right now. Many locks have a directory only while they are held, and an empty queue is not
+    /// recognised after a restart.
     fn add_remembered(&mut self, named: &ZnodePath) {
         let has_pattern_above = named
             .parent()

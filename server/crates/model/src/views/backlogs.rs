@@ -24,7 +24,8 @@ pub(super) fn backlog_queue(revision: &Revision, path: &ZnodePath) -> Option<Que
             .protection(&revision.full().tree, path, revision.at)?;
     let oldest = pieces(revision, backlog).next();
 
-    // The backlog has more pieces than are listed, and the unlisted ones may be hidden from the reader. So they are counted only if no znode below this path is hidden.
+    // The backlog has more pieces than are listed, and the unlisted ones may be hidden from the
+    // reader. So they are counted only if no znode below this path is hidden.
     let unlisted = backlog
         .count
         .saturating_sub(saturating_u32(backlog.work.len()));

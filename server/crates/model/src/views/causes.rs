@@ -98,7 +98,9 @@ pub fn causes(revision: &Revision) -> Vec<Cause> {
     causes
 }
 
-/// Adds the client's location if it was withdrawn, because later evidence contradicted the name that it gave the client. An incident keeps a client's name when the name merely becomes unknown, so it needs this explicit sign that the name was wrong.
+/// Adds the client's location if it was withdrawn, because later evidence contradicted the name
+/// that it gave the client. An incident keeps a client's name when the name merely becomes unknown,
+/// so it needs this explicit sign that the name was wrong.
 fn add_withdrawn_location(revision: &Revision, client: &mut ProblemClient) {
     let names = revision.visible_names();
     let session = client.session;
@@ -107,7 +109,8 @@ fn add_withdrawn_location(revision: &Revision, client: &mut ProblemClient) {
     }
 }
 
-/// Returns the clients that are involved in a problem: the holders of the locks that cause it, the waiters of all locks that it affects, and the owners of the other znodes in its evidence.
+/// Returns the clients that are involved in a problem: the holders of the locks that cause it, the
+/// waiters of all locks that it affects, and the owners of the other znodes in its evidence.
 fn clients(revision: &Revision, cause: &Cause) -> Vec<ProblemClient> {
     let contenders = |path: &ZnodePath, is_waiter: bool| {
         let found = revision.lock(path).zip(revision.full().directory(path));
@@ -122,7 +125,9 @@ fn clients(revision: &Revision, cause: &Cause) -> Vec<ProblemClient> {
             None => Vec::new(),
         };
 
-        // One directory may contain a separate lock for each name before the sequence number. If the finding is about a long hold there, keep only the contenders for the holder's resource.
+        // One directory may contain a separate lock for each name before the sequence number. If
+        // the finding is about a long hold there, keep only the contenders for the holder's
+        // resource.
         if let Some(((lock, _), holder)) =
             found.zip(cause.finding.long_hold().and(cause.finding.members.first()))
             && holder.is_within(path)
@@ -245,7 +250,8 @@ fn poison_item(revision: &Revision, cause: &Cause) -> Option<ProblemItem> {
     let (data, is_whole) = if let Some(item) = state.tree.get(znode) {
         (item.readable().then(|| item.data())?, item.has_whole_data())
     } else {
-        // An item that keeps coming back may have no znode while a consumer has it, so look it up among the observed returning items.
+        // An item that keeps coming back may have no znode while a consumer has it, so look it up
+        // among the observed returning items.
         let items = state.observations.returning_items(queue)?;
         let mut items = items.returning(state.thresholds.returns, state.at);
         let item = items.find(|item| &*item.znode.name == znode.name())?;

@@ -1,4 +1,6 @@
-//! Builds the rows for families of locks, and the list of locks that contains those rows. A *family* consists of sibling locks whose names differ only in a number or an id, such as `/locks/order-*`.
+//! Builds the rows for families of locks, and the list of locks that contains those rows. A
+//! *family* consists of sibling locks whose names differ only in a number or an id, such as
+//! `/locks/order-*`.
 
 use std::collections::BTreeMap;
 
@@ -105,14 +107,16 @@ fn matching_families(revision: &Revision, text: &str, scope: LockScope<'_>) -> V
     let families = patterns.iter().filter_map(|pattern| {
         let family = observations.families.by_pattern.get(pattern)?;
 
-        // All locks of the family may be hidden from the reader. The family is then omitted, unless it has removed locks to show.
+        // All locks of the family may be hidden from the reader. The family is then omitted, unless
+        // it has removed locks to show.
         let has_members = observations.family_size(pattern, &revision.catalog) > 0;
         (has_members || !family.removed.is_empty()).then_some((pattern, family.as_ref()))
     });
     rows(revision, families)
 }
 
-/// Returns the families that lists show as one row, sorted by pattern. Their contended locks lack holders and waiters until [`with_member_details`] adds them.
+/// Returns the families that lists show as one row, sorted by pattern. Their contended locks lack
+/// holders and waiters until [`with_member_details`] adds them.
 pub(super) fn folded_families(revision: &Revision) -> Vec<LockFamily> {
     rows(revision, revision.folded_families())
 }

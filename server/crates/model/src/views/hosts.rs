@@ -51,7 +51,8 @@ impl Query for NamedHostsQuery<'_> {
             };
             let titles: BTreeSet<(bool, String)> = keys.into_iter().map(title).collect();
 
-            // Drop the name that only repeats the host's address. Curator writes that address as data if it is given no name.
+            // Drop the name that only repeats the host's address. Curator writes that address as
+            // data if it is given no name.
             names.remove(&host.host);
             host.names = Vec::from_iter(names);
             host.names

@@ -24,7 +24,8 @@ pub(super) struct Line<'a> {
     is_by_number: bool,
 }
 
-/// A function that returns the *mark* of a child: its role in a lock or queue, such as holder or waiter.
+/// A function that returns the *mark* of a child: its role in a lock or queue, such as holder or
+/// waiter.
 pub(super) type Marks<'a> = Box<dyn Fn(&ZnodePath) -> Option<ChildMark> + 'a>;
 
 impl<'a> Line<'a> {

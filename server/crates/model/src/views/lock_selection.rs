@@ -68,9 +68,12 @@ pub(super) fn with_problem(revision: &Revision) -> impl Iterator<Item = (&ZnodeP
     paths.filter_map(|path| Some((path, revision.observations.locks.get(path)?)))
 }
 
-/// Returns the locks of an index that may appear on a page which begins at `start`. The result has at least the first `limit` locks, elections and groups from that position on. The caller sorts them and cuts the page.
+/// Returns the locks of an index that may appear on a page which begins at `start`. The result has
+/// at least the first `limit` locks, elections and groups from that position on. The caller sorts
+/// them and cuts the page.
 ///
-/// The index sorts the locks as if none had problems or waiters. Problems and waiters can only move a lock forward in the list, so it is enough to add the few locks that have them.
+/// The index sorts the locks as if none had problems or waiters. Problems and waiters can only move
+/// a lock forward in the list, so it is enough to add the few locks that have them.
 pub(super) fn candidates<'a>(
     revision: &'a Revision,
     index: &'a LockIndex,
@@ -82,7 +85,8 @@ pub(super) fn candidates<'a>(
     let is_by_hold = matches!(sort, LockSort::Held | LockSort::Waiting);
     let (since, first_path) = start.map_or_else(first_place, |start| place_in_index(start, sort));
 
-    // The index key may lie before `start`, so the locks that precede `start` in the list must be skipped.
+    // The index key may lie before `start`, so the locks that precede `start` in the list must be
+    // skipped.
     let is_ahead = |path: &ZnodePath| {
         start.is_some_and(|(key, first)| {
             let record = locks.get(path);
@@ -112,14 +116,17 @@ fn first_place() -> (Timestamp, ZnodePath) {
     (Timestamp(i64::MIN), ZnodePath::root())
 }
 
-/// Translates a position in the sorted list into a key of the index, which consists of the start of a hold and a path. All locks that follow the position in the list come after that key in the index. If the position has no exact counterpart in the index, an earlier key is returned.
+/// Translates a position in the sorted list into a key of the index, which consists of the start of
+/// a hold and a path. All locks that follow the position in the list come after that key in the
+/// index. If the position has no exact counterpart in the index, an earlier key is returned.
 fn place_in_index((key, path): &ListPosition, sort: LockSort) -> (Timestamp, ZnodePath) {
     let since = match sort {
         LockSort::Held => Timestamp(key[0]),
         LockSort::Waiting => Timestamp(key[2]),
         LockSort::Worst | LockSort::Path => NOT_HELD,
     };
-    // The position has an exact counterpart only if its sort key is that of a lock without problems or waiters.
+    // The position has an exact counterpart only if its sort key is that of a lock without problems
+    // or waiters.
     let ordinary = Lock {
         held_since: Some(since),
         ..Lock::default()

@@ -51,7 +51,8 @@ impl Query for LocksQuery<'_> {
             (key.unwrap_or_default(), cursor.path.clone())
         });
 
-        // Fetch two extra rows. The first row may be the cursor's own, which is not shown, and one more row tells whether another page follows.
+        // Fetch two extra rows. The first row may be the cursor's own, which is not shown, and one
+        // more row tells whether another page follows.
         let limit = list.limit.saturating_add(2);
         let paths = candidates(revision, &index, list.sort, start.as_ref(), limit);
         let mut positions: Vec<ListPosition> = paths.into_iter().filter_map(position).collect();

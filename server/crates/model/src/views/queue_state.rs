@@ -1,4 +1,5 @@
-//! Derives the single state that is shown for a queue. Its findings decide first. Without such a finding, the state follows from how its items have arrived and left.
+//! Derives the single state that is shown for a queue. Its findings decide first. Without such a
+//! finding, the state follows from how its items have arrived and left.
 
 use zooscope_protocol::fact::limit::LimitBasis;
 use zooscope_protocol::{
@@ -100,7 +101,8 @@ pub(super) fn verdict(
         return QueueState::Scheduled.into();
     }
 
-    // The departures from ClickHouse's DDL queue say nothing about its consumers, because ClickHouse deletes a query long after the hosts have run it. So they are ignored.
+    // The departures from ClickHouse's DDL queue say nothing about its consumers, because
+    // ClickHouse deletes a query long after the hosts have run it. So they are ignored.
     let flow = revision
         .observations
         .flow(path)
@@ -145,7 +147,8 @@ fn movement(
         return Some(QueueState::FallingBehind.into());
     }
 
-    // Items that leave in bursts mean a batch consumer only if their claims are usually short or unknown. Otherwise the bursts may come from slow consumers that happen to finish together.
+    // Items that leave in bursts mean a batch consumer only if their claims are usually short or
+    // unknown. Otherwise the bursts may come from slow consumers that happen to finish together.
     let usual_claim_ms = revision.lessons().usual_claim_ms(path).map(u64::from);
     let batch_interval_ms = rhythm.batch_interval_ms(revision.at);
     if batch_interval_ms.is_some() && usual_claim_ms < Some(thresholds.long_pause_ms()) {

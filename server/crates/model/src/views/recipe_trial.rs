@@ -96,7 +96,8 @@ pub fn trial(
     Ok(trial)
 }
 
-/// Lists the detected locks and queues that a declaration would cover if it describes no layout, but only sets limits, a note or the like.
+/// Lists the detected locks and queues that a declaration would cover if it describes no layout,
+/// but only sets limits, a note or the like.
 fn annotation_trial(revision: &Revision, declared: &DeclaredRecipe, toml: String) -> RecipeTrial {
     let locks = revision.locks().map(|(path, _)| path);
     let queues = revision.queues().map(|(path, _)| path);

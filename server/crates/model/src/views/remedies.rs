@@ -180,7 +180,9 @@ fn client_pod(holder: &Member, connection: Option<&str>) -> Option<ClientPod> {
     let location = holder.location.as_deref()?;
     let pod = location.pod.clone()?;
 
-    // Check whether the client's name agrees with the pod. A client without a name of its own counts as agreeing. A name that mentions neither the pod nor its address may be that of a different host.
+    // Check whether the client's name agrees with the pod. A client without a name of its own
+    // counts as agreeing. A name that mentions neither the pod nor its address may be that of a
+    // different host.
     let name = holder.identity.as_deref().unwrap_or(&pod.name);
     let is_named_after_pod =
         contains_word(name, &pod.name) || contains_word(name, &location.address.to_string());

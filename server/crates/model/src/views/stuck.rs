@@ -9,7 +9,8 @@ use zooscope_protocol::{SessionId, ZnodePath};
 
 use crate::revision::Revision;
 
-/// Returns the severity of a lock's problem if one of the lock's own holders is to blame. Otherwise returns `HarmLevel::None`.
+/// Returns the severity of a lock's problem if one of the lock's own holders is to blame. Otherwise
+/// returns `HarmLevel::None`.
 fn level(revision: &Revision, lock: &ZnodePath) -> HarmLevel {
     let level = revision.causes().level(lock);
     if level.is_problem() && !revision.blockers(lock).is_empty() {
@@ -40,7 +41,8 @@ pub(super) fn holders(revision: &Revision) -> BTreeMap<SessionId, HarmLevel> {
     levels
 }
 
-/// Gives each session in the wait graph the worst level among the locks that it holds or awaits. Then moves the deadlocked sessions, and the sessions and edges of stuck locks, to the front.
+/// Gives each session in the wait graph the worst level among the locks that it holds or awaits.
+/// Then moves the deadlocked sessions, and the sessions and edges of stuck locks, to the front.
 pub(super) fn mark_chains(revision: &Revision, graph: &mut WaitGraph) {
     for node in &mut graph.sessions {
         let locks = node.holds.iter().chain(&node.waits);

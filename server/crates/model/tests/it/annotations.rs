@@ -1,4 +1,5 @@
-//! Tests the declarations that tell the console what it cannot know about an application: notes, `actions = false`, and the kind of a path, such as lock or election.
+//! Tests the declarations that tell the console what it cannot know about an application: notes,
+//! `actions = false`, and the kind of a path, such as lock or election.
 
 use std::sync::Arc;
 

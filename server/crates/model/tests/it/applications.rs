@@ -432,7 +432,8 @@ fn old_backlog_is_reported_at_first_look_unless_it_moves() {
     let [alarm] = alarms(&bookkeeper.revision()).try_into().unwrap();
     assert_contains(&alarm, "backlog of 3 ledgers");
 
-    // A worker has deleted the znode of a repaired ledger. The stats do not show when, so the backlog may still be moving and must not be reported.
+    // A worker has deleted the znode of a repaired ledger. The stats do not show when, so the
+    // backlog may still be moving and must not be reported.
     let mut paths = bookkeeper.nodes.iter().map(|(path, _)| path.clone());
     let directory = paths.find(|path| path.ends_with("/underreplication/ledgers/0000"));
     bookkeeper.stat(&directory.unwrap()).pzxid = Zxid(1_000_000);
@@ -443,7 +444,9 @@ fn old_backlog_is_reported_at_first_look_unless_it_moves() {
 fn later_write_dates_the_loss_of_a_leader() {
     const DELETION: i64 = 1_000_000;
 
-    // ZooKeeper keeps no time for the deletion of `/controller`, so only a later write can date it. This closure gives the znode `written` such a write. That znode belongs to another application, or is the registration of the only broker.
+    // ZooKeeper keeps no time for the deletion of `/controller`, so only a later write can date it.
+    // This closure gives the znode `written` such a write. That znode belongs to another
+    // application, or is the registration of the only broker.
     let first_look = |written: &str, zxid: i64, seconds_ago: i64| {
         let mut kafka = Recording::load("kafka");
         kafka.at.0 += 3_600_000;

@@ -19,7 +19,9 @@ use crate::support::{
 };
 use crate::test_tree::{TestTree, hex};
 
-/// Returns the revision of this tree after `seconds` without a change. The findings of the first revision are computed too, because a deadlock is confirmed only if an earlier revision already had it.
+/// Returns the revision of this tree after `seconds` without a change. The findings of the first
+/// revision are computed too, because a deadlock is confirmed only if an earlier revision already
+/// had it.
 fn after(zk: &TestTree, seconds: i64) -> Revision {
     let revision = zk.revision();
     findings(&revision);

@@ -1,4 +1,5 @@
-//! The consumer of a queue gets a name and a location, and is tracked and recorded, just like the holder of a lock. But its claim on an item must not be shown as a lock.
+//! The consumer of a queue gets a name and a location, and is tracked and recorded, just like the
+//! holder of a lock. But its claim on an item must not be shown as a lock.
 
 use std::sync::Arc;
 

@@ -259,7 +259,9 @@ fn every_lock_recipe_has_a_case() {
 
 #[test]
 fn attempts_are_reported_without_empty_directories() {
-    // Salt's semaphore is skipped, because it cannot be recognised once its empty inner lock is removed. That does not happen in practice: Salt uses kazoo, which creates no containers for the server to remove.
+    // Salt's semaphore is skipped, because it cannot be recognised once its empty inner lock is
+    // removed. That does not happen in practice: Salt uses kazoo, which creates no containers for
+    // the server to remove.
     let cases = CASES
         .iter()
         .filter(|case| case.recipe != "salt.zk_concurrency");
@@ -297,7 +299,8 @@ fn lock_that_changes_hands_is_not_reported() {
     }
 }
 
-/// Vert.x 5.0.7 implements its locks as Curator semaphores, and gives up after 10 seconds. No single wait is then long enough for a warning, so only the failed attempts reveal a long hold.
+/// Vert.x 5.0.7 implements its locks as Curator semaphores, and gives up after 10 seconds. No
+/// single wait is then long enough for a warning, so only the failed attempts reveal a long hold.
 #[test]
 fn timeouts_at_a_semaphore_blame_only_an_overdue_hold() {
     let curator = CASES.iter().find(|case| case.contender == CURATOR_ATTEMPT);

@@ -63,7 +63,8 @@ fn one_second_later(revision: Revision) -> Revision {
 fn long_held_lock_is_reported_by_thresholds() {
     let mut zk = TestTree::default();
     zk.kazoo("/l", &[1]);
-    // Let the first minute pass. During it the revision still changes with time, because the console is measuring the lock's rate.
+    // Let the first minute pass. During it the revision still changes with time, because the
+    // console is measuring the lock's rate.
     let alone = tick_after(&zk.revision(), 60);
     assert_eq!(
         alone

@@ -229,7 +229,8 @@ fn family_stays_when_all_its_locks_are_forgotten() {
     run.use_locks(&numbered("/tenant-2/order-", 0..1_500));
     assert!(!older.iter().any(|lock| run.follows(lock)));
 
-    // The console checks for expired families only when some family loses its last lock, so make that happen an hour later.
+    // The console checks for expired families only when some family loses its last lock, so make
+    // that happen an hour later.
     run.use_locks(&orders(0..1));
     run.zk.delete("/locks/order-0");
     let later = Timestamp(run.now.at.0 + 3_600_000);

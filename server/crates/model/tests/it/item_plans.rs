@@ -152,7 +152,8 @@ fn requeue_to_head_lowers_number_or_priority() {
     assert!(codes(&plan.work.guards).contains(&"name_is_free"));
     assert!(!codes(&plan.warnings).contains(&"priority_changes"));
 
-    // The first item has a different priority. To get ahead of it, the moved item gets a priority value that is one lower.
+    // The first item has a different priority. To get ahead of it, the moved item gets a priority
+    // value that is one lower.
     let urgent = format!("{queue}/entries/entry-005-0000000007");
     let more = with_znode(&kazoo, &urgent, 900, b"x");
     let plan = head(&more, queue, 2).unwrap();

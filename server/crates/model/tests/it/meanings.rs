@@ -1,4 +1,5 @@
-//! The texts that explain watch events, such as a lock passing to its next holder. They must be true even if the mirror reads several changes at once.
+//! The texts that explain watch events, such as a lock passing to its next holder. They must be
+//! true even if the mirror reads several changes at once.
 
 use std::sync::Arc;
 
@@ -505,7 +506,9 @@ fn hidden_contender_is_neither_named_nor_counted() {
     );
 }
 
-/// Whether everything that the text of an event's row says about the lock is true. `line` has the contenders before the change, starting with the holder. `changed` is the contender that arrived or left.
+/// Whether everything that the text of an event's row says about the lock is true. `line` has the
+/// contenders before the change, starting with the holder. `changed` is the contender that arrived
+/// or left.
 fn is_true(row: &str, line: &[u32], changed: u32) -> bool {
     let rest: Vec<u32> = line
         .iter()

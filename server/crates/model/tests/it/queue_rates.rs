@@ -11,14 +11,17 @@ use zooscope_protocol::{ClusterStatus, Declaration, Timestamp};
 use crate::support::{at, declaration, declarations, info};
 use crate::test_tree::{TestTree, hex};
 
-/// Generates a run of 2 to 89 seconds. Each entry has the number of items that are created in that second, and the number that are deleted.
+/// Generates a run of 2 to 89 seconds. Each entry has the number of items that are created in that
+/// second, and the number that are deleted.
 fn seconds() -> impl Strategy<Value = Vec<(usize, usize)>> {
     vec((0..6_usize, 0..6_usize), 2..90)
 }
 
-/// Creates a queue or a lock with this many members. Returns its revision, and the tree after one further change: the first member has left and a new one has joined.
+/// Creates a queue or a lock with this many members. Returns its revision, and the tree after one
+/// further change: the first member has left and a new one has joined.
 ///
-/// `name` returns the path of the member with a given number. `session` is a factor, not an id: with 0 all members are persistent, and with 1 each is ephemeral and has a session of its own.
+/// `name` returns the path of the member with a given number. `session` is a factor, not an id:
+/// with 0 all members are persistent, and with 1 each is ephemeral and has a session of its own.
 fn with_members(members: u32, name: impl Fn(u32) -> String, session: i64) -> (Revision, TestTree) {
     let mut zk = TestTree::default();
     for number in 0..members {
@@ -30,7 +33,8 @@ fn with_members(members: u32, name: impl Fn(u32) -> String, session: i64) -> (Re
     (now, zk)
 }
 
-/// Measures how long it takes to compute the next revision from the changed tree. Returns the shortest of 400 runs, because other programs can only make a run longer.
+/// Measures how long it takes to compute the next revision from the changed tree. Returns the
+/// shortest of 400 runs, because other programs can only make a run longer.
 fn min_duration((now, zk): &(Revision, TestTree)) -> Duration {
     let once = || {
         let start = Instant::now();
@@ -42,12 +46,15 @@ fn min_duration((now, zk): &(Revision, TestTree)) -> Duration {
     (0..400).map(|_| once()).min().unwrap()
 }
 
-/// How many times longer a change may take with many members than with few. Debug builds get a higher ratio: they optimise only a part of the code, so the deeper B-trees of a large directory cost more.
+/// How many times longer a change may take with many members than with few. Debug builds get a
+/// higher ratio: they optimise only a part of the code, so the deeper B-trees of a large directory
+/// cost more.
 const MAX_RATIO: u32 = if cfg!(debug_assertions) { 6 } else { 3 };
 
 /// Checks that a change takes about as long with many members as with few.
 fn check_ratio(label: &str, short: &(Revision, TestTree), long: &(Revision, TestTree)) {
-    // Use the best of five attempts, because another program may occupy the processor during a whole attempt.
+    // Use the best of five attempts, because another program may occupy the processor during a
+    // whole attempt.
     let ratios =
         (0..5).map(|_| min_duration(long).as_secs_f64() / min_duration(short).as_secs_f64());
     let best = ratios.fold(f64::INFINITY, f64::min);
@@ -70,7 +77,9 @@ mod heavy {
             let mut now = zk.revision();
             let start = now.at.0;
             let (mut next, mut items) = (1_u32, std::collections::VecDeque::from([0_u32]));
-            // The creations and deletions that the console can have counted in each second. It counts none in second 0, because that first sample is only the starting point for later ones.
+            // The creations and deletions that the console can have counted in each second. It
+            // counts none in second 0, because that first sample is only the starting point for
+            // later ones.
             let mut seen: Vec<(usize, usize)> = Vec::new();
             for (second, (created, deleted)) in seconds.into_iter().enumerate() {
                 for _ in 0..created {
@@ -88,14 +97,16 @@ mod heavy {
 
                 let queue = views::queue(&now, &at("/q")).unwrap();
                 prop_assert_eq!(queue.depth as usize, items.len());
-                // The trend gets one point per second until it has 60. It is then thinned out, and gets one point every two seconds.
+                // The trend gets one point per second until it has 60. It is then thinned out, and
+                // gets one point every two seconds.
                 let seconds_per_point = if second < 60 { 1 } else { 2 };
                 prop_assert_eq!(queue.trend.len(), second / seconds_per_point + 1);
                 if second == 0 {
                     prop_assert_eq!((queue.in_rate, queue.out_rate), (None, None));
                     continue;
                 }
-                // The rates are averages over the last 60 seconds, not counting second 0. They are in items per second, rounded to two decimals.
+                // The rates are averages over the last 60 seconds, not counting second 0. They are
+                // in items per second, rounded to two decimals.
                 let window = &seen[seen.len().saturating_sub(60).max(1)..];
                 let rate = |count: usize| Some((count as f64 / window.len() as f64 * 100.0).round() / 100.0);
                 let (total_created, total_deleted) = window.iter().fold((0, 0), |sum, seen| (sum.0 + seen.0, sum.1 + seen.1));

@@ -1,4 +1,5 @@
-//! Queues that are judged by how long their claims and pauses usually last, with the default thresholds.
+//! Queues that are judged by how long their claims and pauses usually last, with the default
+//! thresholds.
 
 use std::collections::{BTreeSet, VecDeque};
 

@@ -21,7 +21,8 @@ fn numbered(prefix: &str, session: i64) -> TestTree {
     zk
 }
 
-/// Returns the revision after two equal reports of these watches. The tree must have exactly one path whose watches the console wants to examine.
+/// Returns the revision after two equal reports of these watches. The tree must have exactly one
+/// path whose watches the console wants to examine.
 fn with_watches(revision: &Revision, watched: Watches<'_>) -> Revision {
     let [candidate] = revision.lock_candidates().try_into().unwrap();
     with_same_reports(revision, candidate.as_str(), watched)

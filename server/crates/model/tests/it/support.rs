@@ -36,7 +36,8 @@ pub(crate) fn after_seconds(revision: Revision, seconds: i64) -> Revision {
     })
 }
 
-/// Returns a report in which all servers list the watches at a lock. The report is dated `seconds` after the revision.
+/// Returns a report in which all servers list the watches at a lock. The report is dated `seconds`
+/// after the revision.
 pub(crate) fn watches(
     revision: &Revision,
     lock: &str,

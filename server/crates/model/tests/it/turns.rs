@@ -1,4 +1,6 @@
-//! Tests the contention profile, which counts *turns*: a turn is one client's attempt to get a lock. Each turn is counted once, with its outcome, in whichever order the mirror reads its znodes.
+//! Tests the contention profile, which counts *turns*: a turn is one client's attempt to get a
+//! lock. Each turn is counted once, with its outcome, in whichever order the mirror reads its
+//! znodes.
 
 use std::sync::Arc;
 

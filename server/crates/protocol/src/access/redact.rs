@@ -4,7 +4,8 @@ use std::net::IpAddr;
 
 use crate::{LockKind, PathPattern, QueueKind, SessionId, Timestamp, ZnodePath, Zxid};
 
-/// The audience of an answer: a user, or a receiver of alerts. The policy can *hide* a znode from a reader, who then must not learn that it exists, or *mask* it, which withholds only its data.
+/// The audience of an answer: a user, or a receiver of alerts. The policy can *hide* a znode from a
+/// reader, who then must not learn that it exists, or *mask* it, which withholds only its data.
 pub trait Reader {
     /// Whether nothing is hidden or masked.
     fn is_unrestricted(&self) -> bool;
@@ -130,7 +131,9 @@ macro_rules! nothing_to_redact {
 }
 pub(crate) use nothing_to_redact;
 
-/// Implements [`Redact`] as a no-op for answers that are built only from data that the reader may see, such as a revision from which hidden znodes and masked data were already removed. Such answers cannot be redacted afterwards, because their totals would still count the hidden rows.
+/// Implements [`Redact`] as a no-op for answers that are built only from data that the reader may
+/// see, such as a revision from which hidden znodes and masked data were already removed. Such
+/// answers cannot be redacted afterwards, because their totals would still count the hidden rows.
 pub(crate) use nothing_to_redact as already_restricted;
 
 nothing_to_redact!(bool, i32, i64, u8, u16, u32, u64, IpAddr);

@@ -50,7 +50,9 @@ pub struct AuditEntry {
     /// The plan of the action, in the format that [`crate::Plan`] had when the entry was written.
     /// Only entries of the phase `intent` have a plan.
     pub plan: Option<Value>,
-    /// Whether the transaction also creates a *commit marker*: a znode whose existence proves after a crash that the transaction was committed. Only `intent` entries with a plan have this field.
+    /// Whether the transaction also creates a *commit marker*: a znode whose existence proves after
+    /// a crash that the transaction was committed. Only `intent` entries with a plan have this
+    /// field.
     pub has_marker: Option<bool>,
     /// The job that the transaction belongs to.
     pub job: Option<String>,

@@ -136,13 +136,17 @@ pub struct ExcludedZnode {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(tag = "op", rename_all = "snake_case")]
 pub enum Step {
-    /// Makes sure that the parent has not been replaced. Before the transaction, the parent's own data is written back to it, which raises its version. The transaction then checks for that version, and so fails if the parent was deleted and recreated in between.
+    /// Makes sure that the parent has not been replaced. Before the transaction, the parent's own
+    /// data is written back to it, which raises its version. The transaction then checks for that
+    /// version, and so fails if the parent was deleted and recreated in between.
     Pin {
         /// The parent.
         path: ZnodePath,
         czxid: Zxid,
     },
-    /// Makes sure that the znode has not been replaced by one of the same name. Before the transaction, the znode's own data is written back to it, and the stat that this write returns is compared with the plan.
+    /// Makes sure that the znode has not been replaced by one of the same name. Before the
+    /// transaction, the znode's own data is written back to it, and the stat that this write
+    /// returns is compared with the plan.
     Touch {
         path: ZnodePath,
         /// The expected data version.
@@ -161,7 +165,8 @@ pub enum Step {
         /// The expected data version.
         version: i32,
     },
-    /// Makes sure that no consumer has the item. The transaction creates and deletes the znode with which a consumer would claim the item, and so fails if that znode exists.
+    /// Makes sure that no consumer has the item. The transaction creates and deletes the znode with
+    /// which a consumer would claim the item, and so fails if that znode exists.
     TryLock { path: ZnodePath },
     /// Create a sequential znode with the data and the ACL of another one, and delete the other
     /// one.

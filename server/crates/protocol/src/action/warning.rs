@@ -49,7 +49,8 @@ worded_fact! {
         )]
         MixedLock,
 
-        /// A later holder's znode can get the same path as the deleted one, so the old holder's unlock could delete it.
+        /// A later holder's znode can get the same path as the deleted one, so the old holder's
+        /// unlock could delete it.
         #[sentence(
             "A late unlock by the old holder may delete a later holder's znode, and this can \
              repeat from holder to holder. Their znodes can have the same name, so two clients \
@@ -58,7 +59,8 @@ worded_fact! {
         )]
         MayDeleteSuccessor,
 
-        /// Clients watch a znode that the plan deletes. When we tried this with an Iceberg job, the job never got its lock again, not even after an undo.
+        /// Clients watch a znode that the plan deletes. When we tried this with an Iceberg job, the
+        /// job never got its lock again, not even after an undo.
         #[sentence(
             "A client that watches a deleted znode may not recover, even after an undo. It may \
              need a restart."
@@ -84,14 +86,16 @@ worded_fact! {
         )]
         HolderWaits,
 
-        /// The console could not confirm from the servers' lists of watches that the holder is not itself waiting. `pending` is true if the next list may still confirm it.
+        /// The console could not confirm from the servers' lists of watches that the holder is not
+        /// itself waiting. `pending` is true if the next list may still confirm it.
         #[sentence(holder_unchecked(*pending).into())]
         HolderUnchecked { pending: bool },
 
         #[sentence(blockage.sentence())]
         LockBlocked { blockage: Blockage },
 
-        /// The lock is blocked for a known reason, which the action `fix` resolves by deleting `znode`.
+        /// The lock is blocked for a known reason, which the action `fix` resolves by deleting
+        /// `znode`.
         #[sentence(
             "This lock is blocked for a known reason, so its supposed holder may not hold it. Fix \
              it first by deleting `{}`.",
@@ -185,7 +189,8 @@ worded_fact! {
         )]
         UnknownConsumers,
 
-        /// kazoo 2.11 creates the directory of a `Lock` only before the object's first use (`assured_path`), so it does not recreate a deleted directory.
+        /// kazoo 2.11 creates the directory of a `Lock` only before the object's first use
+        /// (`assured_path`), so it does not recreate a deleted directory.
         #[sentence(
             "A running kazoo client that reuses its object for one of these locks fails until it \
              creates a new one."
@@ -334,7 +339,8 @@ worded_fact! {
         )]
         CopiesSecrets { path: FactPath },
 
-        /// A move between clusters cannot be atomic, because a ZooKeeper transaction belongs to one session.
+        /// A move between clusters cannot be atomic, because a ZooKeeper transaction belongs to one
+        /// session.
         #[sentence(
             "Znodes can end up in both clusters. ZooKeeper has no transaction for two clusters, \
              so each batch is first copied, and then deleted at the source. If the console stops \

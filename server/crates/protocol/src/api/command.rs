@@ -120,7 +120,8 @@ commands! {
     MuteIncident { id: u64 }:
         Post("/clusters/{cluster}/incidents/{id}/mute"), MuteRequest => Incident;
 
-    /// Marks an incident as a real fault. The console then does not treat its long durations as normal, and raises no time limit because of them.
+    /// Marks an incident as a real fault. The console then does not treat its long durations as
+    /// normal, and raises no time limit because of them.
     MarkAsFault { id: u64 }: Post("/clusters/{cluster}/incidents/{id}/fault"), () => Incident;
 
     /// `id` is the position of the receiver in the configuration, from 0.

@@ -40,7 +40,8 @@ pub struct ListedHeartbeat {
     pub is_withheld: bool,
 }
 
-/// The console's role for one cluster in its `[group]`: a set of consoles that agree on which of them sends the alerts.
+/// The console's role for one cluster in its `[group]`: a set of consoles that agree on which of
+/// them sends the alerts.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ListedGroup {
@@ -169,7 +170,8 @@ pub struct ListedMute {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct DefaultLimits {
-    /// The limit for a hold while another client waits. A limit that the console learns from a lock's past holds is never lower than this.
+    /// The limit for a hold while another client waits. A limit that the console learns from a
+    /// lock's past holds is never lower than this.
     pub hold_s: u64,
     pub claim_s: u64,
     pub pause_s: u64,
@@ -240,7 +242,8 @@ pub struct ActivityQuery<'a> {
     pub now: Timestamp,
 }
 
-// These answers need no further redaction. They are built from redacted incidents, and from revisions from which hidden znodes and masked data were already removed.
+// These answers need no further redaction. They are built from redacted incidents, and from
+// revisions from which hidden znodes and masked data were already removed.
 already_restricted!(Settings, PathSetting, PathActivity);
 
 /// A statement about a path, in three parts so that its value can be emphasised.

@@ -52,7 +52,8 @@ fact!(
         SaslAccepted {
             user: Verbatim,
         },
-        /// The digest password is correct, because the ACL of a znode matches it. ZooKeeper itself accepts any digest password.
+        /// The digest password is correct, because the ACL of a znode matches it. ZooKeeper itself
+        /// accepts any digest password.
         DigestConfirmed {
             user: Verbatim,
         },
@@ -110,7 +111,9 @@ fact!(
         NoKdc,
         UnreadableCertificate,
         SessionFailed,
-        /// The server's port accepts connections both with and without TLS (`client.portUnification`), but drops TLS clients after the handshake. The server needs `authProvider.x509` in `zoo.cfg`.
+        /// The server's port accepts connections both with and without TLS
+        /// (`client.portUnification`), but drops TLS clients after the handshake. The server needs
+        /// `authProvider.x509` in `zoo.cfg`.
         NoX509Provider,
         /// The cluster's SOCKS proxy is down or does not answer.
         ProxyUnreachable,

@@ -69,7 +69,8 @@ fact!(
         StartsWithoutLogs {
             last: Zxid,
         },
-        /// The server starts from its snapshot alone. Its separate `dataLogDir` was opened too, but contains no log.
+        /// The server starts from its snapshot alone. Its separate `dataLogDir` was opened too, but
+        /// contains no log.
         StartsWithEmptyLogFolder {
             last: Zxid,
             log_folder: Verbatim,

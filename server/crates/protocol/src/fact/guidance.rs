@@ -3,11 +3,15 @@
 
 use std::fmt;
 
-/// A statement about other software, such as how it reacts to the loss of a znode. The variant says whether we have confirmed the statement by running that software.
+/// A statement about other software, such as how it reacts to the loss of a znode. The variant says
+/// whether we have confirmed the statement by running that software.
 ///
-/// This is the only way to create a [`RecipeText`](super::RecipeText). It holds only constants, so it cannot contain a path or the data of a znode.
+/// This is the only way to create a [`RecipeText`](super::RecipeText). It holds only constants, so
+/// it cannot contain a path or the data of a znode.
 ///
-/// Two variants have the fields `known` and `check`. `known` holds sentences that say what the znode is, what a run showed, or what may be at risk, and may be empty. `check` completes the sentence "Check …" by naming one of the application's own tools, and must not ask for a change.
+/// Two variants have the fields `known` and `check`. `known` holds sentences that say what the
+/// znode is, what a run showed, or what may be at risk, and may be empty. `check` completes the
+/// sentence "Check …" by naming one of the application's own tools, and must not ask for a change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Guidance {
     /// Every effect and every step in the text was observed in a run of the real software, in this

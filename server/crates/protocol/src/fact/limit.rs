@@ -1,6 +1,8 @@
 //! The limits after which a duration counts as too long, and where these limits come from.
 //!
-//! Three durations have such limits: the *hold* of a lock, the *claim* of a consumer on an item, and the *pause* of a queue, during which no item leaves although one is due. Unless a setting states the limit, the console learns it from earlier durations.
+//! Three durations have such limits: the *hold* of a lock, the *claim* of a consumer on an item,
+//! and the *pause* of a queue, during which no item leaves although one is due. Unless a setting
+//! states the limit, the console learns it from earlier durations.
 
 use serde::{Deserialize, Serialize};
 
@@ -18,27 +20,34 @@ pub struct TimeLimit {
     pub basis: LimitBasis,
 }
 
-/// How the console has chosen the duration `warn_ms`, after which a hold, a claim or a pause causes a warning.
+/// How the console has chosen the duration `warn_ms`, after which a hold, a claim or a pause causes
+/// a warning.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum LimitBasis {
     /// The limit is the default threshold, because too few durations have been observed.
     Default,
-    /// The limit is the lowest one allowed, because the durations that the console has observed here are much shorter.
+    /// The limit is the lowest one allowed, because the durations that the console has observed
+    /// here are much shorter.
     Minimum,
-    /// The limit is learned from the durations that ended without intervention in the last three days of use: it is twice the second-longest of them. All durations of one incident count as one, so a single incident cannot raise the limit.
+    /// The limit is learned from the durations that ended without intervention in the last three
+    /// days of use: it is twice the second-longest of them. All durations of one incident count as
+    /// one, so a single incident cannot raise the limit.
     Ordinary,
     /// The limit is computed as for `ordinary`, but from the runs of a scheduled job that is due
     /// now.
     TimeOfDay,
-    /// The limit is twice the mean hold time, as estimated from the stat of the lock's directory, which shows its age and how many contenders have come and gone.
+    /// The limit is twice the mean hold time, as estimated from the stat of the lock's directory,
+    /// which shows its age and how many contenders have come and gone.
     Estimate,
     /// The limit comes from a setting for the path.
     Stated,
 }
 
-/// A time limit that the console raises because of an incident. The long holds, claims or pauses of that incident ended without intervention, as earlier ones did, so the console now considers them normal.
+/// A time limit that the console raises because of an incident. The long holds, claims or pauses of
+/// that incident ended without intervention, as earlier ones did, so the console now considers them
+/// normal.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Lesson {
@@ -58,12 +67,15 @@ pub struct Lesson {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum LessonState {
-    /// The limit rises only once there is evidence that the long duration was harmless: the same holder takes the lock again, or the consumers catch up.
+    /// The limit rises only once there is evidence that the long duration was harmless: the same
+    /// holder takes the lock again, or the consumers catch up.
     Unconfirmed,
-    /// The limit rises when the incident is over. For that, a hold, claim or pause of usual length must follow, and then up to ten minutes must pass without one that exceeds the limit.
+    /// The limit rises when the incident is over. For that, a hold, claim or pause of usual length
+    /// must follow, and then up to ten minutes must pass without one that exceeds the limit.
     Pending,
     Learned,
-    /// An operator has marked the incident as a real fault, so the incident does not raise the limit.
+    /// An operator has marked the incident as a real fault, so the incident does not raise the
+    /// limit.
     Forgotten,
 }
 

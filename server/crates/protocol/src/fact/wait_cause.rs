@@ -26,7 +26,8 @@ fact!(
             before_per_hour: u64,
             after_per_hour: u64,
         },
-        /// Holds have become longer at the same time on the majority of the busy locks, and for all their clients.
+        /// Holds have become longer at the same time on the majority of the busy locks, and for all
+        /// their clients.
         AllLocksSlower {
             before_ms: u64,
             after_ms: u64,

@@ -190,7 +190,8 @@ fact!(
         /// some voters, whose state makes no difference to the finding.
         pub available: Option<u32>,
         pub voters: u32,
-        /// Whether five minutes have passed without any missing voter returning. The finding is then critical, because this is no longer an ordinary restart.
+        /// Whether five minutes have passed without any missing voter returning. The finding is
+        /// then critical, because this is no longer an ordinary restart.
         #[serde(default)]
         pub is_prolonged: bool,
     }

@@ -176,7 +176,8 @@ impl FindingType for PersistentContender {
 }
 
 fact!(
-    /// A lock was force-released from a holder or leader whose session has not ended. Most libraries do not notice that, so the client may still act as the holder.
+    /// A lock was force-released from a holder or leader whose session has not ended. Most
+    /// libraries do not notice that, so the client may still act as the holder.
     pub struct ReleasedHolderAlive {
         pub lock: FactPath,
         pub kind: LockKind,
@@ -187,7 +188,9 @@ fact!(
         /// Whether the session has requested and held the lock again since the release.
         #[serde(default)]
         pub has_reacquired: bool,
-        /// Set if the released holder's unlock may have deleted the znode of the next holder, which then does the same to its own successor. The value is the number of seconds for which the lock must stay free to end that chain.
+        /// Set if the released holder's unlock may have deleted the znode of the next holder, which
+        /// then does the same to its own successor. The value is the number of seconds for which
+        /// the lock must stay free to end that chain.
         #[serde(default)]
         pub pause_s: Option<u64>,
     }
@@ -477,7 +480,9 @@ fact!(
     /// Why a writer and a reader hold a lock together.
     #[derive(Copy)]
     pub enum Overlap {
-        /// A Curator client took the read lock while it held the write lock, and then released the write lock (a downgrade). The next writer has acquired the lock although that reader still holds it (CURATOR-621). The reader watches no writer, so it is not waiting.
+        /// A Curator client took the read lock while it held the write lock, and then released the
+        /// write lock (a downgrade). The next writer has acquired the lock although that reader
+        /// still holds it (CURATOR-621). The reader watches no writer, so it is not waiting.
         Downgrade,
         /// The lock looks like a downgrade, but the reader's watches are unknown. The reader may
         /// instead belong to another thread and still be waiting.

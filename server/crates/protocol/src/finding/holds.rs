@@ -256,7 +256,8 @@ pub enum Demand {
     /// Other clients wait in line, or have waited and given up.
     #[default]
     Waiters,
-    /// Other clients try the lock and give up at once. Their znodes are too short-lived to be seen, but the stat of the lock's directory counts them.
+    /// Other clients try the lock and give up at once. Their znodes are too short-lived to be seen,
+    /// but the stat of the lock's directory counts them.
     Attempts,
     /// The console does not know whether other clients want the lock. Either the lock is a single
     /// znode without known watchers, or its contenders may be sharing it.
@@ -275,9 +276,11 @@ pub enum HoldDoubt {
     /// Only the behaviour of the clients suggests that this is a lock. No library, name or
     /// declaration confirms it.
     Guess,
-    /// The contenders' names differ in the part before the sequence number, such as `cart_lock_` and `stock_lock_`. These labels may stand for separate locks that only share a directory.
+    /// The contenders' names differ in the part before the sequence number, such as `cart_lock_`
+    /// and `stock_lock_`. These labels may stand for separate locks that only share a directory.
     Labels,
-    /// Contenders have repeatedly finished before the one ahead of them, so they may be sharing the lock instead of waiting for it.
+    /// Contenders have repeatedly finished before the one ahead of them, so they may be sharing the
+    /// lock instead of waiting for it.
     Sharing,
 }
 
@@ -323,7 +326,9 @@ impl HoldStart {
         }
     }
 
-    /// Like [`Self::new`], but for the first holder of a lock that may have many holders. The console tracks only the first few of them, so this holder may have acquired the lock long before the console began to track it.
+    /// Like [`Self::new`], but for the first holder of a lock that may have many holders. The
+    /// console tracks only the first few of them, so this holder may have acquired the lock long
+    /// before the console began to track it.
     pub fn of_first(kind: LockKind, is_seen: bool, has_stat: bool) -> Self {
         match is_seen && kind.has_shared_holds() {
             true => Self::Oldest,
@@ -360,7 +365,9 @@ fact!(
         /// The median of the lock's last holds. `null` if too few were recorded and there is no
         /// estimate.
         pub usual_ms: Option<u32>,
-        /// Whether `usual_ms` is an estimate instead of a median. The estimate is an upper bound for the mean hold. It is computed from the age of the lock's directory and from its stat, which shows how many contenders have come and gone.
+        /// Whether `usual_ms` is an estimate instead of a median. The estimate is an upper bound
+        /// for the mean hold. It is computed from the age of the lock's directory and from its
+        /// stat, which shows how many contenders have come and gone.
         #[serde(default)]
         pub is_usual_estimated: bool,
         /// The number of clients in line, or the number of clients that have timed out if that is
@@ -375,7 +382,8 @@ fact!(
         #[serde(default)]
         pub has_own_waiters: bool,
         pub doubt: Option<HoldDoubt>,
-        /// The longest hold time that the console has learned to be normal for this lock. It is set only while the current hold has lasted less than twice that time.
+        /// The longest hold time that the console has learned to be normal for this lock. It is set
+        /// only while the current hold has lasted less than twice that time.
         pub ordinary_ms: Option<u64>,
     }
 );

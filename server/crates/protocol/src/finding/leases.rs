@@ -246,7 +246,8 @@ impl FindingType for LeaseEnded {
 }
 
 fact!(
-    /// A fixed-term lease has not run out yet. It blocks other clients until its end, even if its holder has crashed.
+    /// A fixed-term lease has not run out yet. It blocks other clients until its end, even if its
+    /// holder has crashed.
     pub struct LeaseValid {
         pub end: Excerpt,
     }

@@ -65,7 +65,8 @@ pub enum FindingRole {
     Fault,
 }
 
-/// The data from which a finding is detected. That data determines how long the finding takes to reappear after an interruption.
+/// The data from which a finding is detected. That data determines how long the finding takes to
+/// reappear after an interruption.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Evidence {
     /// The current state of the znodes.

@@ -1,6 +1,8 @@
 //! Why locks are slow: how many clients wait on average, who causes that, and what has changed.
 //!
-//! A *turn* is one client's attempt at a lock, with its wait and its hold. A *family* consists of sibling locks whose names differ only in a number or an id, such as `/locks/order-*`. The individual locks of a family are its *keys*.
+//! A *turn* is one client's attempt at a lock, with its wait and its hold. A *family* consists of
+//! sibling locks whose names differ only in a number or an id, such as `/locks/order-*`. The
+//! individual locks of a family are its *keys*.
 
 use serde::{Deserialize, Serialize};
 
@@ -10,13 +12,15 @@ use crate::fact::wait_cause::{WaitCause, WaitCauseCode};
 use crate::history::{Percentiles, RecordingGap};
 use crate::{Timestamp, ZnodePath};
 
-/// How much clients have waited in a time range, and why. The profile covers all locks, one lock, or one family (sibling locks whose names differ only in a number or an id).
+/// How much clients have waited in a time range, and why. The profile covers all locks, one lock,
+/// or one family (sibling locks whose names differ only in a number or an id).
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ContentionProfile {
     /// The lock or the pattern of the family. `None` for all locks.
     pub path: Option<ZnodePath>,
-    /// The start of the range. The console stores totals for fixed intervals, so the requested range is widened to whole intervals. It begins with the first interval that was recorded.
+    /// The start of the range. The console stores totals for fixed intervals, so the requested
+    /// range is widened to whole intervals. It begins with the first interval that was recorded.
     pub from: Timestamp,
     /// The end of the range, which is never in the future.
     pub to: Timestamp,
@@ -25,9 +29,11 @@ pub struct ContentionProfile {
     /// Whether the lock at `path` may be an election. Its waiters may then be standbys, and it gets
     /// no explanation.
     pub may_be_election: bool,
-    /// Whether some holds and waits at `path` may be missing, because they were added up with those of other locks to save space.
+    /// Whether some holds and waits at `path` may be missing, because they were added up with those
+    /// of other locks to save space.
     pub is_partial: bool,
-    /// Why clients wait. `None` if the profile covers all locks, if too few attempts to acquire were recorded, or if no client has waited.
+    /// Why clients wait. `None` if the profile covers all locks, if too few attempts to acquire
+    /// were recorded, or if no client has waited.
     pub explanation: Option<WaitExplanation>,
     /// The locks and families at which clients have waited or given up, the most waiting first. In
     /// the profile of a family, these are the family's locks.
@@ -158,7 +164,8 @@ pub struct TurnFigures {
     /// The number of holds by duration, in the buckets of `LockDurations`.
     pub held_histogram: Vec<u32>,
     pub waited_histogram: Vec<u32>,
-    /// The other locks that the holders' sessions took during their holds, the most frequent first. Empty if the profile covers all locks.
+    /// The other locks that the holders' sessions took during their holds, the most frequent first.
+    /// Empty if the profile covers all locks.
     pub nested: Vec<NestedTurns>,
 }
 
@@ -243,6 +250,7 @@ pub struct WaitChange {
     pub before: TurnFigures,
     /// The figures from `since` to `until`.
     pub after: TurnFigures,
-    /// The clients during this period, in the same form as in the profile. Empty if the explanation belongs to an entry in the profile's ranking of locks.
+    /// The clients during this period, in the same form as in the profile. Empty if the explanation
+    /// belongs to an entry in the profile's ranking of locks.
     pub clients: Vec<ClientFigures>,
 }

@@ -28,7 +28,9 @@ pub struct Event {
     pub path: Option<ZnodePath>,
     /// The transaction, if the server reports it (3.9 or newer).
     pub zxid: Option<Zxid>,
-    /// For a change of a znode, the last transaction that the console knew before the change. It stands in for `zxid` on older servers: a version of the znode includes the change if its `mzxid` is greater than this value.
+    /// For a change of a znode, the last transaction that the console knew before the change. It
+    /// stands in for `zxid` on older servers: a version of the znode includes the change if its
+    /// `mzxid` is greater than this value.
     pub previous_zxid: Option<Zxid>,
     /// Details, such as the duration of a gap or the outcome of an action.
     // The note is boxed, because the journal has many events and few of them have a note.
@@ -67,7 +69,9 @@ fact!(
         /// The console was disconnected.
         Gap {
             duration_ms: u64,
-            /// The number of znodes that changed while the console was disconnected. `null` for a reader from whom anything is hidden or masked, because the number includes hidden znodes.
+            /// The number of znodes that changed while the console was disconnected. `null` for a
+            /// reader from whom anything is hidden or masked, because the number includes hidden
+            /// znodes.
             changed_znodes: Option<u64>,
             rollback: Option<ZxidRollback>,
         },
@@ -180,7 +184,8 @@ impl Event {
         }
     }
 
-    /// Creates the placeholder for the events up to number `seq`, which the journal dropped before a reader got them.
+    /// Creates the placeholder for the events up to number `seq`, which the journal dropped before
+    /// a reader got them.
     #[cfg(feature = "facts")]
     pub fn skipped(seq: u64, at: Timestamp) -> Self {
         Self::of_note(seq, at, None, EventNote::Skipped)
@@ -191,7 +196,8 @@ impl Event {
     pub fn is_included_in(&self, zxid: Zxid) -> bool {
         match self.zxid {
             Some(own) => own <= zxid,
-            // Servers before 3.9 don't report the zxid of an event, so compare with the last transaction that the console knew before the event.
+            // Servers before 3.9 don't report the zxid of an event, so compare with the last
+            // transaction that the console knew before the event.
             None => self.previous_zxid < Some(zxid),
         }
     }
@@ -202,7 +208,8 @@ impl Event {
         self.path.as_ref().is_none_or(|path| reader.can_see(path))
     }
 
-    /// Returns the typed content of the event's note. Returns `None` if there is no note, or if the event was received over the stream, which carries only the note's code and sentence.
+    /// Returns the typed content of the event's note. Returns `None` if there is no note, or if the
+    /// event was received over the stream, which carries only the note's code and sentence.
     pub fn fact(&self) -> Option<&EventNote> {
         self.note.as_ref()?.fact()
     }

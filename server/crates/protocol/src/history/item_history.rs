@@ -14,7 +14,9 @@ pub struct LeftItems {
     pub items: Vec<LeftItem>,
     /// Whether older items match too.
     pub has_more: bool,
-    /// The start of the searched period. Earlier items were not recorded, were removed from the recording to save space, or are too many to search. `None` if no items are recorded, as for the queue of a known application.
+    /// The start of the searched period. Earlier items were not recorded, were removed from the
+    /// recording to save space, or are too many to search. `None` if no items are recorded, as for
+    /// the queue of a known application.
     pub since: Option<Timestamp>,
 }
 
@@ -40,7 +42,8 @@ pub struct LeftItem {
     /// How often the item had come back. An item comes back when a claim ends but the item stays,
     /// or when the same data is added again right after the item has left.
     pub returns: u32,
-    /// Links the znodes of one item. An item that comes back can get a new znode each time, and all of them have the same number here.
+    /// Links the znodes of one item. An item that comes back can get a new znode each time, and all
+    /// of them have the same number here.
     pub chain: Option<u64>,
     /// The action that moved or deleted the item.
     pub removed_by: Option<ItemAction>,
@@ -86,11 +89,14 @@ pub struct ItemAction {
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ItemWaits {
-    /// The start of the period that the values cover. It is later than the start of the range if older items were not recorded, were removed from the recording to save space, or are too many. `None` if no items are recorded, as for the queue of a known application.
+    /// The start of the period that the values cover. It is later than the start of the range if
+    /// older items were not recorded, were removed from the recording to save space, or are too
+    /// many. `None` if no items are recorded, as for the queue of a known application.
     pub since: Option<Timestamp>,
     /// The number of recorded items.
     pub count: u64,
-    /// The number of further items, which came and went before the console could read them. Their waits are unknown, so they are in neither `dots` nor `waited`.
+    /// The number of further items, which came and went before the console could read them. Their
+    /// waits are unknown, so they are in neither `dots` nor `waited`.
     pub missed: u64,
     /// The items to plot, at most 2,000, the oldest first. If there are more, items that came back
     /// and the longest waits are preferred, and the rest are sampled.

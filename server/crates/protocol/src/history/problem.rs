@@ -1,6 +1,8 @@
 //! Problems, which are what the console reports to operators.
 //!
-//! A [`Finding`] is one detected fault, such as a long hold. A [`Cause`] groups a finding with the findings that follow from it, its *symptoms*, at one moment. A [`ProblemRow`] follows a cause over time, and each occurrence that lasts long enough is an [`Incident`].
+//! A [`Finding`] is one detected fault, such as a long hold. A [`Cause`] groups a finding with the
+//! findings that follow from it, its *symptoms*, at one moment. A [`ProblemRow`] follows a cause
+//! over time, and each occurrence that lasts long enough is an [`Incident`].
 
 use std::cmp::{Ordering, Reverse};
 use std::fmt;
@@ -180,7 +182,8 @@ impl Fix {
     }
 }
 
-/// Body of `POST /clusters/C/problems/dismiss`. It dismisses the warning that a force-released holder may still be running (`released_holder_alive`), for all such holders of a lock.
+/// Body of `POST /clusters/C/problems/dismiss`. It dismisses the warning that a force-released
+/// holder may still be running (`released_holder_alive`), for all such holders of a lock.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
@@ -197,7 +200,8 @@ pub struct DismissRequest {
 #[strum(serialize_all = "snake_case")]
 pub enum ProblemState {
     Open,
-    /// The problem is not detected now, but may not be over. Either it has only just ended, or the lock's next hold may turn out to be too long as well, or the console has just started.
+    /// The problem is not detected now, but may not be over. Either it has only just ended, or the
+    /// lock's next hold may turn out to be too long as well, or the console has just started.
     Unconfirmed,
     /// The console can no longer observe the problem, so it may still exist.
     Unwatched,
@@ -264,13 +268,16 @@ pub struct ProblemRow {
     pub count: u32,
     /// The start of its oldest incident. `None` if it has none yet.
     pub first_since: Option<Timestamp>,
-    /// When the fault of the newest occurrence began, judging by the evidence, such as the start of a hold. It is never later than `since`.
+    /// When the fault of the newest occurrence began, judging by the evidence, such as the start of
+    /// a hold. It is never later than `since`.
     pub began: Option<Timestamp>,
-    /// When the console detected the newest occurrence. `None` until the occurrence has lasted long enough to become an incident.
+    /// When the console detected the newest occurrence. `None` until the occurrence has lasted long
+    /// enough to become an incident.
     pub since: Option<Timestamp>,
     /// The end of the newest occurrence. `None` unless it is resolved.
     pub until: Option<Timestamp>,
-    /// Set if the problem ended while the console had no live data. The true end then lies between this time and `until`.
+    /// Set if the problem ended while the console had no live data. The true end then lies between
+    /// this time and `until`.
     pub ended_after: Option<Timestamp>,
     /// The number of the problem's newest incident. Muting that incident mutes the problem.
     pub incident: Option<u64>,
@@ -280,7 +287,8 @@ pub struct ProblemRow {
     pub muted_until: Option<Timestamp>,
     /// When a user last acted on the znodes of its newest incident.
     pub acted_at: Option<Timestamp>,
-    /// Set if the console has concluded from the newest incident that such long durations are normal here, and raises the time limit for a warning. `None` while the problem is open.
+    /// Set if the console has concluded from the newest incident that such long durations are
+    /// normal here, and raises the time limit for a warning. `None` while the problem is open.
     pub lesson: Option<Lesson>,
 }
 
@@ -306,9 +314,12 @@ pub struct ProblemList {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Caveats {
-    /// Whether the console has failed to get the servers' lists of watches. Before the first attempt, this is true if a server refuses other queries, because it is then likely to refuse this one too.
+    /// Whether the console has failed to get the servers' lists of watches. Before the first
+    /// attempt, this is true if a server refuses other queries, because it is then likely to refuse
+    /// this one too.
     pub watches_unknown: bool,
-    /// Whether the console has watched the cluster too briefly to detect slow problems, that is, for less than the second value of `thresholds.held_s`.
+    /// Whether the console has watched the cluster too briefly to detect slow problems, that is,
+    /// for less than the second value of `thresholds.held_s`.
     pub just_started: bool,
 }
 
@@ -517,15 +528,19 @@ impl Finding {
         self.code() == FindingCode::ReleasedHolderAlive
     }
 
-    /// Returns whether the finding is about a lock whose holders can be named. That is not so if the finding itself says that the apparent holders may not be the real ones.
+    /// Returns whether the finding is about a lock whose holders can be named. That is not so if
+    /// the finding itself says that the apparent holders may not be the real ones.
     pub fn has_holders(&self) -> bool {
         let is_doubted = self.profile().role == FindingRole::DoubtsHolders;
         matches!(self.about, FindingScope::Lock(_)) && !is_doubted
     }
 
-    /// Returns the symptom that explains why the problem is as severe as it is. That is the first symptom that is critical, or that states the effect of a lost server, for example on the quorum.
+    /// Returns the symptom that explains why the problem is as severe as it is. That is the first
+    /// symptom that is critical, or that states the effect of a lost server, for example on the
+    /// quorum.
     ///
-    /// A critical symptom is skipped if both it and this finding are about clients that wait for a lock, because it would only repeat the finding.
+    /// A critical symptom is skipped if both it and this finding are about clients that wait for a
+    /// lock, because it would only repeat the finding.
     pub fn severity_reason<'a>(&self, symptoms: &'a [Self]) -> Option<&'a Self> {
         let tells_of_waits = |finding: &Self| {
             matches!(
@@ -581,7 +596,9 @@ impl Cause {
         std::iter::once(&self.finding).chain(&self.symptoms)
     }
 
-    /// Returns the keys of the problems that this cause replaces. A lock that is affected by this cause, such as a lock in a deadlock, is not reported as a problem of its own, although it may have been reported earlier under one of these keys.
+    /// Returns the keys of the problems that this cause replaces. A lock that is affected by this
+    /// cause, such as a lock in a deadlock, is not reported as a problem of its own, although it
+    /// may have been reported earlier under one of these keys.
     pub fn absorbed_keys(&self) -> Vec<ProblemKey> {
         let own = self.key();
         let locks = self.findings().flat_map(Finding::locks);
@@ -596,7 +613,8 @@ impl ProblemRow {
     pub fn order(&self, other: &Self) -> Ordering {
         let rank = |row: &Self| {
             (
-                // `min` gives resolved problems the same rank as those that a setting ended, so both are sorted together by their end.
+                // `min` gives resolved problems the same rank as those that a setting ended, so
+                // both are sorted together by their end.
                 row.state.min(ProblemState::EndedBySetting),
                 Reverse(row.until),
                 Reverse(row.harm),
@@ -611,11 +629,16 @@ impl ProblemRow {
         self.since.and(self.incident)
     }
 
-    /// Returns how long the problem has lasted, or `None` if its start is unknown or its end is unconfirmed.
+    /// Returns how long the problem has lasted, or `None` if its start is unknown or its end is
+    /// unconfirmed.
     ///
-    /// The duration runs from `began` to the end of the problem. If a hold began at the same time, the duration is only as exact as the duration of that hold. If the console did not see the end, the duration is not exact either.
+    /// The duration runs from `began` to the end of the problem. If a hold began at the same time,
+    /// the duration is only as exact as the duration of that hold. If the console did not see the
+    /// end, the duration is not exact either.
     ///
-    /// If the problem's summary mentions a hold that covers about the same period, the duration of that hold is returned instead, so that a page does not show two slightly different durations.
+    /// If the problem's summary mentions a hold that covers about the same period, the duration of
+    /// that hold is returned instead, so that a page does not show two slightly different
+    /// durations.
     pub fn duration(&self) -> Option<Elapsed> {
         let since = self.began?;
         let until = match self.state {
@@ -638,7 +661,8 @@ impl ProblemRow {
                 self.state,
                 ProblemState::Unwatched | ProblemState::EndedBySetting
             );
-        // If the end was not seen, the problem may have lasted longer than measured. An exact duration then becomes a lower bound, and an upper bound becomes a mere approximation.
+        // If the end was not seen, the problem may have lasted longer than measured. An exact
+        // duration then becomes a lower bound, and an upper bound becomes a mere approximation.
         let bound = match hold_bound.unwrap_or(Bound::Exact) {
             bound if is_end_seen => bound,
             Bound::Exact | Bound::AtLeast => Bound::AtLeast,
@@ -703,7 +727,9 @@ impl Blocker {
         self.since.millis_until(self.until)
     }
 
-    /// Returns the duration of the hold. It is exact only if the console saw both the start and the end. If only the time of queueing is known, the real hold may be shorter. If the console noticed the hold late or missed its end, the real hold may be longer.
+    /// Returns the duration of the hold. It is exact only if the console saw both the start and the
+    /// end. If only the time of queueing is known, the real hold may be shorter. If the console
+    /// noticed the hold late or missed its end, the real hold may be longer.
     pub fn time_held(&self) -> Elapsed {
         let is_end_seen = !matches!(self.end, None | Some(HoldEnd::NotSeen));
         let bound = match self.start {

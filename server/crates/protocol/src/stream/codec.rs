@@ -60,7 +60,9 @@ impl Message {
 }
 
 impl Envelope {
-    /// Creates a postcard envelope. Postcard writes an enum as its variant index followed by its fields, so `head` is a tuple of that index and all fields but the last. Nothing follows the last field, so the tail is empty.
+    /// Creates a postcard envelope. Postcard writes an enum as its variant index followed by its
+    /// fields, so `head` is a tuple of that index and all fields but the last. Nothing follows the
+    /// last field, so the tail is empty.
     fn postcard(head: &impl Serialize) -> Self {
         // The head consists only of numbers, so encoding it cannot fail.
         Self {
@@ -69,7 +71,8 @@ impl Envelope {
         }
     }
 
-    /// Creates a JSON envelope. `head` is the frame's JSON up to the value of its last field, and leaves two objects open. The tail closes both.
+    /// Creates a JSON envelope. `head` is the frame's JSON up to the value of its last field, and
+    /// leaves two objects open. The tail closes both.
     fn json(head: String) -> Self {
         Self {
             head: head.into_bytes(),

@@ -32,7 +32,9 @@ pub enum ClientFrame {
         /// The time of the heartbeat.
         at: Timestamp,
     },
-    /// Acknowledges the frames that the client has rendered, for optional flow control. Once a client has sent this frame, the server limits the rate of updates, and holds back changes until the client has acknowledged all earlier frames.
+    /// Acknowledges the frames that the client has rendered, for optional flow control. Once a
+    /// client has sent this frame, the server limits the rate of updates, and holds back changes
+    /// until the client has acknowledged all earlier frames.
     Drawn {
         /// The number of snapshots and deltas since the connection was opened, including those of
         /// ended subscriptions.

@@ -1,6 +1,8 @@
-//! The queries that can be asked of a revision (one immutable state of the mirror), and the types of their answers. Each topic has its own file. The model crate computes the answers.
+//! The queries that can be asked of a revision (one immutable state of the mirror), and the types
+//! of their answers. Each topic has its own file. The model crate computes the answers.
 //!
-//! A page of the frontend subscribes to a [`View`], which names a query. The stream then sends the answer as a [`Content`], and keeps it current.
+//! A page of the frontend subscribes to a [`View`], which names a query. The stream then sends the
+//! answer as a [`Content`], and keeps it current.
 
 mod applications;
 mod findings;
@@ -58,12 +60,16 @@ views! {
     Overview(Box<Overview>) from revision {
         /// The most urgent problems, locks and queues.
         Overview,
-        /// The overview, limited to the locks and queues that match `query`. The text is matched as in [`View::Locks`] and [`View::Queues`]. Findings and deadlocks are not filtered.
+        /// The overview, limited to the locks and queues that match `query`. The text is matched as
+        /// in [`View::Locks`] and [`View::Queues`]. Findings and deadlocks are not filtered.
         FilteredOverview { query: String },
     }
 
     Locks(LockList) from revision {
-        /// The list of locks and elections. A family (sibling locks whose names differ only in a number or an id) is shown as one row. Its locks get rows of their own only if they have a problem, or if `query` is not empty. Directories that only register the members of a group are shown in [`View::Application`] instead.
+        /// The list of locks and elections. A family (sibling locks whose names differ only in a
+        /// number or an id) is shown as one row. Its locks get rows of their own only if they have
+        /// a problem, or if `query` is not empty. Directories that only register the members of a
+        /// group are shown in [`View::Application`] instead.
         Locks {
             /// Selects only the rows whose path, identity or session contains this text, ignoring
             /// case. An empty text matches all rows.
@@ -72,7 +78,8 @@ views! {
             /// The maximum number of rows, up to [`View::MAX_ROWS`].
             limit: u32,
         },
-        /// One family with its locks. The content has the same form as for [`View::Locks`]. Its `families` are empty if no family has this pattern.
+        /// One family with its locks. The content has the same form as for [`View::Locks`]. Its
+        /// `families` are empty if no family has this pattern.
         Family {
             pattern: ZnodePath,
             /// Only the locks whose path, identity or session contains this text, ignoring case. An
@@ -82,7 +89,8 @@ views! {
             /// The maximum number of rows, up to [`View::MAX_ROWS`].
             limit: u32,
         },
-        /// Only the given locks and families, for example those that a ranking names. The content has the same form as for [`View::Locks`].
+        /// Only the given locks and families, for example those that a ranking names. The content
+        /// has the same form as for [`View::Locks`].
         ChosenLocks {
             /// The paths of locks and the patterns of families, at most [`View::MAX_CHOSEN_LOCKS`].
             paths: Vec<ZnodePath>,

@@ -174,7 +174,10 @@ impl MergeRegion {
     }
 }
 
-/// Performs a three-way merge. The lines of `original` that have a counterpart in both other versions serve as anchors, and each anchor and each stretch between anchors becomes a region. Neighbouring regions are joined if the same sides have changed them. The regions cover all three texts, in order.
+/// Performs a three-way merge. The lines of `original` that have a counterpart in both other
+/// versions serve as anchors, and each anchor and each stretch between anchors becomes a region.
+/// Neighbouring regions are joined if the same sides have changed them. The regions cover all three
+/// texts, in order.
 pub fn merge_lines(original: &str, theirs: &str, yours: &str) -> Vec<MergeRegion> {
     let texts = [original, theirs, yours].map(split_lines);
     let [original, theirs, yours] = &texts;
@@ -223,7 +226,9 @@ pub fn merge_lines(original: &str, theirs: &str, yours: &str) -> Vec<MergeRegion
     regions
 }
 
-/// Returns pairs of line numbers that correspond in both texts: the unchanged lines, and the lines of a block that was replaced by equally many lines. Pairing the replaced lines lets the merge combine changes of both sides to adjacent lines.
+/// Returns pairs of line numbers that correspond in both texts: the unchanged lines, and the lines
+/// of a block that was replaced by equally many lines. Pairing the replaced lines lets the merge
+/// combine changes of both sides to adjacent lines.
 fn paired_lines(before: &[Line], after: &[Line]) -> Vec<(usize, usize)> {
     let mut pairs = Vec::new();
     let mut next_before = 0;
@@ -386,13 +391,20 @@ pub fn common_lines<T: PartialEq>(before: &[T], after: &[T]) -> Vec<(usize, usiz
         .collect()
 }
 
-/// Returns the positions of the lines that both texts have in common, or nothing if the texts differ by more than [`MAX_EDITS`] edits. An edit removes or adds one line.
+/// Returns the positions of the lines that both texts have in common, or nothing if the texts
+/// differ by more than [`MAX_EDITS`] edits. An edit removes or adds one line.
 ///
-/// This is the algorithm of Myers, “An O(ND) difference algorithm and its variations” (1986). For 0, 1, 2… edits, it finds how far into both texts that many edits can lead, where equal lines cost nothing. The first number that reaches the end of both texts is the smallest.
+/// This is the algorithm of Myers, “An O(ND) difference algorithm and its variations” (1986). For
+/// 0, 1, 2… edits, it finds how far into both texts that many edits can lead, where equal lines
+/// cost nothing. The first number that reaches the end of both texts is the smallest.
 ///
-/// We don't use the crate `similar` (3.3), because it can limit its work only by a clock. For two unrelated texts of 1 MB with short lines it took 2 to 13 seconds, where this search gives up after 10 ms.
+/// We don't use the crate `similar` (3.3), because it can limit its work only by a clock. For two
+/// unrelated texts of 1 MB with short lines it took 2 to 13 seconds, where this search gives up
+/// after 10 ms.
 fn common_lines_between<T: PartialEq>(before: &[T], after: &[T]) -> Vec<(usize, usize)> {
-    // `reached[edits][removed]` is the furthest line of `before` after `edits` edits, of which `removed` are removals. The other `edits - removed` edits add lines, so `line` in `before` corresponds to `line + edits - 2 * removed` in `after`.
+    // `reached[edits][removed]` is the furthest line of `before` after `edits` edits, of which
+    // `removed` are removals. The other `edits - removed` edits add lines, so `line` in `before`
+    // corresponds to `line + edits - 2 * removed` in `after`.
     let mut reached: Vec<Vec<usize>> = Vec::new();
 
     for edits in 0..=MAX_EDITS {
@@ -423,7 +435,9 @@ fn common_lines_between<T: PartialEq>(before: &[T], after: &[T]) -> Vec<(usize, 
     Vec::new()
 }
 
-/// Returns the furthest position in `before` that one more edit can reach, if the edits then include `removed` removals. `previous` is the row of `reached` for one edit less. Adding a line keeps the position in `before`, and removing one advances it.
+/// Returns the furthest position in `before` that one more edit can reach, if the edits then
+/// include `removed` removals. `previous` is the row of `reached` for one edit less. Adding a line
+/// keeps the position in `before`, and removing one advances it.
 fn after_edit(previous: Option<&Vec<usize>>, removed: usize) -> usize {
     let Some(previous) = previous else { return 0 };
     let by_adding = previous.get(removed).copied();
@@ -431,7 +445,9 @@ fn after_edit(previous: Option<&Vec<usize>>, removed: usize) -> usize {
     by_adding.max(by_removing).unwrap_or(0)
 }
 
-/// Walks back from the end of both texts through the table `reached` of [`common_lines_between`], one edit at a time, and collects the equal lines that follow each edit. `removed` is the number of removals on the path that reached the end.
+/// Walks back from the end of both texts through the table `reached` of [`common_lines_between`],
+/// one edit at a time, and collects the equal lines that follow each edit. `removed` is the number
+/// of removals on the path that reached the end.
 fn trace_back(reached: &[Vec<usize>], mut removed: usize) -> Vec<(usize, usize)> {
     let mut common = Vec::new();
 

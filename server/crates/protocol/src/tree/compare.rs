@@ -86,7 +86,8 @@ pub struct ComparisonCounts {
     pub unknown: u64,
     /// The number of znodes that differ only in having a lower sequence counter in the target.
     pub lower_counter: u64,
-    /// The number of subtrees that `leave_out` excludes from the mirror on at least one side. The znodes below their roots are not counted anywhere.
+    /// The number of subtrees that `leave_out` excludes from the mirror on at least one side. The
+    /// znodes below their roots are not counted anywhere.
     pub left_out: u64,
     pub same: u64,
 }

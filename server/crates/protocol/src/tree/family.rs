@@ -10,11 +10,13 @@ use crate::finding::HarmLevel;
 use crate::tree::lock::LockSort;
 use crate::{Lock, Timestamp, ZnodePath};
 
-/// A family of locks, summarized as one row. A family consists of sibling locks whose names differ only in a number or an id. The figures include only the locks that the reader may see.
+/// A family of locks, summarized as one row. A family consists of sibling locks whose names differ
+/// only in a number or an id. The figures include only the locks that the reader may see.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct LockFamily {
-    /// The path of the family's locks, with `*` in place of each number or id in their name, such as `/locks/order-*`.
+    /// The path of the family's locks, with `*` in place of each number or id in their name, such
+    /// as `/locks/order-*`.
     pub pattern: ZnodePath,
     /// The number of locks in the family, including the empty directories that lists omit. It can
     /// be 0 if ZooKeeper has just removed all empty directories.
@@ -29,11 +31,14 @@ pub struct LockFamily {
     pub waiters_are_known: bool,
     /// When the oldest waiter at any lock of the family queued.
     pub waiting_since: Option<Timestamp>,
-    /// The acquisitions per second at all locks of the family, including locks that no longer exist. The value is measured like the `rate` of a lock, and is `None` in the same cases. It is also `None` if the policy may hide some of the locks from the reader.
+    /// The acquisitions per second at all locks of the family, including locks that no longer
+    /// exist. The value is measured like the `rate` of a lock, and is `None` in the same cases. It
+    /// is also `None` if the policy may hide some of the locks from the reader.
     pub rate: Option<f64>,
     /// The level of the worst problem at any lock of the family.
     pub harm_level: HarmLevel,
-    /// The 5 locks of the family with the longest waits, in that order, each with its first holder and waiter.
+    /// The 5 locks of the family with the longest waits, in that order, each with its first holder
+    /// and waiter.
     pub contended_members: Vec<Lock>,
 }
 

@@ -10,7 +10,8 @@ use crate::ZnodePath;
 use crate::access::redact::Reader;
 use crate::zookeeper::address::routable_host;
 
-/// The host or pod behind the address of a session. `host` and `pod` are both removed if later evidence contradicts the first look-up.
+/// The host or pod behind the address of a session. `host` and `pod` are both removed if later
+/// evidence contradicts the first look-up.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Location {
@@ -59,7 +60,10 @@ impl Location {
         pod.or(self.host.as_deref())
     }
 
-    /// Checks the pod against the address of the client's connection, given as `HOST:PORT`. Returns the connection's IP address if it belongs to neither the pod nor its node. The client may then not run in this pod at all, because a pod in another Kubernetes cluster can have the same address.
+    /// Checks the pod against the address of the client's connection, given as `HOST:PORT`. Returns
+    /// the connection's IP address if it belongs to neither the pod nor its node. The client may
+    /// then not run in this pod at all, because a pod in another Kubernetes cluster can have the
+    /// same address.
     pub fn foreign_address(&self, connection: Option<&str>) -> Option<IpAddr> {
         let pod = self.pod.as_ref()?;
         let address = routable_host(connection?)?;

@@ -61,7 +61,10 @@ pub struct Lock {
     pub deadlocked: bool,
     /// The level of the lock's own problem, or of the problem that blocks its holder.
     pub harm_level: HarmLevel,
-    /// When the first holder acquired the lock. If the console did not see that, this is when the holder queued, which is all that ZooKeeper stores. If the lock has more than 16 holders, the console may have begun to track this holder only after it acquired the lock, and the time is then too late.
+    /// When the first holder acquired the lock. If the console did not see that, this is when the
+    /// holder queued, which is all that ZooKeeper stores. If the lock has more than 16 holders, the
+    /// console may have begun to track this holder only after it acquired the lock, and the time is
+    /// then too late.
     pub held_since: Option<Timestamp>,
     /// Whether the console saw the first holder acquire.
     pub held_seen: bool,
@@ -69,7 +72,9 @@ pub struct Lock {
     /// differ only in a number or id share one value. `None` for an election, and until five holds
     /// are recorded or an estimate exists.
     pub usual_hold_ms: Option<u32>,
-    /// Whether `usual_hold_ms` is an estimate instead of a median. The estimate is an upper bound for the mean hold. It is computed from the age of the lock's directory and from its stat, which shows how many contenders have come and gone.
+    /// Whether `usual_hold_ms` is an estimate instead of a median. The estimate is an upper bound
+    /// for the mean hold. It is computed from the age of the lock's directory and from its stat,
+    /// which shows how many contenders have come and gone.
     pub usual_hold_estimated: bool,
     /// The time limit for the current hold, or for a hold that would begin now. `None` if holds may
     /// last forever, as in an election.
@@ -77,7 +82,10 @@ pub struct Lock {
     pub blame: Blame,
     /// When the first waiter queued. `None` in an election, whose standbys are not blocked.
     pub waiting_since: Option<Timestamp>,
-    /// Acquisitions per second over the last 30 seconds, each counted when its hold ends. Holds that were too short for the console to see are included, because they still raise the `cversion` of the lock's directory. `None` until the rate is measured, in a recording, for an election, and if the lock has no directory whose stat reveals the acquisitions.
+    /// Acquisitions per second over the last 30 seconds, each counted when its hold ends. Holds
+    /// that were too short for the console to see are included, because they still raise the
+    /// `cversion` of the lock's directory. `None` until the rate is measured, in a recording, for
+    /// an election, and if the lock has no directory whose stat reveals the acquisitions.
     pub rate: Option<f64>,
     /// Why actions on the lock are disabled. For example, a release would harm the application that
     /// owns the lock.
@@ -85,7 +93,8 @@ pub struct Lock {
     pub findings: Vec<Finding>,
 }
 
-/// How the console knows whether a directory is a lock or an election, which often have the same znodes. The strongest evidence comes first.
+/// How the console knows whether a directory is a lock or an election, which often have the same
+/// znodes. The strongest evidence comes first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
@@ -97,16 +106,19 @@ pub enum KindEvidence {
     /// The names of the znodes show the kind.
     #[default]
     Layout,
-    /// The directory or its parent has a name such as `election` or `leader`, so this is an election. The word must be the whole name: `leader-board` does not count.
+    /// The directory or its parent has a name such as `election` or `leader`, so this is an
+    /// election. The word must be the whole name: `leader-board` does not count.
     Name,
     /// The lock has changed hands ten times between clients that later came back for it, so it is
     /// not an election.
     Handovers,
     /// Most of the recent holds were short, so this is a lock.
     ShortHolds,
-    /// The stat of the directory shows that many contenders have come and gone for its age. The directory used to change hands quickly, so this is a lock.
+    /// The stat of the directory shows that many contenders have come and gone for its age. The
+    /// directory used to change hands quickly, so this is a lock.
     Counters,
-    /// The directory has go-zookeeper's layout, and the holder has written to it, as Vault's leader does. So this is an election.
+    /// The directory has go-zookeeper's layout, and the holder has written to it, as Vault's leader
+    /// does. So this is an election.
     HolderWrites,
     /// There is no evidence, because locks and elections both create such znodes. The directory is
     /// shown as a mutex, and a long hold is never more than a warning.
@@ -187,7 +199,8 @@ pub enum LockMode {
     /// The contender holds the lock alone.
     #[default]
     Exclusive,
-    /// The contender is the writer of a read/write lock. When a Curator writer also takes the read lock, its reader znode gets the same sequence number. The writer then sorts first.
+    /// The contender is the writer of a read/write lock. When a Curator writer also takes the read
+    /// lock, its reader znode gets the same sequence number. The writer then sorts first.
     Write,
     /// The contender is a reader of a read/write lock.
     Read,
@@ -253,7 +266,10 @@ impl Member {
 
     /// Compares two contenders by their place in line.
     ///
-    /// A semaphore's [pending](MemberState::Pending) leases come first: they are next in line, but their sequence numbers cannot be compared with those of the other waiters. The rest are sorted by sequence number, or by `czxid` if they have none. A writer comes before a reader with the same number.
+    /// A semaphore's [pending](MemberState::Pending) leases come first: they are next in line, but
+    /// their sequence numbers cannot be compared with those of the other waiters. The rest are
+    /// sorted by sequence number, or by `czxid` if they have none. A writer comes before a reader
+    /// with the same number.
     pub fn order(&self, other: &Self) -> Ordering {
         let key = |member: &Self| {
             (
@@ -291,7 +307,8 @@ pub struct Blame {
     /// Whether the waiters are known to be blocked by these holders. The waiters of a possible
     /// election may only be standbys.
     pub are_waiters_blocked: bool,
-    /// Why the holders may not be blocking anyone after all. The doubt `sharing` is set even if no holder is to blame.
+    /// Why the holders may not be blocking anyone after all. The doubt `sharing` is set even if no
+    /// holder is to blame.
     pub doubt: Option<HoldDoubt>,
 }
 
@@ -345,7 +362,8 @@ impl Lock {
         Some(self.waiter_count).filter(|count| *count > 0 || self.waiters_are_known())
     }
 
-    /// Returns whether no client holds the lock. A fixed-term lease whose time is up counts as free, although [`Self::holders`] still lists its last holder.
+    /// Returns whether no client holds the lock. A fixed-term lease whose time is up counts as
+    /// free, although [`Self::holders`] still lists its last holder.
     pub fn is_free(&self) -> bool {
         self.held_by == 0
     }

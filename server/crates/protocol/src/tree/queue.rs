@@ -214,11 +214,14 @@ pub struct MessageCount {
 }
 
 impl MessageCount {
-    /// Counts the messages in a znode. `data` is the beginning of its data, and `size` the whole length. Returns `None` unless there are several messages.
+    /// Counts the messages in a znode. `data` is the beginning of its data, and `size` the whole
+    /// length. Returns `None` unless there are several messages.
     ///
-    /// The function hops from one message header to the next. The count is exact if the hops reach the end marker, and a lower bound if `data` is cut off before that.
+    /// The function hops from one message header to the next. The count is exact if the hops reach
+    /// the end marker, and a lower bound if `data` is cut off before that.
     pub fn of(data: &[u8], size: usize) -> Option<Self> {
-        // After the four bytes of `CURATOR_FRAME`, each message has a header: the byte 1, and its length in four bytes. The byte 2 follows the last message.
+        // After the four bytes of `CURATOR_FRAME`, each message has a header: the byte 1, and its
+        // length in four bytes. The byte 2 follows the last message.
         const HEADER_BYTES: usize = 5;
 
         if !data.starts_with(&Item::CURATOR_FRAME) {
@@ -236,7 +239,8 @@ impl MessageCount {
         }
 
         let remaining = size.saturating_sub(offset);
-        // The byte after the last counted message shows whether more follow. If `data` ends before it, the count is exact only if the znode has room for nothing but the end marker.
+        // The byte after the last counted message shows whether more follow. If `data` ends before
+        // it, the count is exact only if the znode has room for nothing but the end marker.
         let is_exact = match data.get(offset) {
             None => remaining == 1,
             Some(1) => false,
@@ -265,7 +269,8 @@ pub struct DeadLetterOrigin {
     pub queue: ZnodePath,
     /// The former path of the item.
     pub origin: ZnodePath,
-    /// The path at which the item is created when it returns to its queue. ZooKeeper appends the sequence number.
+    /// The path at which the item is created when it returns to its queue. ZooKeeper appends the
+    /// sequence number.
     pub prefix: ZnodePath,
     /// The transaction that created the item.
     pub czxid: Zxid,
@@ -384,7 +389,9 @@ impl Queue {
 
     /// Returns the position of the queue's state in a list sorted with the worst state first.
     ///
-    /// A queue that has only grown so far has the state `NotKnownYet`, because its consumers may yet take all items in one batch. Once it has `MIN_DEPTH` items, it is nevertheless sorted among the queues that fall behind.
+    /// A queue that has only grown so far has the state `NotKnownYet`, because its consumers may
+    /// yet take all items in one batch. Once it has `MIN_DEPTH` items, it is nevertheless sorted
+    /// among the queues that fall behind.
     fn state_rank(&self) -> i64 {
         const MIN_DEPTH: u32 = 20;
 

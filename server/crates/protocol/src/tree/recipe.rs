@@ -1,4 +1,6 @@
-//! Recipes, which are the znode layouts of locks and queues. The console has built-in recipes. In a [`Declaration`], users can state what kind of lock or queue a path is, and which limits apply to it.
+//! Recipes, which are the znode layouts of locks and queues. The console has built-in recipes. In a
+//! [`Declaration`], users can state what kind of lock or queue a path is, and which limits apply to
+//! it.
 
 use serde::{Deserialize, Serialize};
 
@@ -35,9 +37,12 @@ fact!(
     }
 );
 
-/// What a user has declared about a path or a pattern, also called its *setting*: the kind of lock or queue, its limits, and notes for operators. It is a `[[recipe]]` of the configuration, or the body of `POST /recipes`.
+/// What a user has declared about a path or a pattern, also called its *setting*: the kind of lock
+/// or queue, its limits, and notes for operators. It is a `[[recipe]]` of the configuration, or the
+/// body of `POST /recipes`.
 ///
-/// If several settings match a path, they are merged field by field. A value from the configuration file wins, and after that the value with the most specific path.
+/// If several settings match a path, they are merged field by field. A value from the configuration
+/// file wins, and after that the value with the most specific path.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
@@ -100,10 +105,13 @@ pub struct Declaration {
     /// How the identity of a member is read from its data.
     #[serde(default)]
     pub identity: IdentityDecoder,
-    /// Whether the names of members are never used twice, for example because they contain a UUID. If they can repeat, a release must take an extra step so that it does not delete a later znode with the same name.
+    /// Whether the names of members are never used twice, for example because they contain a UUID.
+    /// If they can repeat, a release must take an extra step so that it does not delete a later
+    /// znode with the same name.
     #[serde(default)]
     pub unique_names: bool,
-    /// If false, the actions for locks and queues are refused at and below `path`. Editing or deleting znodes there directly then needs a policy rule that allows it.
+    /// If false, the actions for locks and queues are refused at and below `path`. Editing or
+    /// deleting znodes there directly then needs a policy rule that allows it.
     #[serde(default = "enabled")]
     pub actions: bool,
     /// A text for operators, at most 1,000 characters. Plans, findings and alerts at and below
@@ -285,15 +293,18 @@ pub enum IdentityDecoder {
     Hex,
 }
 
-/// The result of trying out a declaration before it is saved: the locks and queues that it would recognise.
+/// The result of trying out a declaration before it is saved: the locks and queues that it would
+/// recognise.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct RecipeTrial {
     /// The number of directories that match the path.
     pub paths: u32,
-    /// The number of matching directories that fit the declaration: they are empty, or at least one child counts as a member.
+    /// The number of matching directories that fit the declaration: they are empty, or at least one
+    /// child counts as a member.
     pub recognised: u32,
-    /// The number of matching directories on which actions are currently disabled, for example because they belong to another application.
+    /// The number of matching directories on which actions are currently disabled, for example
+    /// because they belong to another application.
     pub protected: u32,
     /// The first matching directories.
     pub matches: Vec<TrialMatch>,

@@ -19,7 +19,8 @@ pub struct SearchPage {
     pub read: u64,
     /// The size of the data that was read, in bytes.
     pub read_bytes: u64,
-    /// The number of subtrees on this page that could contain a match, but are excluded from the mirror by `leave_out`. The znodes below their roots were not searched.
+    /// The number of subtrees on this page that could contain a match, but are excluded from the
+    /// mirror by `leave_out`. The znodes below their roots were not searched.
     pub left_out: u64,
     /// The root of the first left-out subtree that could contain a match.
     pub first_left_out: Option<ZnodePath>,

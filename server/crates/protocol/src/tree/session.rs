@@ -99,9 +99,12 @@ fact!(
         },
         /// The address leads to several servers.
         LoadBalanced,
-        /// `/zookeeper/config` is missing or unreadable, so the console does not know which servers the ensemble has.
+        /// `/zookeeper/config` is missing or unreadable, so the console does not know which servers
+        /// the ensemble has.
         MembersUnknown,
-        /// The server does not list the console's own session, as happens with `localSessionsEnabled`. The console needs that session to relate the server's clock to its own, so the expiry times from this server cannot be used.
+        /// The server does not list the console's own session, as happens with
+        /// `localSessionsEnabled`. The console needs that session to relate the server's clock to
+        /// its own, so the expiry times from this server cannot be used.
         LocalSessions,
         WatchesUnknown {
             error: QueryError,

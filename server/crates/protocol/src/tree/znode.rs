@@ -120,7 +120,8 @@ pub fn begins_with(name: &str, prefix: &str) -> bool {
     wanted.all(|letter| letters.next() == Some(letter))
 }
 
-/// Returns the ascending sort key for [`ChildSort::Line`]. Children with a [rank](Child::rank), which is their place in a lock or queue, come first. The others follow by name.
+/// Returns the ascending sort key for [`ChildSort::Line`]. Children with a [rank](Child::rank),
+/// which is their place in a lock or queue, come first. The others follow by name.
 pub fn line_key<'a>(rank: Option<&'a str>, name: &'a str) -> (bool, Option<&'a str>, &'a str) {
     (rank.is_none(), rank, name)
 }
@@ -143,7 +144,8 @@ pub enum ChildSort {
     Size,
     /// The child with the most descendants comes first.
     Descendants,
-    /// If the directory is a lock or queue, its contenders or items come first, in their order in line, followed by the other children by name. Any other directory is sorted by name.
+    /// If the directory is a lock or queue, its contenders or items come first, in their order in
+    /// line, followed by the other children by name. Any other directory is sorted by name.
     Line,
 }
 

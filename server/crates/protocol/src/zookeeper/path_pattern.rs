@@ -26,7 +26,9 @@ enum Segment {
     One(String),
 }
 
-/// How far the segments of a path match a pattern. Bit `i` is set if the path so far can match the first `i` segments of the pattern. Several bits can be set, because `**` matches any number of segments.
+/// How far the segments of a path match a pattern. Bit `i` is set if the path so far can match the
+/// first `i` segments of the pattern. Several bits can be set, because `**` matches any number of
+/// segments.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct PatternProgress(u128);
 

@@ -68,7 +68,9 @@ pub(super) fn replay(
             let zxid = transaction.zxid;
             reads_missing_acl |= zxid > start && missing_acls.apply(&transaction);
 
-            // ZooKeeper refuses to start only if a gap lies within one epoch, between two replayed transactions (`ZKDatabase.addCommittedProposal`). It does not notice a gap directly after the snapshot, or between epochs.
+            // ZooKeeper refuses to start only if a gap lies within one epoch, between two replayed
+            // transactions (`ZKDatabase.addCommittedProposal`). It does not notice a gap directly
+            // after the snapshot, or between epochs.
             if is_gap(last, zxid, &snapshots.reached) {
                 if last > start && epoch_of(zxid) == epoch_of(last) {
                     return Ok(None);

@@ -1,4 +1,6 @@
-//! Predicts whether ZooKeeper would stop at startup because of a missing ACL. A snapshot lacks the ACLs that were first used while it was written, although its znodes may refer to them. Replaying the log defines those ACLs again, but a transaction can need one before that has happened.
+//! Predicts whether ZooKeeper would stop at startup because of a missing ACL. A snapshot lacks the
+//! ACLs that were first used while it was written, although its znodes may refer to them. Replaying
+//! the log defines those ACLs again, but a transaction can need one before that has happened.
 
 use std::collections::HashSet;
 

@@ -173,9 +173,12 @@ fn required_setting(
     ))
 }
 
-/// Returns whether ZooKeeper fails to read a `CloseSession` record that has this digest, but no list of ephemeral znodes.
+/// Returns whether ZooKeeper fails to read a `CloseSession` record that has this digest, but no
+/// list of ephemeral znodes.
 ///
-/// If ZooKeeper expects that list, it misreads the digest's version, 2, as the number of paths, and the digest itself as the lengths of those paths. It tolerates a record that ends inside the paths, but not an unreasonable length.
+/// If ZooKeeper expects that list, it misreads the digest's version, 2, as the number of paths, and
+/// the digest itself as the lengths of those paths. It tolerates a record that ends inside the
+/// paths, but not an unreasonable length.
 fn fails_as_list(digest: u64) -> bool {
     let halves = [(digest >> 32) as u32, digest as u32];
     let length = halves

@@ -86,9 +86,12 @@ fn is_created_by(revision: &Revision, outcome: &AuditEntry, stat: &Stat) -> bool
     }
 }
 
-/// Returns the warnings that apply at the place where an undo deletes the znodes of a `create`. It gets them by planning the same creation again on the current tree.
+/// Returns the warnings that apply at the place where an undo deletes the znodes of a `create`. It
+/// gets them by planning the same creation again on the current tree.
 ///
-/// The `deleted` znodes, which must be ordered with the innermost first, are removed from that tree beforehand. Otherwise one sequential znode among them could make its directory look like a queue.
+/// The `deleted` znodes, which must be ordered with the innermost first, are removed from that tree
+/// beforehand. Otherwise one sequential znode among them could make its directory look like a
+/// queue.
 fn warnings_of_place(revision: &Revision, deleted: &[&ZnodePath]) -> Result<Vec<Warning>, Refusal> {
     let Some(&innermost) = deleted.first() else {
         return Ok(Vec::new());

@@ -112,7 +112,9 @@ fn needs_of(job: &TreeJob) -> Vec<Need> {
 
         let mut last_parent = None;
         for change in &part.changes {
-            // A move within one cluster needs the permission to create the copy even if that copy already exists, because the transaction that deletes the original checks the copy's version.
+            // A move within one cluster needs the permission to create the copy even if that copy
+            // already exists, because the transaction that deletes the original checks the copy's
+            // version.
             if let Some(copy) = change.moved_to()
                 && part.is_within_cluster()
             {

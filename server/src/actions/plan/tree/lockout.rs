@@ -66,11 +66,14 @@ async fn mirror_can_read(
         return Ok(true);
     }
 
-    // A trial transaction runs in the session for actions. Its result also holds for the mirror's session only for identities that both share: the IP address and, if it is the same, the certificate.
+    // A trial transaction runs in the session for actions. Its result also holds for the mirror's
+    // session only for identities that both share: the IP address and, if it is the same, the
+    // certificate.
     let has_same_certificate = config.mirror_access.tls == config.action_access.tls;
     readers.retain(|entry| entry.scheme == "ip" || entry.scheme == "x509" && has_same_certificate);
 
-    // A super user passes every ACL, which would say nothing about the mirror. So the result counts only if the same session fails a trial whose ACL grants it nothing.
+    // A super user passes every ACL, which would say nothing about the mirror. So the result counts
+    // only if the same session fails a trial whose ACL grants it nothing.
     Ok(!readers.is_empty()
         && probe.grants(&readers, READ).await? == Some(true)
         && probe.grants(&[], READ).await? == Some(false))

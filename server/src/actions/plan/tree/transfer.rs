@@ -151,7 +151,8 @@ async fn draft_transfer(
 async fn live_source(source: &Caller, kind: TransferKind) -> Result<PlannedCluster, Refusal> {
     let revision = source.mirror.outwait_lapse().await;
 
-    // `check_live` refuses a ClickHouse Keeper, to which the console never writes. A copy only reads its source, so it skips that check if the source is live.
+    // `check_live` refuses a ClickHouse Keeper, to which the console never writes. A copy only
+    // reads its source, so it skips that check if the source is live.
     let is_readable_copy = kind == TransferKind::Copy && revision.info.status.allows_actions();
     if !is_readable_copy {
         check_live(&revision)?;

@@ -309,7 +309,9 @@ async fn saved_transaction(
         match outcome {
             Some(AuditOutcome::Done) => undone.extend(written_paths(recorded_plan(&intent))),
             Some(AuditOutcome::Refused | AuditOutcome::Denied) => {}
-            // An earlier undo that had no commit marker may keep its unknown outcome for ever, so it must not block this one. The current znodes show how far it got. The only risk is that an item which it restored, and which was consumed since, is restored again.
+            // An earlier undo that had no commit marker may keep its unknown outcome for ever, so
+            // it must not block this one. The current znodes show how far it got. The only risk is
+            // that an item which it restored, and which was consumed since, is restored again.
             Some(AuditOutcome::Unknown) if intent.has_marker != Some(true) => {}
             _ => return Err(RestoreRefusal::RestoreRunning.into()),
         }

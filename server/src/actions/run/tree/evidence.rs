@@ -1,6 +1,9 @@
-//! Reads the current state of the znodes that a batch depends on, to decide which of its changes must be skipped.
+//! Reads the current state of the znodes that a batch depends on, to decide which of its changes
+//! must be skipped.
 //!
-//! Before the transaction, this checks that the originals to be copied are unchanged, and that each znode which a move deletes has its copy. After ZooKeeper has refused the transaction, it reads the batch's own znodes to find the changes at fault.
+//! Before the transaction, this checks that the originals to be copied are unchanged, and that each
+//! znode which a move deletes has its copy. After ZooKeeper has refused the transaction, it reads
+//! the batch's own znodes to find the changes at fault.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -17,9 +20,11 @@ use crate::actions::session::{ZnodeRead, read_in_chunks};
 /// The current state of the znodes that a batch depends on, mainly those on the other side of a
 /// copy or a move.
 pub(super) struct Evidence {
-    /// The znodes on the other side: the originals that the batch copies, and the copies of the znodes that it deletes as part of a move.
+    /// The znodes on the other side: the originals that the batch copies, and the copies of the
+    /// znodes that it deletes as part of a move.
     others: HashMap<ZnodePath, ZnodeRead>,
-    /// The znodes that the batch deletes and that need an extra check: moved znodes, which are compared with their copies, and lock directories that must have stayed unused.
+    /// The znodes that the batch deletes and that need an extra check: moved znodes, which are
+    /// compared with their copies, and lock directories that must have stayed unused.
     own: HashMap<ZnodePath, ZnodeRead>,
     is_within_cluster: bool,
 }
@@ -28,7 +33,10 @@ pub(super) struct Evidence {
 pub(super) type Skipped = Vec<(usize, Refusal)>;
 
 impl Evidence {
-    /// Reads the evidence for a batch. `own` is the session for the cluster that the batch writes to, and `other` the session for the other side of the copy or move. `is_within_cluster` means that both sides are in the same cluster. A copy that the batch itself writes is not read.
+    /// Reads the evidence for a batch. `own` is the session for the cluster that the batch writes
+    /// to, and `other` the session for the other side of the copy or move. `is_within_cluster`
+    /// means that both sides are in the same cluster. A copy that the batch itself writes is not
+    /// read.
     pub(super) async fn read(
         batch: &[&Change],
         own: &SessionHandle,
@@ -103,11 +111,14 @@ impl Evidence {
         is_used.then(|| TreeRefusal::DirectoryUsed { path }.into())
     }
 
-    /// Refuses to delete a moved znode if it has changed since the plan, or if it has no proper copy. The copy must exist, must not be ephemeral and, if the plan requires that, must have the same data.
+    /// Refuses to delete a moved znode if it has changed since the plan, or if it has no proper
+    /// copy. The copy must exist, must not be ephemeral and, if the plan requires that, must have
+    /// the same data.
     fn check_copy(&self, deletion: &Change, copy: &MovedTo) -> Option<Refusal> {
         let read = self.own.get(&deletion.path)?;
 
-        // The znode's children are not checked here, because ZooKeeper itself refuses the transaction if the znode has a child that the batch does not delete.
+        // The znode's children are not checked here, because ZooKeeper itself refuses the
+        // transaction if the znode has a child that the batch does not delete.
         let stat = read.as_ref().map(|(_, stat)| stat);
         if let Some(refusal) = conflict(deletion, stat) {
             return Some(refusal);
@@ -171,7 +182,8 @@ async fn read_current(
     Ok(reads)
 }
 
-/// Finds all changes of a refused batch that cannot succeed. ZooKeeper reports only the first, so the batch would otherwise be retried once for each of them.
+/// Finds all changes of a refused batch that cannot succeed. ZooKeeper reports only the first, so
+/// the batch would otherwise be retried once for each of them.
 ///
 /// `cause` is the znode that ZooKeeper has refused. If it is unknown, the whole batch is skipped.
 pub(super) async fn refused_changes(
@@ -211,7 +223,9 @@ pub(super) async fn refused_changes(
     // If this read fails, only the change that caused the refusal is skipped.
     read_in_chunks(session, &paths, check).await.ok();
 
-    // If reading has found no conflict, skip the change that the refused znode belongs to. That znode may be the change's own, the temporary child that raises a counter, a consumer's claim, or the copy of a moved znode.
+    // If reading has found no conflict, skip the change that the refused znode belongs to. That
+    // znode may be the change's own, the temporary child that raises a counter, a consumer's claim,
+    // or the copy of a moved znode.
     let is_cause = |change: &&Change| match &change.kind {
         ChangeKind::RaiseCounter { .. } => change.path.child(COUNTER_CHILD).as_ref() == Ok(&cause),
         ChangeKind::Create {

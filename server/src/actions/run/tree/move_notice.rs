@@ -63,7 +63,9 @@ impl CrossMove {
             }
         }
 
-        // A notice carries a hash that identifies its console, so that a console can ignore its own notices. After a crash, they stay until their sessions expire, and would otherwise block the undo of the move, which goes in the opposite direction.
+        // A notice carries a hash that identifies its console, so that a console can ignore its own
+        // notices. After a crash, they stay until their sessions expire, and would otherwise block
+        // the undo of the move, which goes in the opposite direction.
         let console = format!("{} {}", app.digest_key.expose(), app.public_url);
         let (source, target) = clusters?;
         Some(Self {
@@ -151,7 +153,8 @@ impl PostedNotice {
     }
 }
 
-/// Reads the notices in a directory. A znode that the console may not read is skipped. It cannot be a notice, because consoles make their notices readable for everyone.
+/// Reads the notices in a directory. A znode that the console may not read is skipped. It cannot be
+/// a notice, because consoles make their notices readable for everyone.
 async fn read_notices(
     session: &SessionHandle,
     directory: &ZnodePath,

@@ -219,7 +219,8 @@ fn tools(pane: Pane) -> AnyView {
         is_json && !is_indented && pane.shows_draft.get() && pane.is_writable.get()
     };
 
-    // The editor checks the syntax of the draft only. After a merge a different text is saved, so "Valid JSON" is not shown then. Errors still are.
+    // The editor checks the syntax of the draft only. After a merge a different text is saved, so
+    // "Valid JSON" is not shown then. Errors still are.
     let has_verdict =
         move || editor.merge.read().is_none() || *editor.status.syntax.read() != Syntax::Valid;
 

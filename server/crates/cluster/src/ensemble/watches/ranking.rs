@@ -13,7 +13,9 @@ use crate::servers::{WatchList, below_chroot};
 const MAX_ROWS: usize = 10;
 const MAX_PATH_BYTES: usize = 1_024;
 const MAX_DEPTH: usize = 32;
-/// The threshold for showing sibling directories as a single `*`. That happens if at least this many siblings are small, meaning that each has at most `1 / MIN_SIBLINGS` of the watches below their parent.
+/// The threshold for showing sibling directories as a single `*`. That happens if at least this
+/// many siblings are small, meaning that each has at most `1 / MIN_SIBLINGS` of the watches below
+/// their parent.
 const MIN_SIBLINGS: usize = 20;
 
 /// Decides how much of a watched path may be shown.

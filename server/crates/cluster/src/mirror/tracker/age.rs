@@ -1,4 +1,5 @@
-//! Decides whether the mirror is live, and computes its *age*: the tree is known to have every change that is older than that, if the change sends an event or concerns a known lock or queue.
+//! Decides whether the mirror is live, and computes its *age*: the tree is known to have every
+//! change that is older than that, if the change sends an event or concerns a known lock or queue.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -21,7 +22,9 @@ type Status = (ClusterStatus, Option<MirrorError>);
 pub(super) struct Age {
     pub(super) health: Health,
     checkpoints: VecDeque<Checkpoint>,
-    /// When the scan ended, or `None` once the changes up to the first [`Checkpoint`] are all in the tree. Until then the mirror is not live: a scan is not atomic, so it may show locks in a state that they never had.
+    /// When the scan ended, or `None` once the changes up to the first [`Checkpoint`] are all in
+    /// the tree. Until then the mirror is not live: a scan is not atomic, so it may show locks in a
+    /// state that they never had.
     unconfirmed_since: Option<Instant>,
     /// When the console resumed after a pause, or `None` once the tree has all changes from before
     /// that time.
@@ -30,7 +33,9 @@ pub(super) struct Age {
     published: Option<Status>,
 }
 
-/// The result of one round of polling all locks and queues: by `noticed_at`, all changes from before `synced_at` were either in the tree or in the backlog. Once that part of the backlog has been applied, the tree is confirmed up to `synced_at`.
+/// The result of one round of polling all locks and queues: by `noticed_at`, all changes from
+/// before `synced_at` were either in the tree or in the backlog. Once that part of the backlog has
+/// been applied, the tree is confirmed up to `synced_at`.
 #[derive(Debug)]
 struct Checkpoint {
     synced_at: Instant,
@@ -70,7 +75,8 @@ impl Age {
         });
     }
 
-    /// Publishes up to which time the tree is confirmed, how far it is behind the server's last answer, and the mirror's status if that has changed.
+    /// Publishes up to which time the tree is confirmed, how far it is behind the server's last
+    /// answer, and the mirror's status if that has changed.
     pub(super) fn advance(&mut self, backlog: &Backlog, step: &mut Step<'_>) {
         while let Some(passed) = self
             .checkpoints

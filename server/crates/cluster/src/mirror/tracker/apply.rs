@@ -49,12 +49,15 @@ enum Children<'a> {
     Unknown,
 }
 
-/// Says which new members may be added to a directory during this update. The entry is made when the directory's own stat is applied.
+/// Says which new members may be added to a directory during this update. The entry is made when
+/// the directory's own stat is applied.
 #[derive(Clone, Copy)]
 enum Admission {
     /// The directory was listed, so any member that this update has read may be added.
     Listed,
-    /// The directory's children are known from events. A new member may be added only if its stat is known and its sequence number is below `first_unread`, the number of the first new member that this update does not read.
+    /// The directory's children are known from events. A new member may be added only if its stat
+    /// is known and its sequence number is below `first_unread`, the number of the first new member
+    /// that this update does not read.
     Explained {
         first_unread: Option<i32>,
     },
@@ -181,14 +184,18 @@ impl<'a> Applier<'a, '_> {
             return true;
         }
 
-        // A member that is newer than the `pzxid` of its directory in the tree may belong to a new directory of the same name, so it must wait. This applies only to members that were created after the last zxid known when this update began. A `pzxid` can be wrong permanently (ZOOKEEPER-3125), and an older member would then wait for ever.
+        // A member that is newer than the `pzxid` of its directory in the tree may belong to a new
+        // directory of the same name, so it must wait. This applies only to members that were
+        // created after the last zxid known when this update began. A `pzxid` can be wrong
+        // permanently (ZOOKEEPER-3125), and an older member would then wait for ever.
         let is_recent =
             stat.czxid > self.update.known_zxid && stat.czxid <= self.step.connection.progress.zxid;
         if is_recent && stat.czxid > parent.stat().pzxid {
             return false;
         }
 
-        // The member is new. It may be added only if this update has already stored its directory with an exactly known set of children.
+        // The member is new. It may be added only if this update has already stored its directory
+        // with an exactly known set of children.
         match self.admissions.get(directory) {
             Some(Admission::Listed) => true,
             Some(Admission::Explained { first_unread }) => {
@@ -214,7 +221,10 @@ impl<'a> Applier<'a, '_> {
         if let Children::Unknown = children {
             self.backlog.listings.request(path, since);
 
-            // The children are unknown. Don't store a small directory until it has been listed, so that the tree keeps a state that the server really had. The exception is a new directory that is itself a member of its parent: that one must be stored now, because the parent's new stat already counts it.
+            // The children are unknown. Don't store a small directory until it has been listed, so
+            // that the tree keeps a state that the server really had. The exception is a new
+            // directory that is itself a member of its parent: that one must be stored now, because
+            // the parent's new stat already counts it.
             let may_wait = known.is_none_or(is_small) && has_few_children(&record.stat);
             if may_wait && !(is_new && has_unique_name(path)) {
                 return;
@@ -311,9 +321,13 @@ impl<'a> Applier<'a, '_> {
             .extend(admission.map(|admission| (path.clone(), admission)));
     }
 
-    /// Discards the old children of a directory that was recreated, or may have been recreated while it was private.
+    /// Discards the old children of a directory that was recreated, or may have been recreated
+    /// while it was private.
     ///
-    /// Members of a small directory are removed, because sequence numbers start again in a new directory. If the directory was certainly recreated, private children without a stat are removed too, because no czxid could show whether they are the old ones. All other children are only marked as dirty.
+    /// Members of a small directory are removed, because sequence numbers start again in a new
+    /// directory. If the directory was certainly recreated, private children without a stat are
+    /// removed too, because no czxid could show whether they are the old ones. All other children
+    /// are only marked as dirty.
     fn replace_children(&mut self, path: &ZnodePath, stat: &Stat, since: Instant) {
         let is_recreated = self.step.tree.get(path).is_some_and(Znode::readable);
 
@@ -419,7 +433,8 @@ impl<'a> Applier<'a, '_> {
     }
 }
 
-/// Returns whether the tree has a readable copy of the znode with this stat, and not of an earlier znode at the same path.
+/// Returns whether the tree has a readable copy of the znode with this stat, and not of an earlier
+/// znode at the same path.
 pub(super) fn is_same_directory(known: &Znode, stat: &Stat) -> bool {
     known.readable() && known.stat().czxid == stat.czxid
 }

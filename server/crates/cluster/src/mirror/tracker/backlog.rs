@@ -34,7 +34,8 @@ pub(super) struct Backlog {
 }
 
 impl Backlog {
-    /// Takes over the work that the scan has left: the directories that it could not list, and the private znodes whose owners are unknown.
+    /// Takes over the work that the scan has left: the directories that it could not list, and the
+    /// private znodes whose owners are unknown.
     pub(super) fn continue_scan(&mut self, gaps: ScanGaps, step: &mut Step<'_>) {
         for directory in &gaps.unlisted {
             self.listings.request(directory, step.now);
@@ -68,7 +69,9 @@ impl Backlog {
     pub(super) fn note_fired_watch(&mut self, directory: ZnodePath, step: &Step<'_>) {
         self.watches.end(&directory);
 
-        // With a recursive watch, an event may already name the child that has changed, so it is enough to read the directory's stat for now. Without a recursive watch, only a listing can show what has changed.
+        // With a recursive watch, an event may already name the child that has changed, so it is
+        // enough to read the directory's stat for now. Without a recursive watch, only a listing
+        // can show what has changed.
         if step.setup.has_recursive_watch {
             self.dirty.mark(directory, step.now);
         } else {
@@ -82,7 +85,9 @@ impl Backlog {
         }
     }
 
-    /// Returns when the oldest unfinished change was noticed. A large directory must pause between two listings, and a change that waits for such a pause counts as noticed at the end of the pause.
+    /// Returns when the oldest unfinished change was noticed. A large directory must pause between
+    /// two listings, and a change that waits for such a pause counts as noticed at the end of the
+    /// pause.
     pub(super) fn oldest(&self) -> Option<Instant> {
         let times = [
             self.updating_since,
@@ -92,12 +97,14 @@ impl Backlog {
         times.into_iter().flatten().min()
     }
 
-    /// Returns whether all changes that were noticed by this time have been applied, except those that had to wait for the pause of a large directory.
+    /// Returns whether all changes that were noticed by this time have been applied, except those
+    /// that had to wait for the pause of a large directory.
     pub(super) fn is_worked_off(&self, time: Instant) -> bool {
         self.oldest().is_none_or(|oldest| oldest > time)
     }
 
-    /// Returns whether all changes that were noticed by this time have been applied, including those that had to wait for the pause of a large directory.
+    /// Returns whether all changes that were noticed by this time have been applied, including
+    /// those that had to wait for the pause of a large directory.
     pub(super) fn is_in_tree(&self, time: Instant) -> bool {
         let delayed = self
             .oldest()

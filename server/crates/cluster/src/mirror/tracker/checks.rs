@@ -89,7 +89,9 @@ impl Checks {
         true
     }
 
-    /// Chooses the read with the smallest reply that still detects the changes that `self.detail` asks for. A multi-read can only get a znode's data with its stat, or the names of its children.
+    /// Chooses the read with the smallest reply that still detects the changes that `self.detail`
+    /// asks for. A multi-read can only get a znode's data with its stat, or the names of its
+    /// children.
     fn cheapest_read(&self, path: ZnodePath, znode: &Znode, step: &Step<'_>) -> Read {
         if !step.setup.has_multi_read {
             return Read::Stat(path);

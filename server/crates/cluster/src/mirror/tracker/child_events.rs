@@ -1,6 +1,10 @@
-//! Checks whether an event has arrived for every change of children that a directory's stat counts. If so, the events show exactly which children the directory has, and it need not be listed.
+//! Checks whether an event has arrived for every change of children that a directory's stat counts.
+//! If so, the events show exactly which children the directory has, and it need not be listed.
 //!
-//! Events before ZooKeeper 3.9 have no zxid, so each event is dated by the last zxid that the session had seen when the event arrived. The server sends an event before any reply that reflects the change. So a stat includes exactly those events that are dated before the stat's `pzxid`.
+//! Events before ZooKeeper 3.9 have no zxid, so each event is dated by the last zxid that the
+//! session had seen when the event arrived. The server sends an event before any reply that
+//! reflects the change. So a stat includes exactly those events that are dated before the stat's
+//! `pzxid`.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -13,7 +17,8 @@ use crate::zookeeper::ZnodeEvent;
 #[derive(Debug, Default)]
 pub(super) struct ChildEvents(HashMap<ZnodePath, DirectoryEvents>);
 
-/// The child events of one directory. Each event is dated by the last zxid that the session had seen when the event arrived.
+/// The child events of one directory. Each event is dated by the last zxid that the session had
+/// seen when the event arrived.
 #[derive(Debug, Default)]
 struct DirectoryEvents {
     /// The number of creations and deletions for each such zxid.

@@ -11,7 +11,8 @@ pub(super) struct Listings {
     waiting: HashMap<ZnodePath, PendingListing>,
     by_time: BTreeSet<(Instant, ZnodePath)>,
     paused_until: HashMap<ZnodePath, Instant>,
-    /// For the changes that must wait for a pause, this maps the end of the pause to the time at which the oldest of them was noticed.
+    /// For the changes that must wait for a pause, this maps the end of the pause to the time at
+    /// which the oldest of them was noticed.
     delays: BTreeMap<Instant, Instant>,
 }
 
@@ -28,7 +29,8 @@ pub(super) struct PendingListing {
 }
 
 impl Listings {
-    /// Schedules a listing for a change that was noticed at `since`, and returns the directory's entry. If the directory is paused, the listing becomes due at the end of the pause.
+    /// Schedules a listing for a change that was noticed at `since`, and returns the directory's
+    /// entry. If the directory is paused, the listing becomes due at the end of the pause.
     pub(super) fn request(
         &mut self,
         directory: &ZnodePath,
@@ -74,7 +76,8 @@ impl Listings {
         self.paused_until.insert(directory, until);
     }
 
-    /// Ends the pauses of the directories that a caller is waiting for, so that their pending listings are due now.
+    /// Ends the pauses of the directories that a caller is waiting for, so that their pending
+    /// listings are due now.
     pub(super) fn end_pauses(&mut self, now: Instant, is_urgent: impl Fn(&ZnodePath) -> bool) {
         let ended: Vec<_> = self
             .paused_until
@@ -87,7 +90,9 @@ impl Listings {
         }
     }
 
-    /// Among the changes that had to wait for the pause of a large directory, returns when the oldest was noticed. Pauses that ended before `oldest` are ignored, because their listings are done.
+    /// Among the changes that had to wait for the pause of a large directory, returns when the
+    /// oldest was noticed. Pauses that ended before `oldest` are ignored, because their listings
+    /// are done.
     pub(super) fn oldest_delayed(&self, oldest: Instant) -> Option<Instant> {
         self.delays
             .range(oldest..)

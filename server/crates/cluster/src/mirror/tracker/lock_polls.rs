@@ -1,8 +1,13 @@
-//! Polls the directories of known locks and queues, so that members that the console may not read are found within a second. Such members send no event. A directory that has changed is only marked as dirty here.
+//! Polls the directories of known locks and queues, so that members that the console may not read
+//! are found within a second. Such members send no event. A directory that has changed is only
+//! marked as dirty here.
 //!
-//! The directories are polled in *rounds*. A round is needed whenever the zxid has moved, because even a transaction with an event may also have changed a private member.
+//! The directories are polled in *rounds*. A round is needed whenever the zxid has moved, because
+//! even a transaction with an event may also have changed a private member.
 //!
-//! If there are many directories, the quiet ones get a child watch instead of being polled. Such a watch can end silently, but only after the directory's ACL has changed. An ACL change sends no event, so the watched directories are checked only after a transaction without an event.
+//! If there are many directories, the quiet ones get a child watch instead of being polled. Such a
+//! watch can end silently, but only after the directory's ACL has changed. An ACL change sends no
+//! event, so the watched directories are checked only after a transaction without an event.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::sync::Arc;
@@ -25,7 +30,10 @@ const ROUND_INTERVAL: Duration = Duration::from_millis(400);
 const EMPTY_ROUND_INTERVAL: Duration = Duration::from_secs(4);
 /// The highest polling rate, in znodes per second.
 const MAX_RATE: f64 = 10_000.0;
-/// The highest average rate at which watched directories are checked, in znodes per second. A limit is needed because each transaction without an event causes a check. Such transactions are frequent: each session that opens or closes is one, and before 3.9, where events have no zxid, every transaction looks like one.
+/// The highest average rate at which watched directories are checked, in znodes per second. A limit
+/// is needed because each transaction without an event causes a check. Such transactions are
+/// frequent: each session that opens or closes is one, and before 3.9, where events have no zxid,
+/// every transaction looks like one.
 const MAX_WATCHED_RATE: f64 = 3_000.0;
 
 /// Up to this many directories are always polled. That is cheap, and needs no watches on the
@@ -61,7 +69,8 @@ struct Round {
 /// Looks for new ACLs of the watched directories, after each transaction that may have set one.
 #[derive(Debug)]
 struct AclCheck {
-    /// The number of transactions without an event that the checks so far have covered. A higher number starts a new check.
+    /// The number of transactions without an event that the checks so far have covered. A higher
+    /// number starts a new check.
     covered: u64,
     unchecked: VecDeque<ZnodePath>,
     not_before: Instant,
@@ -162,7 +171,9 @@ impl LockPolls {
         });
     }
 
-    /// Counts a successful `sync` of the health probe as a complete round of polls, if the zxid has not moved since each directory was last polled. This keeps the mirror's age low on an idle ensemble without further requests.
+    /// Counts a successful `sync` of the health probe as a complete round of polls, if the zxid has
+    /// not moved since each directory was last polled. This keeps the mirror's age low on an idle
+    /// ensemble without further requests.
     pub(super) fn skip_idle_round(
         &mut self,
         synced_at: Instant,
@@ -188,7 +199,8 @@ impl LockPolls {
         }
     }
 
-    /// Sends the next batch of the current round, if it is due. When the last reply of the round has arrived, this returns the round's `synced_at`.
+    /// Sends the next batch of the current round, if it is due. When the last reply of the round
+    /// has arrived, this returns the round's `synced_at`.
     fn continue_round(&mut self, step: &mut Step<'_>) -> Option<Instant> {
         let lane = Lane::PolledLocks;
         let round = self
@@ -229,7 +241,8 @@ impl LockPolls {
         }
     }
 
-    /// Chooses the next directories that get a child watch instead of being polled, once the previous ones have theirs.
+    /// Chooses the next directories that get a child watch instead of being polled, once the
+    /// previous ones have theirs.
     fn choose_quiet(&mut self, step: &Step<'_>) {
         let is_idle = self.to_watch.is_empty() && !step.connection.is_waiting(Lane::NewWatches);
 
@@ -283,7 +296,9 @@ impl LockPolls {
 
 impl AclCheck {
     fn advance(&mut self, without_event: u64, directories: &Directories, step: &mut Step<'_>) {
-        // While new watches are being set, their directories are not in the list of watched ones yet, so this check misses them. In that case `covered` keeps its old value, which makes the check run again.
+        // While new watches are being set, their directories are not in the list of watched ones
+        // yet, so this check misses them. In that case `covered` keeps its old value, which makes
+        // the check run again.
         let is_complete = !step.connection.is_waiting(Lane::NewWatches);
         if self.unchecked.is_empty()
             && self.covered != without_event

@@ -1,6 +1,8 @@
-//! The *pass* is a cursor that circles through the tree to search for changes that have sent no event. It moves only while there is a [`Doubt`], which is a reason to suspect such a change.
+//! The *pass* is a cursor that circles through the tree to search for changes that have sent no
+//! event. It moves only while there is a [`Doubt`], which is a reason to suspect such a change.
 //!
-//! A doubt is cleared when the cursor has made one full lap from where it was when the doubt was raised. So a new doubt never restarts the pass, and no znode waits longer than one lap.
+//! A doubt is cleared when the cursor has made one full lap from where it was when the doubt was
+//! raised. So a new doubt never restarts the pass, and no znode waits longer than one lap.
 
 use std::collections::BTreeMap;
 

@@ -27,11 +27,13 @@ pub(super) struct Refresh {
 
 #[derive(Debug)]
 enum Stage {
-    /// The refresh compares the znodes of its goal with the tree. The cursor is `None` when there are no more.
+    /// The refresh compares the znodes of its goal with the tree. The cursor is `None` when there
+    /// are no more.
     Checking(Option<Cursor>),
     /// The refresh waits until the changes that were noticed by this time have been applied.
     Waiting(Instant),
-    /// Large directories normally pause between two listings. The refresh has ended these pauses within its goal, and now waits for the listings.
+    /// Large directories normally pause between two listings. The refresh has ended these pauses
+    /// within its goal, and now waits for the listings.
     WaitingForListings(Instant),
 }
 
@@ -72,7 +74,8 @@ impl Refresh {
         Self { id, goal, stage }
     }
 
-    /// Moves the refresh through its stages until it has to wait for a reply or for the backlog. Returns `Break` when the refresh is complete.
+    /// Moves the refresh through its stages until it has to wait for a reply or for the backlog.
+    /// Returns `Break` when the refresh is complete.
     pub(super) fn advance(
         &mut self,
         backlog: &mut Backlog,

@@ -1,8 +1,14 @@
-//! Decides when and how fast the tree is searched for changes that have sent no event, such as a new ACL. Nothing is read while the zxid stays the same.
+//! Decides when and how fast the tree is searched for changes that have sent no event, such as a
+//! new ACL. Nothing is read while the zxid stays the same.
 //!
-//! Each new zxid raises a [`Doubt`], which says what kind of change may have been missed. So does a count of znodes from the server that does not fit the events. A transaction is *explained* if its zxid has appeared in an event or a stat, and then raises only the weakest doubt, provided that the server has a recursive watch.
+//! Each new zxid raises a [`Doubt`], which says what kind of change may have been missed. So does a
+//! count of znodes from the server that does not fit the events. A transaction is *explained* if
+//! its zxid has appeared in an event or a stat, and then raises only the weakest doubt, provided
+//! that the server has a recursive watch.
 //!
-//! A doubt starts two searches. A quick *sweep* checks the likeliest places: the znodes that have changed lately, and all directories. A slow [`Pass`] checks every znode, and each of its trips through the tree is a *lap*.
+//! A doubt starts two searches. A quick *sweep* checks the likeliest places: the znodes that have
+//! changed lately, and all directories. A slow [`Pass`] checks every znode, and each of its trips
+//! through the tree is a *lap*.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
@@ -19,7 +25,9 @@ use super::step::Step;
 use super::transactions::Transactions;
 use crate::zookeeper::{Progress, ZnodeEvent};
 
-/// The rate of the pass, in znodes per second, at which a million znodes take 56 minutes. It is low because the pass never ends on a real ensemble: each new session is a transaction without an event, and so raises a new doubt.
+/// The rate of the pass, in znodes per second, at which a million znodes take 56 minutes. It is low
+/// because the pass never ends on a real ensemble: each new session is a transaction without an
+/// event, and so raises a new doubt.
 const LEAF_RATE: f64 = 300.0;
 /// The rate of sweeps on a quiet ensemble, in znodes per second. The pass uses it too if there is
 /// no recursive watch.
@@ -38,10 +46,13 @@ const HEAD_START: Duration = Duration::from_secs(3);
 const ZXID_INTERVAL: Duration = Duration::from_millis(250);
 /// How often the ensemble's activity is measured, and its znodes are counted if necessary.
 const COUNT_INTERVAL: Duration = Duration::from_secs(2);
-/// The shortest time between the starts of two laps through the tree. The second lap may start sooner if it looks for more kinds of change than the first. Two sweeps are at least this far apart too.
+/// The shortest time between the starts of two laps through the tree. The second lap may start
+/// sooner if it looks for more kinds of change than the first. Two sweeps are at least this far
+/// apart too.
 const LAP_INTERVAL: Duration = Duration::from_secs(4);
 
-/// The length of each of the two lists that a sweep checks first: the paths of the newest events, and the paths at which the search has last found changes.
+/// The length of each of the two lists that a sweep checks first: the paths of the newest events,
+/// and the paths at which the search has last found changes.
 const MAX_RECENT_PATHS: usize = 200;
 /// The time from the start of one sweep to the next, as a multiple of the sweep's duration.
 const SWEEP_INTERVAL_FACTOR: u32 = 10;
@@ -49,7 +60,8 @@ const SWEEP_INTERVAL_FACTOR: u32 = 10;
 #[derive(Debug)]
 pub(super) struct Search {
     transactions: Transactions,
-    /// The server's progress up to which the transactions have been assessed, which means that their doubts have been raised.
+    /// The server's progress up to which the transactions have been assessed, which means that
+    /// their doubts have been raised.
     assessed: Progress,
     /// How many of the assessed transactions no event or stat accounts for.
     unexplained: u64,
@@ -227,7 +239,9 @@ impl Search {
         }
     }
 
-    /// Once per [`COUNT_INTERVAL`], finds out whether the ensemble is busy, and whether private znodes may have been created or deleted. Even a transaction with an event can do that as part of a multi, so the server's count of znodes is compared with the events.
+    /// Once per [`COUNT_INTERVAL`], finds out whether the ensemble is busy, and whether private
+    /// znodes may have been created or deleted. Even a transaction with an event can do that as
+    /// part of a multi, so the server's count of znodes is compared with the events.
     fn assess_activity(&mut self, has_private_znodes: bool, step: &mut Step<'_>) {
         let is_due = self.activity.is_first || step.is_due(self.activity.at + COUNT_INTERVAL);
         if !is_due || !step.may_send(Lane::Count) {
@@ -264,7 +278,8 @@ impl Search {
         }
     }
 
-    /// Raises a doubt if the server's count of znodes has changed by another amount than the events report. `count` is the server's last zxid and its number of znodes at that point.
+    /// Raises a doubt if the server's count of znodes has changed by another amount than the events
+    /// report. `count` is the server's last zxid and its number of znodes at that point.
     pub(super) fn compare_count(&mut self, count: Option<(Zxid, i64)>, step: &Step<'_>) {
         let offset = count.and_then(|(zxid, znodes)| {
             Some(znodes.wrapping_sub(self.transactions.growth_at(zxid)?))
@@ -313,7 +328,8 @@ fn push_recent(paths: &mut VecDeque<ZnodePath>, path: &ZnodePath) {
 }
 
 impl Sweeps {
-    /// Starts a sweep if one is due, and sends the next batch of the running sweep. `rate` is in znodes per second.
+    /// Starts a sweep if one is due, and sends the next batch of the running sweep. `rate` is in
+    /// znodes per second.
     fn advance(&mut self, rate: f64, backlog: &Backlog, step: &mut Step<'_>) {
         if self.is_due(rate, step) {
             let recent = self.recent_events.iter().chain(&self.recent_finds).cloned();
@@ -345,7 +361,8 @@ impl Sweeps {
         }
     }
 
-    /// Returns whether a new sweep should start. Without a recursive watch, the pass runs as fast as a sweep, so a small tree needs no sweeps at all.
+    /// Returns whether a new sweep should start. Without a recursive watch, the pass runs as fast
+    /// as a sweep, so a small tree needs no sweeps at all.
     fn is_due(&self, rate: f64, step: &mut Step<'_>) -> bool {
         let has_fast_pass = !step.setup.has_recursive_watch;
         let Some(doubt) = self
@@ -358,7 +375,11 @@ impl Sweeps {
             return true;
         };
 
-        // Choose the time between the starts of two sweeps. `usual` keeps sweeps to a tenth of the time, which is enough if the pass is fast too. Otherwise that could be too long with many directories, so it is capped at the time that reading the whole tree at `rate` would take. If nothing points to a hidden change, sweeps are as rare as a full read at the slow rate.
+        // Choose the time between the starts of two sweeps. `usual` keeps sweeps to a tenth of the
+        // time, which is enough if the pass is fast too. Otherwise that could be too long with many
+        // directories, so it is capped at the time that reading the whole tree at `rate` would
+        // take. If nothing points to a hidden change, sweeps are as rare as a full read at the slow
+        // rate.
         let znodes = step.tree.len() as usize;
         let usual = last.duration * SWEEP_INTERVAL_FACTOR;
         let interval = match doubt {
@@ -382,7 +403,8 @@ impl Laps {
         let Some(doubt) = self.pass.doubt().filter(|_| step.may_send(Lane::Pass)) else {
             return;
         };
-        // The cursor is at the root only between two laps. Continue the current lap, or start a new one if that is due.
+        // The cursor is at the root only between two laps. Continue the current lap, or start a new
+        // one if that is due.
         match &mut self.last {
             Some(lap) if !self.pass.path().is_root() => lap.doubt = lap.doubt.min(doubt),
             Some(lap) if !step.is_due(lap.next_start(doubt)) => return,
@@ -463,9 +485,12 @@ impl Pace {
 }
 
 impl CountCheck {
-    /// Returns whether private znodes may have been created or deleted since the last count. That is the case if there were writes, and the server's count has changed by another amount than the events report.
+    /// Returns whether private znodes may have been created or deleted since the last count. That
+    /// is the case if there were writes, and the server's count has changed by another amount than
+    /// the events report.
     ///
-    /// `offset` is the new value of [`Self::offset`], or `None` if no count is available. Without a count, any write raises the doubt, unless `may_wait` leaves the decision to the next count.
+    /// `offset` is the new value of [`Self::offset`], or `None` if no count is available. Without a
+    /// count, any write raises the doubt, unless `may_wait` leaves the decision to the next count.
     fn is_doubtful(&mut self, offset: Option<i64>, may_wait: bool) -> bool {
         if offset.is_none() && may_wait {
             return false;

@@ -116,7 +116,8 @@ impl<'a> Step<'a> {
         is_due
     }
 
-    /// Returns whether the lane's last request has been answered, and the pause after it is over. If only the pause remains, a step is scheduled for its end.
+    /// Returns whether the lane's last request has been answered, and the pause after it is over.
+    /// If only the pause remains, a step is scheduled for its end.
     pub(super) fn may_send(&mut self, lane: Lane) -> bool {
         let last = self.connection.lanes.get(&lane).copied();
         last.is_none_or(|last| last.is_answered && self.is_due(last.sent_at + last.spacing))

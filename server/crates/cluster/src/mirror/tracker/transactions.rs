@@ -23,7 +23,9 @@ pub(super) struct Transactions {
     growth: Growth,
 }
 
-/// Counts the zxids that the server has used, but that the mirror has not seen in an event or a stat. Zxids are consecutive, so the unseen ones are the gaps between those that are passed to `name`.
+/// Counts the zxids that the server has used, but that the mirror has not seen in an event or a
+/// stat. Zxids are consecutive, so the unseen ones are the gaps between those that are passed to
+/// `name`.
 #[derive(Debug, Default)]
 struct Tally {
     /// The progress up to which the count is final.

@@ -39,20 +39,25 @@ pub(super) struct Updates {
 }
 
 impl Updates {
-    /// Updates `bunch_end`, the time until which reads wait for more events from the relay. While znodes are dirty, it stays at the end of the bunch in which the oldest of them arrived, so that later bunches don't keep postponing the read.
+    /// Updates `bunch_end`, the time until which reads wait for more events from the relay. While
+    /// znodes are dirty, it stays at the end of the bunch in which the oldest of them arrived, so
+    /// that later bunches don't keep postponing the read.
     pub(super) fn follow_bunches(&mut self, backlog: &Backlog, step: &Step<'_>) {
         if backlog.dirty.oldest().is_none() || step.moment.bunch_end.is_none() {
             self.bunch_end = step.moment.bunch_end;
         }
     }
 
-    /// Stops waiting for the current bunch of events, and makes the relay forward each event at once for a while.
+    /// Stops waiting for the current bunch of events, and makes the relay forward each event at
+    /// once for a while.
     pub(super) fn hurry(&mut self, step: &mut Step<'_>) {
         self.bunch_end = None;
         step.outputs.push(Output::HurryEvents);
     }
 
-    /// Returns the time of the last `sync` before the running update began, or of the last `sync` at all if no update is running. Every reply that is yet to be applied includes the transactions that were confirmed before that time.
+    /// Returns the time of the last `sync` before the running update began, or of the last `sync`
+    /// at all if no update is running. Every reply that is yet to be applied includes the
+    /// transactions that were confirmed before that time.
     pub(super) fn synced_at(&self, step: &Step<'_>) -> Instant {
         self.current
             .as_ref()
@@ -152,7 +157,9 @@ impl Updates {
             }
 
             if let Some(listing) = &listing {
-                // Charge the listing to the read budget. The cost of a small directory delays all further listings. The cost of a large one delays only the next listing of that directory.
+                // Charge the listing to the read budget. The cost of a small directory delays all
+                // further listings. The cost of a large one delays only the next listing of that
+                // directory.
                 let cost = step
                     .setup
                     .limits

@@ -1,6 +1,8 @@
-//! Compresses a block's column of paths or znode names. Each text is stored as the length of the prefix that it shares with the previous text, followed by its remaining bytes.
+//! Compresses a block's column of paths or znode names. Each text is stored as the length of the
+//! prefix that it shares with the previous text, followed by its remaining bytes.
 //!
-//! Clients put random UUIDs into znode names, which would end the shared prefix early. So each UUID is cut out first, and stored separately as 16 bytes.
+//! Clients put random UUIDs into znode names, which would end the shared prefix early. So each UUID
+//! is cut out first, and stored separately as 16 bytes.
 
 /// The formats in which Java and Python write UUIDs. In a stored text, each UUID is replaced by one
 /// byte: the index of its format, starting at 1. No path contains these control characters.

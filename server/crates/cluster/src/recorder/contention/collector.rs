@@ -1,4 +1,6 @@
-//! Collects contention statistics in memory until they are saved. The model's [`Profiler`] adds up the waits and holds from successive revisions. This module takes those sums from it at the end of each time bucket (*column*), which is usually one second long.
+//! Collects contention statistics in memory until they are saved. The model's [`Profiler`] adds up
+//! the waits and holds from successive revisions. This module takes those sums from it at the end
+//! of each time bucket (*column*), which is usually one second long.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -81,7 +83,8 @@ impl Collector {
         self.restart(None, self.now);
     }
 
-    /// Continues with the newest revision. The time since the previous revision is not counted if a revision was skipped, and nothing is counted while the mirror is not live.
+    /// Continues with the newest revision. The time since the previous revision is not counted if a
+    /// revision was skipped, and nothing is counted while the mirror is not live.
     pub(crate) fn update(&mut self, revision: &Arc<Revision>, at: Timestamp) {
         let is_live = revision.info.status == ClusterStatus::Live;
         let has_skipped = |before: &Arc<Revision>| before.id.0 + 1 != revision.id.0;

@@ -12,7 +12,8 @@ pub(super) const SECOND_MS: i64 = 1_000;
 pub(super) const MINUTE_MS: i64 = 60 * SECOND_MS;
 pub(super) const HOUR_MS: i64 = 60 * MINUTE_MS;
 
-/// One resolution of the statistics: time columns of `width` milliseconds, which are kept for `keep_ms`.
+/// One resolution of the statistics: time columns of `width` milliseconds, which are kept for
+/// `keep_ms`.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Level {
     pub(super) width: i64,
@@ -21,7 +22,8 @@ pub(super) struct Level {
     pub(super) max_bytes: usize,
 }
 
-/// The resolutions, each with its column width, its retention and its KiB per column. Each width is a multiple of the previous one. When all columns are full, their rows take 136 MiB.
+/// The resolutions, each with its column width, its retention and its KiB per column. Each width is
+/// a multiple of the previous one. When all columns are full, their rows take 136 MiB.
 pub(super) const LEVELS: [Level; 6] = [
     Level::new(SECOND_MS, 10 * MINUTE_MS, 4),
     Level::new(5 * SECOND_MS, 30 * MINUTE_MS, 12),
@@ -67,7 +69,8 @@ impl Column {
     }
 }
 
-/// Returns the start of the column that contains `at`. Columns begin at multiples of their width since 1970.
+/// Returns the start of the column that contains `at`. Columns begin at multiples of their width
+/// since 1970.
 pub(super) fn column_start(at: i64, width: i64) -> i64 {
     at - at.rem_euclid(width)
 }
@@ -75,7 +78,9 @@ pub(super) fn column_start(at: i64, width: i64) -> i64 {
 /// Returns the width of the narrowest columns in which the time `at` is still available to a query
 /// at the time `now`.
 pub(super) fn narrowest_column(at: Timestamp, now: Timestamp) -> i64 {
-    // A query rounds its start down to the start of a column, so it can reach a little beyond a level's retention. Each level therefore gets a margin of one hour, or of its retention if that is shorter.
+    // A query rounds its start down to the start of a column, so it can reach a little beyond a
+    // level's retention. Each level therefore gets a margin of one hour, or of its retention if
+    // that is shorter.
     let is_kept = |level: &&Level| at.0 >= now.0 - level.keep_ms - HOUR_MS.min(level.keep_ms);
     LEVELS.iter().find(is_kept).map_or(HOUR_MS, |it| it.width)
 }

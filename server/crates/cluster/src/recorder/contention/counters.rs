@@ -95,7 +95,8 @@ impl Counters {
                 self.configured.add(lock, counters, column.start, true);
             }
 
-            // In an election, standbys wait and the leader holds indefinitely. Those times would swamp the totals.
+            // In an election, standbys wait and the leader holds indefinitely. Those times would
+            // swamp the totals.
             if sums.may_be_election {
                 counters.waiting_ms = None;
                 counters.holding_ms = 0;
@@ -103,7 +104,9 @@ impl Counters {
             self.total.add(counters);
 
             let pattern = family_pattern(lock);
-            // Each lock also counts towards the pattern of its family, such as `/locks/order-*`. A configured lock that is its own pattern is skipped, because it was already counted under that path.
+            // Each lock also counts towards the pattern of its family, such as `/locks/order-*`. A
+            // configured lock that is its own pattern is skipped, because it was already counted
+            // under that path.
             if !is_configured || pattern != *lock {
                 let may_enter = counters.waiting_ms >= Some(MIN_WAITING_MS);
                 self.others.add(&pattern, counters, column.start, may_enter);
@@ -122,7 +125,8 @@ impl Counters {
 }
 
 impl Places {
-    /// Adds to the counters of a path. A path without an entry gets one only if `may_enter` is set and there is room.
+    /// Adds to the counters of a path. A path without an entry gets one only if `may_enter` is set
+    /// and there is room.
     fn add(&mut self, path: &ZnodePath, counters: LockCounters, at: Timestamp, may_enter: bool) {
         if let Some(entry) = self.0.get_mut(path) {
             entry.counters.add(counters);
@@ -139,7 +143,9 @@ impl Places {
 
     /// Returns whether there is room for a new entry, evicting an old one if necessary.
     ///
-    /// Only entries that are at least a day old can be evicted. An entry that was unused for an hour goes first. Otherwise, the entry with the least waiting per second goes, provided that the newcomer has had more waiting in this second.
+    /// Only entries that are at least a day old can be evicted. An entry that was unused for an
+    /// hour goes first. Otherwise, the entry with the least waiting per second goes, provided that
+    /// the newcomer has had more waiting in this second.
     fn make_room(&mut self, newcomer: LockCounters, at: Timestamp) -> bool {
         if self.0.len() < MAX_PLACES {
             return true;

@@ -1,4 +1,6 @@
-//! Shrinks the statistics of one time bucket (*column*) to fit its size limit. The locks with the least waiting lose their own rows. Their sums are added to an "others" row for their family, such as `/locks/order-*`, or to the "others" row at `/`, so that they still count in the totals.
+//! Shrinks the statistics of one time bucket (*column*) to fit its size limit. The locks with the
+//! least waiting lose their own rows. Their sums are added to an "others" row for their family,
+//! such as `/locks/order-*`, or to the "others" row at `/`, so that they still count in the totals.
 
 use std::cmp::Reverse;
 use std::collections::HashMap;
@@ -11,7 +13,8 @@ pub(super) type StoredSums = LockSums<i64>;
 /// The rows of one column: the sums of each lock, and of each "others" group.
 pub(super) type Cells = HashMap<Place, StoredSums>;
 
-/// Only this many locks of one family compete with other locks for the space in a column. The family's remaining locks rank last, so that one large family cannot crowd out all other locks.
+/// Only this many locks of one family compete with other locks for the space in a column. The
+/// family's remaining locks rank last, so that one large family cannot crowd out all other locks.
 const MAX_LOCKS_PER_FAMILY: usize = 20;
 
 /// Estimates the disk space of a row whose sums take `sums_bytes`. SQLite stores the overflow of a
@@ -35,13 +38,15 @@ fn bytes(sums: &StoredSums) -> usize {
 
 /// Reduces the detail of a column until it fits into `max_bytes`.
 ///
-/// The locks are visited from the most waiting to the least. What a lock keeps depends on how much of the space is already used:
+/// The locks are visited from the most waiting to the least. What a lock keeps depends on how much
+/// of the space is already used:
 ///
 /// - Up to 50 %, it keeps its histograms and its most important clients.
 /// - Up to 85 %, it keeps only its totals, and its histograms go to its family's "others" row.
 /// - Beyond that, the whole lock is added to its family's "others" row.
 ///
-/// The "others" rows of families then fill the space up to 95 %. The remaining ones are merged into a single row at `/`.
+/// The "others" rows of families then fill the space up to 95 %. The remaining ones are merged into
+/// a single row at `/`.
 pub(super) fn fitted(cells: Cells, max_bytes: usize) -> Cells {
     if cells.values().map(bytes).sum::<usize>() <= max_bytes {
         return cells;
@@ -60,7 +65,8 @@ pub(super) fn fitted(cells: Cells, max_bytes: usize) -> Cells {
         }
 
         if used < max_bytes / 2 {
-            // The number of clients that a lock keeps falls with its rank: the second lock keeps half as many as the first, and so on.
+            // The number of clients that a lock keeps falls with its rank: the second lock keeps
+            // half as many as the first, and so on.
             sums.keep_largest((max_bytes / 400 / (rank + 1)).clamp(2, 200));
         } else {
             let rest = others.entry(rest).or_default();
@@ -109,7 +115,8 @@ pub(super) fn add_to<C: Ord + Clone>(others: &mut LockSums<C>, mut sums: LockSum
     others.add(&sums);
 }
 
-/// Sorts rows by importance, the most waiting first. Waiting at a possible election only breaks ties, because those clients may be standbys. See also [`MAX_LOCKS_PER_FAMILY`].
+/// Sorts rows by importance, the most waiting first. Waiting at a possible election only breaks
+/// ties, because those clients may be standbys. See also [`MAX_LOCKS_PER_FAMILY`].
 fn ranked(cells: Cells) -> Vec<(Place, StoredSums)> {
     let mut cells = Vec::from_iter(cells);
     cells.sort_by_cached_key(|(place, sums)| {

@@ -1,6 +1,8 @@
-//! Builds the contention map, a table with one column for each time bucket, and one row for each lock, client or session. Each cell has the waiting time and the number of acquisitions.
+//! Builds the contention map, a table with one column for each time bucket, and one row for each
+//! lock, client or session. Each cell has the waiting time and the number of acquisitions.
 //!
-//! In this module, a *member* is a lock that belongs to a family, such as `/locks/order-17` in `/locks/order-*`.
+//! In this module, a *member* is a lock that belongs to a family, such as `/locks/order-17` in
+//! `/locks/order-*`.
 
 use std::cmp::Reverse;
 use std::collections::{HashMap, HashSet};
@@ -89,7 +91,8 @@ pub(crate) fn contention_map(
                 .or_default()
                 .extend(values);
 
-            // An "others" row stands for an unknown number of locks. If it has any activity, it is counted as enough locks to fold its family into one row.
+            // An "others" row stands for an unknown number of locks. If it has any activity, it is
+            // counted as enough locks to fold its family into one row.
             let has_turns = is_others && cells.iter().any(|cell| !cell.sums.is_empty());
             *lock_counts.entry(pattern).or_default() += match has_turns {
                 true => MAX_UNFOLDED_LOCKS + 1,
@@ -131,7 +134,8 @@ impl Value {
     }
 }
 
-/// Adds the cells of one lock, or of one "others" group, to the rows that `by` selects. With `Holder`, each client is charged the time that others waited during its holds.
+/// Adds the cells of one lock, or of one "others" group, to the rows that `by` selects. With
+/// `Holder`, each client is charged the time that others waited during its holds.
 fn add_values(rows: &mut Rows, place: &Place, cells: &[Cell], by: ContentionBy) {
     for cell in cells {
         let mut add = |name: &str, waiting_ms, acquisitions| {

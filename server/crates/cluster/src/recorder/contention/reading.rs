@@ -1,4 +1,6 @@
-//! Reads the contention statistics of a time range from the summary database. The stored data is not redacted for any user, so hidden locks and masked client names are removed while reading, by the access rules that the user (`reader`) has now.
+//! Reads the contention statistics of a time range from the summary database. The stored data is
+//! not redacted for any user, so hidden locks and masked client names are removed while reading, by
+//! the access rules that the user (`reader`) has now.
 
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
@@ -18,7 +20,8 @@ use crate::recorder::summary_database::KEEP_MS;
 
 /// The maximum number of time columns in a result. A longer range gets wider columns.
 const MAX_COLUMNS: i64 = 200;
-/// The limit for [`Scope::Profile`]. It is higher, so that a range of one hour still gets 15-second columns, which show more exactly when the contention changed.
+/// The limit for [`Scope::Profile`]. It is higher, so that a range of one hour still gets 15-second
+/// columns, which show more exactly when the contention changed.
 const MAX_PROFILE_COLUMNS: i64 = 240;
 
 #[derive(Clone, Copy)]
@@ -39,7 +42,8 @@ pub(crate) enum Scope<'a> {
     Profile,
     /// A single lock. Reading it takes only one look-up for each column.
     Lock(&'a ZnodePath),
-    /// The locks of the family with this pattern. The "others" row at `/` is read too, because some of the family's locks may have been merged into it.
+    /// The locks of the family with this pattern. The "others" row at `/` is read too, because some
+    /// of the family's locks may have been merged into it.
     Family(&'a ZnodePath),
 }
 
@@ -130,7 +134,8 @@ pub(crate) fn read_range(
 
     for VisiblePlace { place, cells, .. } in places.into_values().flatten() {
         if let Place::Lock(path) = &place {
-            // The current state decides whether the lock may be an election. If the lock is no longer known, its newest sums decide.
+            // The current state decides whether the lock may be an election. If the lock is no
+            // longer known, its newest sums decide.
             let by_sums = || cells.last().is_some_and(|cell| cell.sums.may_be_election);
             if query
                 .present
@@ -159,7 +164,9 @@ fn empty_range(
     let mut max_columns = MAX_COLUMNS;
     if let Scope::Profile = scope {
         max_columns = MAX_PROFILE_COLUMNS;
-        // Move `from` forward to the first stored column, so that a short history gets narrow columns. Each narrower level refines the result, provided that its retention reaches back to `from`.
+        // Move `from` forward to the first stored column, so that a short history gets narrow
+        // columns. Each narrower level refines the result, provided that its retention reaches back
+        // to `from`.
         for level in LEVELS.iter().rev() {
             let sql = "SELECT min(start) FROM coverage WHERE width = ? AND start >= ?";
             let values = [level.width, column_start(from, level.width)];
@@ -231,7 +238,8 @@ fn read_place(
     Ok(path.map(|path| place(path, is_others)))
 }
 
-/// Reads the name and the host of a stored client. If the name is visible, the znodes from which it was derived are noted in `range`.
+/// Reads the name and the host of a stored client. If the name is visible, the znodes from which it
+/// was derived are noted in `range`.
 fn read_labels(
     database: &Connection,
     id: i64,

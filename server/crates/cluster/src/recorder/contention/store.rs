@@ -70,16 +70,20 @@ pub(crate) fn save(
     Ok(())
 }
 
-/// Converts each partial column into the cells that are stored, replacing each client by the id of its database row.
+/// Converts each partial column into the cells that are stored, replacing each client by the id of
+/// its database row.
 ///
-/// Some applications use a new lock for each request, which would need a row for each request. So if a family has more than `MAX_SINGLE_USES` locks that were requested at most once and had no waiting, those locks are only added to the family's "others" row.
+/// Some applications use a new lock for each request, which would need a row for each request. So
+/// if a family has more than `MAX_SINGLE_USES` locks that were requested at most once and had no
+/// waiting, those locks are only added to the family's "others" row.
 fn stored_cells(database: &Connection, parts: &[Column]) -> rusqlite::Result<Vec<Cells>> {
     const MAX_SINGLE_USES: usize = 100;
     const MAX_SINGLE_CLIENTS: usize = 20;
 
     let mut uses: HashMap<&ZnodePath, u64> = HashMap::new();
     for (lock, sums) in parts.iter().flat_map(|part| &part.locks) {
-        // Any waiting adds at least 2. So a total weight of at most 1 means that the lock had at most one request, and no waiting.
+        // Any waiting adds at least 2. So a total weight of at most 1 means that the lock had at
+        // most one request, and no waiting.
         let weight = sums.total.requests() + 2 * sums.total.waited_ms;
         *uses.entry(lock).or_default() += weight;
     }
@@ -130,7 +134,8 @@ fn stored_cells(database: &Connection, parts: &[Column]) -> rusqlite::Result<Vec
     Ok(all)
 }
 
-/// Returns the id of a client's database row, which is created if necessary. The hour of its last use is stored, so that [`delete_unused_names`] can expire it.
+/// Returns the id of a client's database row, which is created if necessary. The hour of its last
+/// use is stored, so that [`delete_unused_names`] can expire it.
 pub(super) fn client_id(
     database: &Connection,
     client: &ClientKey,
@@ -164,7 +169,8 @@ fn delete_columns(database: &Connection, level: Level, now: Timestamp) -> rusqli
     Ok(delete("DELETE FROM turns WHERE width = ? AND start < ?")? > 0)
 }
 
-/// Deletes the lock paths that no row refers to, and the clients that were last seen before the oldest column that is kept.
+/// Deletes the lock paths that no row refers to, and the clients that were last seen before the
+/// oldest column that is kept.
 fn delete_unused_names(database: &Connection, now: Timestamp) -> rusqlite::Result<()> {
     database.execute(
         "DELETE FROM place WHERE id NOT IN (SELECT place FROM turns)",

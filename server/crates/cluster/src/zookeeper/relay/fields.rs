@@ -75,7 +75,8 @@ impl<'a> Fields<'a> {
         self.skip(length).map(drop)
     }
 
-    /// Skips the `done` flag and the error code, which follow the operation code in the header of each part of a multi. Returns the flag, which is set in the empty part that ends the multi.
+    /// Skips the `done` flag and the error code, which follow the operation code in the header of
+    /// each part of a multi. Returns the flag, which is set in the empty part that ends the multi.
     pub(super) fn skip_multi_flags(&mut self) -> Option<bool> {
         let is_done = self.skip(5)?[0] != 0;
         Some(is_done)

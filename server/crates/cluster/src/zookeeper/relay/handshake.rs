@@ -90,7 +90,8 @@ impl Upstream {
             return Ok((server, response));
         };
 
-        // Get the Kerberos ticket before requesting the session, so that a failure to get it leaves no session behind.
+        // Get the Kerberos ticket before requesting the session, so that a failure to get it leaves
+        // no session behind.
         self.record_failure(&login.timeout_error().into());
         let exchange = login.start(&self.server.host, self.dialer.route()).await?;
 
@@ -163,7 +164,10 @@ async fn diagnose(endpoint: &Endpoint) -> Option<ConnectFailure> {
         return speaks_tls.ok()?.then_some(ConnectFailure::TlsRequired);
     }
 
-    // If the TLS port closes the connection without an answer but answers in plain text, the server lacks the X.509 authentication provider. ZooKeeper loads that provider by itself only with `secureClientPort` (3.9.6, `QuorumPeerConfig.configureSSLAuth`). Without the provider, it closes the connection without a TLS alert.
+    // If the TLS port closes the connection without an answer but answers in plain text, the server
+    // lacks the X.509 authentication provider. ZooKeeper loads that provider by itself only with
+    // `secureClientPort` (3.9.6, `QuorumPeerConfig.configureSSLAuth`). Without the provider, it
+    // closes the connection without a TLS alert.
     status.filter(String::is_empty)?;
     let plain = endpoint.at(Server {
         tls: false,

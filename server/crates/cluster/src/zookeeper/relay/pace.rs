@@ -1,8 +1,14 @@
-//! Decides when the relay collects watch events into *bunches*, instead of forwarding each one at once.
+//! Decides when the relay collects watch events into *bunches*, instead of forwarding each one at
+//! once.
 //!
-//! Each time the relay forwards events, three tasks wake up, and the mirror sends a request and publishes a revision. Doing that for each event of a busy ensemble would take most of the console's processor time. So while events are frequent, time is divided into slots of [`BUNCH_INTERVAL`], and the events of a slot wait in the socket until the slot ends.
+//! Each time the relay forwards events, three tasks wake up, and the mirror sends a request and
+//! publishes a revision. Doing that for each event of a busy ensemble would take most of the
+//! console's processor time. So while events are frequent, time is divided into slots of
+//! [`BUNCH_INTERVAL`], and the events of a slot wait in the socket until the slot ends.
 //!
-//! Replies are never delayed. Events and replies share one connection, so forwarding a reply also forwards all events before it, which would cut the bunch short. For that reason the mirror does not send its reads before the bunch is complete.
+//! Replies are never delayed. Events and replies share one connection, so forwarding a reply also
+//! forwards all events before it, which would cut the bunch short. For that reason the mirror does
+//! not send its reads before the bunch is complete.
 
 use std::time::{Duration, Instant};
 
@@ -16,7 +22,8 @@ const HURRY_TIME: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Default)]
 pub(in crate::zookeeper) struct EventPace {
-    /// The start of the first time slot. All later slots follow at multiples of [`BUNCH_INTERVAL`], so the relay and the mirror can each compute when a bunch ends.
+    /// The start of the first time slot. All later slots follow at multiples of [`BUNCH_INTERVAL`],
+    /// so the relay and the mirror can each compute when a bunch ends.
     origin: Option<Instant>,
     /// The start of the current window for measuring the event rate, and the number of events
     /// before it.
@@ -27,7 +34,9 @@ pub(in crate::zookeeper) struct EventPace {
 }
 
 impl EventPace {
-    /// Returns the time until which the next events may wait in the socket, or `None` if they must be forwarded at once. This also measures the rate of events from `events`, their total number so far.
+    /// Returns the time until which the next events may wait in the socket, or `None` if they must
+    /// be forwarded at once. This also measures the rate of events from `events`, their total
+    /// number so far.
     pub(super) fn collect_until(&mut self, events: u64, now: Instant) -> Option<Instant> {
         self.origin.get_or_insert(now);
         let (start, earlier_events) = *self.window.get_or_insert((now, events));
@@ -53,13 +62,15 @@ impl EventPace {
         (complete > now).then_some(complete)
     }
 
-    /// Returns the end of the time slot that contains `at`, or `None` if events are not collected into bunches at the time `now`.
+    /// Returns the end of the time slot that contains `at`, or `None` if events are not collected
+    /// into bunches at the time `now`.
     fn end_of_bunch(&self, at: Instant, now: Instant) -> Option<Instant> {
         if !self.is_busy || self.hurries_until.is_some_and(|until| until > now) {
             return None;
         }
 
-        // The slots form a fixed grid that starts at `origin`, so the remainder is the time that has passed within the current slot.
+        // The slots form a fixed grid that starts at `origin`, so the remainder is the time that
+        // has passed within the current slot.
         let age = at.checked_duration_since(self.origin?)?;
         let passed = u64::try_from(age.as_nanos() % BUNCH_INTERVAL.as_nanos()).ok()?;
         Some(at + BUNCH_INTERVAL.saturating_sub(Duration::from_nanos(passed)))

@@ -53,7 +53,9 @@ pub(super) async fn forward_requests(
     }
 }
 
-/// Rewrites a request in place, and notes in `reads` if it asks for data. The byte ranges that must then be removed from the request are added to `unused`, in order. If the request cannot be parsed, this stops early and returns `None`.
+/// Rewrites a request in place, and notes in `reads` if it asks for data. The byte ranges that must
+/// then be removed from the request are added to `unused`, in order. If the request cannot be
+/// parsed, this stops early and returns `None`.
 fn rewrite(request: &mut [u8], reads: &PendingReads, unused: &mut Vec<Range<usize>>) -> Option<()> {
     let mut fields = Fields::new(request);
     let xid = fields.int()?;
@@ -76,7 +78,8 @@ fn rewrite(request: &mut [u8], reads: &PendingReads, unused: &mut Vec<Range<usiz
     }
 }
 
-/// Moves past the arguments of one operation, and replaces its data with `null` if that is [`NULL_DATA`].
+/// Moves past the arguments of one operation, and replaces its data with `null` if that is
+/// [`NULL_DATA`].
 fn rewrite_arguments(
     fields: &mut Fields<'_>,
     operation: i32,

@@ -24,7 +24,8 @@ pub(super) async fn log_in(server: &mut Stream, exchange: &Exchange) -> Result<(
 
     let last_token = exchange.finish(&proof)?;
 
-    // An empty token makes the server offer its security layers. The last token then declines them all.
+    // An empty token makes the server offer its security layers. The last token then declines them
+    // all.
     send_token(server, &[]).await.ok_or_else(refused)?;
     send_token(server, &last_token).await.ok_or_else(refused)?;
     Ok(())

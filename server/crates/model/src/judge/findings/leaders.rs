@@ -56,7 +56,8 @@ fn leader_flapping(state: &ClusterState, found: &mut Vec<Finding>) {
             continue;
         }
 
-        // The count is rounded down to a multiple of the threshold, so that the finding does not change with each new leader.
+        // The count is rounded down to a multiple of the threshold, so that the finding does not
+        // change with each new leader.
         let fact = LeaderFlapping {
             min_terms: terms.count - terms.count % threshold,
             since: terms.since,

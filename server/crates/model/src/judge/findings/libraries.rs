@@ -10,7 +10,9 @@ use crate::state::ClusterState;
 
 pub(super) const CHECKS: &[Check] = &[two_libraries, mutex_and_semaphore];
 
-/// Reports directories in which different libraries have contenders. The first contender of the first library is compared with the first contender of each other library, and the worst pair is reported. Two readers are no conflict.
+/// Reports directories in which different libraries have contenders. The first contender of the
+/// first library is compared with the first contender of each other library, and the worst pair is
+/// reported. Two readers are no conflict.
 fn two_libraries(state: &ClusterState, found: &mut Vec<Finding>) {
     for path in state.locks_of_several_libraries() {
         let Some(directory) = state.directory(path) else {
@@ -66,7 +68,8 @@ fn mutex_and_semaphore(state: &ClusterState, found: &mut Vec<Finding>) {
     }
 }
 
-/// Decides whether `second`, the first contender of another library, waits for the holder or holds the lock as well. Only the servers' watches can prove that both hold it.
+/// Decides whether `second`, the first contender of another library, waits for the holder or holds
+/// the lock as well. Only the servers' watches can prove that both hold it.
 fn exclusion(state: &ClusterState, lock: &ZnodePath, second: &Member) -> Exclusion {
     let mut unblocked = state.watch_analysis.unblocked_heads(lock);
 

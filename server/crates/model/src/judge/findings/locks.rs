@@ -64,7 +64,9 @@ fn long_holds(state: &ClusterState, found: &mut Vec<Finding>) {
 
 /// Returns the finding for the worst of a lock's present holds, if one of them is long.
 ///
-/// Each hold that is old enough gets a severity from its length and from the clients that it keeps waiting; see the `stall` module. The highest severity wins, and among equals the oldest hold. The rest of the function collects the evidence for that hold.
+/// Each hold that is old enough gets a severity from its length and from the clients that it keeps
+/// waiting; see the `stall` module. The highest severity wins, and among equals the oldest hold.
+/// The rest of the function collects the evidence for that hold.
 fn long_hold(state: &ClusterState, judged: JudgedLock<'_>) -> Option<Finding> {
     let JudgedLock { path, lock, .. } = judged;
     let thresholds = &state.thresholds;
@@ -175,7 +177,9 @@ fn long_wait(
     Some(lock_finding(path, fact, severity, vec![waiter.path]))
 }
 
-/// Reports locks that keep changing hands, but at which too many clients have been timing out for at least two minutes. Such a lock may be free for a moment, so this also checks locks that the tree does not show now.
+/// Reports locks that keep changing hands, but at which too many clients have been timing out for
+/// at least two minutes. Such a lock may be free for a moment, so this also checks locks that the
+/// tree does not show now.
 fn overloaded(state: &ClusterState, found: &mut Vec<Finding>) {
     for (path, record) in state.observations.locks.checked() {
         let Some(overload) = record.track.overload.as_ref().filter(|it| it.is_confirmed) else {

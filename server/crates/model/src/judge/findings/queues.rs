@@ -108,7 +108,9 @@ fn hands_off(queue: &DetectedQueue) -> Option<Protection> {
 /// queue, and on how sure the console is: a queue that is known only by its shape may really be a
 /// log.
 fn stall_severity(state: &ClusterState, path: &ZnodePath, queue: &DetectedQueue) -> Severity {
-    // A hand-written queue is confirmed when its items leave in order, but the entries of a log do that too when it is purged. So the queue is known to have consumers only once the console has also learned how long its pauses usually last.
+    // A hand-written queue is confirmed when its items leave in order, but the entries of a log do
+    // that too when it is purged. So the queue is known to have consumers only once the console has
+    // also learned how long its pauses usually last.
     let has_shown_consumers = queue.recipe.confidence == Confidence::Observed
         && Past::of(
             state,
@@ -202,7 +204,8 @@ fn stopped_since(
     (!may_have_consumer).then_some(since)
 }
 
-/// Returns the highest severity that a long pause or claim at this queue can get. A queue whose stall is worth a warning may also become critical.
+/// Returns the highest severity that a long pause or claim at this queue can get. A queue whose
+/// stall is worth a warning may also become critical.
 fn ceiling(state: &ClusterState, path: &ZnodePath, queue: &DetectedQueue) -> Severity {
     match stall_severity(state, path, queue) {
         Severity::Info => Severity::Info,
@@ -279,7 +282,8 @@ fn crawl(state: &ClusterState, path: &ZnodePath, queue: &DetectedQueue) -> Optio
     let limit = pause_stall(state, path, queue).limit(&state.thresholds);
     let crawl = rhythm.crawl(limit.warn_ms)?;
 
-    // The consumers count as stopped once the present pause is twice as long as the longer of the last two, or has become critical.
+    // The consumers count as stopped once the present pause is twice as long as the longer of the
+    // last two, or has become critical.
     let max_ms = WARN_FACTOR * crawl.pauses_ms[0].max(crawl.pauses_ms[1]);
     let max_ms = max_ms.min(limit.critical_ms.unwrap_or(u64::MAX));
     (rhythm.pause_ms() < max_ms).then_some(crawl)
@@ -338,7 +342,9 @@ fn stuck_head(state: &ClusterState, found: &mut Vec<Finding>) {
             continue;
         };
 
-        // A consumer of kazoo 2.11 lists the items once, and works through that list before it looks again. So it may not have seen an item that was put in front of older ones later, as long as no newer item has left.
+        // A consumer of kazoo 2.11 lists the items once, and works through that list before it
+        // looks again. So it may not have seen an item that was put in front of older ones later,
+        // as long as no newer item has left.
         let record = state.observations.queues.get(path);
         let may_be_unseen = queue.oldest.is_some_and(|oldest| oldest < item.created)
             && record.is_some_and(|record| record.newest_gone < item.czxid);

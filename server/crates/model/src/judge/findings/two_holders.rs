@@ -17,7 +17,8 @@ fn two_holders(state: &ClusterState, found: &mut Vec<Finding>) {
     }
 }
 
-/// Reports a contender that, according to the watches, holds the lock although the first holder should block it.
+/// Reports a contender that, according to the watches, holds the lock although the first holder
+/// should block it.
 fn shown_by_watches(state: &ClusterState, lock: &ZnodePath) -> Option<Finding> {
     state.holders_out_of_turn(lock).find_map(|path| {
         let (.., second) = state.contender(&path)?;

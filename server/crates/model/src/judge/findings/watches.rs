@@ -26,11 +26,13 @@ pub(super) const CHECKS: &[Check] = &[
 /// The maximum number of findings of one kind for one lock.
 const MAX_REPORTED: usize = 3;
 
-/// Reports waiters that watch no contender ahead of them, and so will not notice when it is their turn.
+/// Reports waiters that watch no contender ahead of them, and so will not notice when it is their
+/// turn.
 fn never_wakes(state: &ClusterState, found: &mut Vec<Finding>) {
     for lock in state.watched_locks() {
         let path = lock.directory.path;
-        // Skip a lock whose holder seems to wait, or that may have several holders. It does not follow the assumed recipe, so it is unknown which watches its waiters should have.
+        // Skip a lock whose holder seems to wait, or that may have several holders. It does not
+        // follow the assumed recipe, so it is unknown which watches its waiters should have.
         if state.watch_analysis.waiting_holders(path).next().is_some()
             || state.observations.may_be_shared(path)
         {
@@ -105,7 +107,8 @@ fn silent_waiter_finding(
     ))
 }
 
-/// Reports readers that wait for a writer behind them, which in turn waits for them. This is a bug of kazoo before 2.9.
+/// Reports readers that wait for a writer behind them, which in turn waits for them. This is a bug
+/// of kazoo before 2.9.
 fn watches_successor(state: &ClusterState, found: &mut Vec<Finding>) {
     for lock in state.watched_locks() {
         for (reader, writer) in state.stuck_readers(&lock) {

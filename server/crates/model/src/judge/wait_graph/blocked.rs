@@ -109,7 +109,9 @@ struct Reachability {
 impl Reachability {
     /// Computes the counts. `weights` has the number of clients that each node stands for.
     ///
-    /// Each cycle is first merged into one component, which leaves an acyclic graph. If the components below a component form a tree, their counts are simply added. Otherwise a component could be counted twice, so a search visits each of them once.
+    /// Each cycle is first merged into one component, which leaves an acyclic graph. If the
+    /// components below a component form a tree, their counts are simply added. Otherwise a
+    /// component could be counted twice, so a search visits each of them once.
     fn of(graph: &Graph, weights: &[usize]) -> Self {
         // In this list, each component comes after all components that can be reached from it.
         let components = kosaraju_scc(graph);

@@ -95,7 +95,9 @@ impl TrackedDeadlock {
 
 /// Finds all deadlocks. `known` has the start times of those that earlier revisions have found.
 ///
-/// It first determines which sessions can never continue, and groups them into sets that wait for each other. If some of their waits turn out to be those of standbys, it repeats both steps without these waits. Each remaining set is one deadlock.
+/// It first determines which sessions can never continue, and groups them into sets that wait for
+/// each other. If some of their waits turn out to be those of standbys, it repeats both steps
+/// without these waits. Each remaining set is one deadlock.
 pub(super) fn find(
     state: &ClusterState,
     input: &WaitInput,
@@ -122,7 +124,9 @@ pub(super) fn find(
     };
     let mut deadlocks = describe_all(&stuck, &components);
 
-    // Only one cycle is described for each set of sessions. If that cycle is too new to be confirmed, it may conceal an older one between other threads of the same sessions. So search again without the recent waits, and prefer the confirmed deadlocks from that search.
+    // Only one cycle is described for each set of sessions. If that cycle is too new to be
+    // confirmed, it may conceal an older one between other threads of the same sessions. So search
+    // again without the recent waits, and prefer the confirmed deadlocks from that search.
     if deadlocks.iter().any(|tracked| !tracked.deadlock.confirmed) {
         let mut ignored = stuck.standbys;
         for index in components.iter().flat_map(|component| &component.locks) {
@@ -170,7 +174,8 @@ fn young_waits(state: &ClusterState, lock: &ContendedLock) -> BTreeSet<usize> {
             .filter_map(|waiter| waiter.session)
             .collect()
     };
-    // Take all waiting sessions, and subtract those in which any thread has waited for the whole limit.
+    // Take all waiting sessions, and subtract those in which any thread has waited for the whole
+    // limit.
     &sessions(0) - &sessions(limit_ms)
 }
 
@@ -225,7 +230,8 @@ fn newest_by_session<'a>(
     newest
 }
 
-/// Groups the stuck sessions into sets whose sessions wait for each other. These are the strongly connected components with at least two sessions.
+/// Groups the stuck sessions into sets whose sessions wait for each other. These are the strongly
+/// connected components with at least two sessions.
 fn find_components(input: &WaitInput, stuck: &StuckSessions) -> Vec<Component> {
     let sessions = input.sessions.len();
 
@@ -434,7 +440,8 @@ fn with_held_locks(cycle: &[CycleStep]) -> impl Iterator<Item = (&CycleStep, usi
     )
 }
 
-/// Describes the deadlock of a set of sessions that wait for each other: one cycle among them, its start time, and the holder to release. Returns `None` if no cycle is found.
+/// Describes the deadlock of a set of sessions that wait for each other: one cycle among them, its
+/// start time, and the holder to release. Returns `None` if no cycle is found.
 fn describe(
     state: &ClusterState,
     input: &WaitInput,

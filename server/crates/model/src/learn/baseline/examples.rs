@@ -1,4 +1,6 @@
-//! Keeps the long holds, claims or pauses of a path as examples. From them it computes the *ordinary time*: the longest duration that has occurred repeatedly, and so is no sign of a fault.
+//! Keeps the long holds, claims or pauses of a path as examples. From them it computes the
+//! *ordinary time*: the longest duration that has occurred repeatedly, and so is no sign of a
+//! fault.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -31,7 +33,9 @@ pub(in crate::learn) struct Example {
     /// may have ended because an operator restarted a hung worker.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(in crate::learn) awaits: Option<SessionId>,
-    /// Whether the session in `awaits` was so young that it may belong to a job, which exits when it is done and so never takes the lock again. Such an example also counts if similar ones recur on a schedule.
+    /// Whether the session in `awaits` was so young that it may belong to a job, which exits when
+    /// it is done and so never takes the lock again. Such an example also counts if similar ones
+    /// recur on a schedule.
     #[serde(skip_serializing_if = "is_default")]
     pub(in crate::learn) may_be_job: bool,
     /// For a pause, the number of items to which consumers must reduce the backlog before this
@@ -124,9 +128,11 @@ pub(super) fn insert(examples: &mut Vec<Example>, new: Example) {
     examples.insert(index, new);
 }
 
-/// Chooses the example to drop when there are too many of about the length `ms`. Returns `None` while there is still room.
+/// Chooses the example to drop when there are too many of about the length `ms`. Returns `None`
+/// while there is still room.
 ///
-/// The remaining examples should still show at which times of day such durations occur. So these are dropped, in this order of preference:
+/// The remaining examples should still show at which times of day such durations occur. So these
+/// are dropped, in this order of preference:
 ///
 /// 1. an example that is unconfirmed and cannot be a run of a scheduled job
 /// 2. the example that overlaps the most others
@@ -161,13 +167,17 @@ fn most_redundant(examples: &[Example], ms: u64) -> Option<usize> {
     Some(*index)
 }
 
-/// Returns the ordinary time for a duration that begins at the time of `slot`. That is the length of the second-longest applicable example, because a length must have occurred twice. Examples of one incident, and those that overlap, count as one.
+/// Returns the ordinary time for a duration that begins at the time of `slot`. That is the length
+/// of the second-longest applicable example, because a length must have occurred twice. Examples of
+/// one incident, and those that overlap, count as one.
 pub(super) fn ordinary_time(
     examples: &[Example],
     measure: Measure,
     slot: Slot,
 ) -> Option<OrdinaryTime> {
-    // Above this length, an ordinary time needs three examples instead of two, so that two outages cannot hide the next one for hours. The bound is lower for pauses, because the console cannot tell whether a consumer resumed by itself or an operator repaired it.
+    // Above this length, an ordinary time needs three examples instead of two, so that two outages
+    // cannot hide the next one for hours. The bound is lower for pauses, because the console cannot
+    // tell whether a consumer resumed by itself or an operator repaired it.
     let max_by_two_ms = match measure {
         Measure::Pause => HOUR_MS / 12,
         Measure::Hold | Measure::Claim => HOUR_MS,
@@ -213,7 +223,8 @@ pub(super) fn applicable(
     })
 }
 
-/// Returns the examples that are at least half as long as `example` and could be runs of a scheduled job. `examples` must be sorted with the longest first.
+/// Returns the examples that are at least half as long as `example` and could be runs of a
+/// scheduled job. `examples` must be sorted with the longest first.
 fn alike<'a>(example: &'a Example, examples: &'a [Example]) -> impl Iterator<Item = &'a Example> {
     let all = examples.iter();
     all.take_while(|other| other.ms >= example.ms / 2)
@@ -260,7 +271,8 @@ fn has_own_schedule(example: &Example, examples: &[Example]) -> bool {
         return false;
     }
 
-    // Count the similar durations at other times of day in the preceding days. Those within the same four hours count as one, and so do those of one incident.
+    // Count the similar durations at other times of day in the preceding days. Those within the
+    // same four hours count as one, and so do those of one incident.
     let (days, max_others) = if is_daily(runs) { (1, 2) } else { (6, 1) };
     let others: BTreeSet<u64> = alike(example, examples)
         .filter(|other| other.since < example.since)

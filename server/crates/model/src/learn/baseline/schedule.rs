@@ -1,6 +1,8 @@
 //! Recognises the jobs that run at one time of day, from daily to monthly.
 //!
-//! The past runs of a job are given as a bit set in a `u128`, counted back from some moment. Bit `n` means that a run began `n` days before that moment, at about the same time of day. For example, `0b1110` stands for runs on each of the three previous days.
+//! The past runs of a job are given as a bit set in a `u128`, counted back from some moment. Bit
+//! `n` means that a run began `n` days before that moment, at about the same time of day. For
+//! example, `0b1110` stands for runs on each of the three previous days.
 //!
 //! All dates are in UTC, because the console does not know the time zone of a job.
 
@@ -53,11 +55,13 @@ impl Slot {
             return 0;
         }
 
-        // `steps` numbers the last four runs of a schedule, counting back from this slot. A next run has not happened yet, so step 0 is skipped for it.
+        // `steps` numbers the last four runs of a schedule, counting back from this slot. A next
+        // run has not happened yet, so step 0 is skipped for it.
         let first = u32::from(matches!(self, Self::Next(_)));
         let steps = || first..=first + MIN_RUNS;
 
-        // Try each fixed interval from 2 to 31 days. The runs of a daily job would fit all of them, so runs on adjacent days are ignored, except for the weekly interval.
+        // Try each fixed interval from 2 to 31 days. The runs of a daily job would fit all of them,
+        // so runs on adjacent days are ignored, except for the weekly interval.
         let isolated = runs & !(runs << 1) & !(runs >> 1);
         let steady = (2..=31).map(|interval| {
             let days = day_set(steps().map(|step| Some(step * interval)));
@@ -110,7 +114,8 @@ pub(super) fn is_punctual(run: Timestamp, last_run: Timestamp) -> bool {
     time_of_day_offset_ms(run, last_run) <= TIME_OF_DAY_MS * 2 / 3
 }
 
-/// Whether the lowest bits of `runs` show a daily job: three runs within four days, or three runs with a two-day weekend between two of them.
+/// Whether the lowest bits of `runs` show a daily job: three runs within four days, or three runs
+/// with a two-day weekend between two of them.
 pub(super) fn is_daily(runs: u128) -> bool {
     (runs & 0b1111).count_ones() >= MIN_RUNS || matches!(runs & 0b1_1111, 0b1_0011 | 0b1_1001)
 }
@@ -125,7 +130,8 @@ fn day_set(days: impl Iterator<Item = Option<u32>>) -> u128 {
 /// an adjacent one, and two weeks ago it skipped this weekday too. The weekend is not always
 /// Saturday and Sunday, least of all in UTC.
 fn is_day_off(runs: u128) -> bool {
-    // The pattern `0b1001` is a run, two days without one, and another run. At the shifts 5 and 6, bit 7 (a week ago) is one of the two free days.
+    // The pattern `0b1001` is a run, two days without one, and another run. At the shifts 5 and 6,
+    // bit 7 (a week ago) is one of the two free days.
     let is_weekend_before = |day: u32| (runs >> day) & 0b1111 == 0b1001;
     (is_weekend_before(5) || is_weekend_before(6)) && runs & (1 << 14) == 0
 }
@@ -154,7 +160,8 @@ fn same_weekday(date: NaiveDate, month: NaiveDate) -> Option<NaiveDate> {
     NaiveDate::from_weekday_of_month_opt(month.year(), month.month(), date.weekday(), nth)
 }
 
-/// Returns how many days ago a monthly job would have run `months` months earlier, if it runs today.
+/// Returns how many days ago a monthly job would have run `months` months earlier, if it runs
+/// today.
 fn days_back(today: NaiveDate, months: u32, day_in_month: DayInMonth) -> Option<u32> {
     let month = today.with_day(1)?.checked_sub_months(Months::new(months))?;
     let earlier = day_in_month(today, month)?;

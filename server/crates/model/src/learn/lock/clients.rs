@@ -26,7 +26,9 @@ pub(crate) struct LockClients {
 
 /// The name that every contender of a family has written so far.
 ///
-/// A name that several clients share does not tell them apart, so it is not shown as a client's name. It counts as shared only for the contenders whose czxids lie between `shared_from` and `until`. That way, a contender keeps its displayed name when the verdict changes.
+/// A name that several clients share does not tell them apart, so it is not shown as a client's
+/// name. It counts as shared only for the contenders whose czxids lie between `shared_from` and
+/// `until`. That way, a contender keeps its displayed name when the verdict changes.
 #[derive(Debug, Clone, Default, PartialEq)]
 struct CommonName {
     text: Option<String>,

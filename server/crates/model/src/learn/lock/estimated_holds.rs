@@ -16,7 +16,8 @@ use crate::tree::thresholds::Thresholds;
 /// The minimum number of past attempts per present contender. Fewer attempts may just be a few
 /// deployments of the same daemons.
 const MIN_ROUNDS: u64 = 10;
-/// A lock counts as stopped when its line has stood still for this many times as long as the earlier pace would explain.
+/// A lock counts as stopped when its line has stood still for this many times as long as the
+/// earlier pace would explain.
 const SLOWDOWN: u64 = 4;
 /// A number of contenders that most elections do not reach.
 const CROWD: u64 = 10;
@@ -69,7 +70,8 @@ pub(crate) fn estimate_hold(
 ) -> Option<Estimate> {
     let past = Past::of(directory, lock)?;
 
-    // If the console saw the holder wait for long, the holder may have been the standby of an election, so the counters are not trusted.
+    // If the console saw the holder wait for long, the holder may have been the standby of an
+    // election, so the counters are not trusted.
     let short_ms = thresholds.short_hold_ms();
     let has_waited_long = past.holder_created.millis_until(tenure.since) >= short_ms;
 
@@ -123,17 +125,23 @@ impl Past {
         self.interval_ms().saturating_mul(self.contenders)
     }
 
-    /// Whether the directory has had many more attempts than it has contenders now, at intervals below `short_ms`.
+    /// Whether the directory has had many more attempts than it has contenders now, at intervals
+    /// below `short_ms`.
     fn was_busy(&self, short_ms: u64) -> bool {
-        // Each real attempt takes a transaction. If there were fewer transactions than attempts, the console's copy or undo has created the directory, and has raised its sequence counter by many numbers in one transaction.
+        // Each real attempt takes a transaction. If there were fewer transactions than attempts,
+        // the console's copy or undo has created the directory, and has raised its sequence counter
+        // by many numbers in one transaction.
         let is_raised = self.transactions < self.attempts;
 
         !is_raised && self.attempts >= MIN_ROUNDS * self.contenders && self.interval_ms() < short_ms
     }
 
-    /// Returns the time from which the lock counts as stopped. Two conditions must hold by then: the first waiter has waited far longer than a round used to take, and new attempts have become far rarer than they used to be.
+    /// Returns the time from which the lock counts as stopped. Two conditions must hold by then:
+    /// the first waiter has waited far longer than a round used to take, and new attempts have
+    /// become far rarer than they used to be.
     ///
-    /// The second condition guards against an election whose standbys poll, time out or crash. They keep up the earlier pace, so this time keeps moving into the future.
+    /// The second condition guards against an election whose standbys poll, time out or crash. They
+    /// keep up the earlier pace, so this time keeps moving into the future.
     fn stopped_from(&self, thresholds: &Thresholds) -> Timestamp {
         let overdue_ms = |attempts: u64| self.interval_ms().saturating_mul(SLOWDOWN * attempts);
 
@@ -169,13 +177,18 @@ impl Past {
         let is_crowd = self.contenders >= CROWD && self.round_ms() < FLEET_RESTART_MS;
         let is_sustained = self.attempts >= MAX_RESTARTS && self.interval_ms() < RESTART_MS;
 
-        // A restart takes three transactions: a new session, its znode and the end of the session. An attempt within an existing session takes two: the creation and the deletion of the znode. So fewer than 2.5 transactions per attempt show that the clients have kept their sessions.
+        // A restart takes three transactions: a new session, its znode and the end of the session.
+        // An attempt within an existing session takes two: the creation and the deletion of the
+        // znode. So fewer than 2.5 transactions per attempt show that the clients have kept their
+        // sessions.
         let has_kept_sessions =
             self.attempts >= MAX_TIMEOUTS && self.transactions < self.attempts * 5 / 2;
         let is_too_fast = self.round_ms() < RESTART_MS
             && (self.contenders > FEW || self.attempts >= MAX_RECONNECTS);
 
-        // Kept sessions and a fast pace count only if the line is still about the one that formed when the holder arrived: the first waiter came soon after the holder, and few contenders have left since.
+        // Kept sessions and a fast pace count only if the line is still about the one that formed
+        // when the holder arrived: the first waiter came soon after the holder, and few contenders
+        // have left since.
         let is_first_line = self.abandoned <= self.contenders
             && self.holder_created.millis_until(self.waiter_created) < MAX_GAP_MS;
 

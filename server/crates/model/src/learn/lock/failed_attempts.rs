@@ -72,7 +72,8 @@ impl Timeouts {
 }
 
 impl FailedAttempts {
-    /// Restores recurring attempts from a recording, which has only their start and the number of clients that timed out.
+    /// Restores recurring attempts from a recording, which has only their start and the number of
+    /// clients that timed out.
     pub(crate) fn recorded(since: Timestamp, timed_out: u32) -> Self {
         Self {
             count: MIN_ATTEMPTS,

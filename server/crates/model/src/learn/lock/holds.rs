@@ -11,7 +11,8 @@ use crate::tree::thresholds::SHORT_TERM_MS;
 use crate::tree::{Difference, DifferenceKind, Znode};
 
 impl Observations {
-    /// Learns from the holds that began and ended before the mirror could read their znodes. They are added to the baseline with a length of 0 ms.
+    /// Learns from the holds that began and ended before the mirror could read their znodes. They
+    /// are added to the baseline with a length of 0 ms.
     pub(crate) fn observe_missed_holds(&mut self, change: &Change<'_>) {
         for Difference { path, kind } in change.differences {
             if *kind == DifferenceKind::Changed && has_missed_hold(path, change) {
@@ -63,7 +64,8 @@ impl Observations {
         }
     }
 
-    /// Confirms the earlier long holds of a session that holds the lock again. Its return shows that it was slow and not hung; see `Example::awaits`.
+    /// Confirms the earlier long holds of a session that holds the lock again. Its return shows
+    /// that it was slow and not hung; see `Example::awaits`.
     fn begin_hold(&mut self, tenure: &Tenure, step: &LockStep<'_>) {
         let Some((lock, session)) = step.lock.zip(tenure.session) else {
             return;
@@ -81,7 +83,9 @@ impl Observations {
         }
     }
 
-    /// Adds a finished hold to its baseline, if the console saw both its start and its end. `was_standby` marks the short hold of a contender that had waited through a long one. Such a hold does not count towards the usual time; see `LockTrack::standbys_until`.
+    /// Adds a finished hold to its baseline, if the console saw both its start and its end.
+    /// `was_standby` marks the short hold of a contender that had waited through a long one. Such a
+    /// hold does not count towards the usual time; see `LockTrack::standbys_until`.
     fn end_hold(&mut self, ended: &Tenure, was_standby: bool, step: &LockStep<'_>) {
         let LockStep { path, change, .. } = *step;
         let Some(lock) = step.old_lock else { return };

@@ -1,7 +1,11 @@
 //! Finds out whether the labels in the directory of a hand-written lock, such as `cart_lock_`, name
 //! clients or resources.
 //!
-//! A *label* is the part of a contender's name before its sequence number. If the labels name clients, all contenders wait in one line. If they name resources, the directory contains a separate lock for each label. The order in which contenders leave tells the two cases apart: with separate locks, a contender can *overtake* an older one with another label, which means that it leaves first.
+//! A *label* is the part of a contender's name before its sequence number. If the labels name
+//! clients, all contenders wait in one line. If they name resources, the directory contains a
+//! separate lock for each label. The order in which contenders leave tells the two cases apart:
+//! with separate locks, a contender can *overtake* an older one with another label, which means
+//! that it leaves first.
 
 use std::collections::BTreeMap;
 
@@ -32,7 +36,9 @@ pub(crate) struct Labels {
     /// Whether a contender with another label has left while the present holder was still there.
     /// That contender has either had its turn or given up.
     pub(crate) is_overtaken: bool,
-    /// Whether the directory seems to contain a second line: the first contender is alone with its label, while contenders of two sessions share another label. Labels that contain an id are compared here, too.
+    /// Whether the directory seems to contain a second line: the first contender is alone with its
+    /// label, while contenders of two sessions share another label. Labels that contain an id are
+    /// compared here, too.
     pub(crate) has_other_line: bool,
     /// How often the lock has passed from one label to another since a holder was last overtaken.
     handovers: u32,
@@ -66,7 +72,8 @@ impl Labels {
         self.has_other_line = has_other_line(directory);
     }
 
-    /// Returns what is known about the labels after one change of the lock. Returns `None` if the lock's recipe rules out several resources in one directory.
+    /// Returns what is known about the labels after one change of the lock. Returns `None` if the
+    /// lock's recipe rules out several resources in one directory.
     pub(super) fn after(
         known: Option<&Self>,
         step: &LockStep<'_>,
@@ -90,7 +97,9 @@ impl Labels {
         Some(labels)
     }
 
-    /// Draws conclusions from the order in which contenders leave, and stores them in `lessons`. Repeated overtaking shows that the labels name resources. Many orderly handovers from one label to another show that all labels wait in one line.
+    /// Draws conclusions from the order in which contenders leave, and stores them in `lessons`.
+    /// Repeated overtaking shows that the labels name resources. Many orderly handovers from one
+    /// label to another show that all labels wait in one line.
     fn observe_order(&mut self, step: &LockStep<'_>, lessons: &mut Lessons) {
         let Some(own) = step
             .before
@@ -105,7 +114,8 @@ impl Labels {
         if step.keeps_first_holder() {
             self.observe_overtakers(own, step);
 
-            // Clients that time out behind a hung holder also leave before it. So overtaking is ignored once all labels are known to wait in one line.
+            // Clients that time out behind a hung holder also leave before it. So overtaking is
+            // ignored once all labels are known to wait in one line.
             let has_one_line = lessons.get(&family).is_some_and(|known| known.has_one_line);
             if !has_one_line && self.has_resource() {
                 lessons.update(&family, at, |known| known.role = Some(Role::ResourceLocks));
@@ -126,7 +136,8 @@ impl Labels {
         }
     }
 
-    /// Remembers the waiters that have just left, if their label differs from `own`, the label of the holder.
+    /// Remembers the waiters that have just left, if their label differs from `own`, the label of
+    /// the holder.
     fn observe_overtakers(&mut self, own: &str, step: &LockStep<'_>) {
         for waiter in ended_waiters(step.path, step.change)
             .iter()
@@ -175,7 +186,9 @@ impl Labels {
             .count()
             > 1;
 
-        // The overtakers may have timed out instead of holding a lock of their own. That is likely if most of them stayed about equally long, and clearly longer than the last holder needed to wait and work.
+        // The overtakers may have timed out instead of holding a lock of their own. That is likely
+        // if most of them stayed about equally long, and clearly longer than the last holder needed
+        // to wait and work.
         let is_like_last =
             |turn: &&&Overtaker| turn.stay_ms.abs_diff(last.stay_ms) <= last.stay_ms / 10;
         let may_be_timeouts = last.stay_ms

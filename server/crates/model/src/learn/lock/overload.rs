@@ -8,13 +8,15 @@ use super::LockStep;
 use super::turns::{TurnEvent, TurnOutcome};
 use crate::recognize::members::Declarations;
 
-/// Attempts are counted in time slots of this length, called steps. The window consists of the complete steps of the last two minutes, and the current step is kept in addition.
+/// Attempts are counted in time slots of this length, called steps. The window consists of the
+/// complete steps of the last two minutes, and the current step is kept in addition.
 const STEP_MS: i64 = 10_000;
 const MINUTE_STEPS: usize = 6;
 const WINDOW_STEPS: usize = 2 * MINUTE_STEPS;
 /// The minimum wait that counts as a timeout. Even a try-lock stays in line for a few round trips.
 const MIN_WAIT_MS: u64 = 200;
-/// The minimum number of different holds during which clients must have timed out. Timeouts behind a single holder are a long hold and not an overload.
+/// The minimum number of different holds during which clients must have timed out. Timeouts behind
+/// a single holder are a long hold and not an overload.
 const MIN_HOLDS: u32 = 10;
 /// The share of timeouts from which a lock is overloaded, unless a setting states another limit.
 const DEFAULT_PERCENT: u32 = 10;
@@ -24,7 +26,8 @@ const DEFAULT_PERCENT: u32 = 10;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Overload {
     pub(crate) since: Timestamp,
-    /// Whether the share of timeouts has reached the limit in two successive minutes, while the lock kept changing hands. Only a confirmed overload is reported.
+    /// Whether the share of timeouts has reached the limit in two successive minutes, while the
+    /// lock kept changing hands. Only a confirmed overload is reported.
     pub(crate) is_confirmed: bool,
     /// The limit for the share of timeouts, in percent, with which the lock was last judged.
     limit: u32,
@@ -62,7 +65,8 @@ impl Attempts {
 }
 
 impl Overload {
-    /// Adds the attempts that have ended in one change of the lock. Returns `None` if no client has timed out yet, or if the overload is over.
+    /// Adds the attempts that have ended in one change of the lock. Returns `None` if no client has
+    /// timed out yet, or if the overload is over.
     pub(super) fn after(
         known: Option<&Self>,
         step: &LockStep<'_>,
@@ -135,7 +139,9 @@ impl Overload {
         let is_frequent = minutes.all(|minute| Attempts::sum(minute).percent() >= limit);
         let has_lasted = self.since.millis_until(now) >= WINDOW_STEPS as u64 * STEP_MS as u64;
 
-        // Some waiters must also get the lock: at least one for every five holds with a timeout. That rules out replicas of a scheduled job, which wait a moment and then skip the run. They time out too, but none of them ever acquires the lock after waiting.
+        // Some waiters must also get the lock: at least one for every five holds with a timeout.
+        // That rules out replicas of a scheduled job, which wait a moment and then skip the run.
+        // They time out too, but none of them ever acquires the lock after waiting.
         let window = Attempts::sum(&self.steps);
         let line_moves = window.handovers >= window.holds.div_ceil(5);
         self.is_confirmed |= has_lasted && is_frequent && window.holds >= MIN_HOLDS && line_moves;
@@ -149,7 +155,8 @@ impl Overload {
         Attempts::sum(&self.steps[1..]).percent().round() as u32
     }
 
-    /// Moves the window forward until `steps[0]` contains `now`. The oldest steps drop out, and the new ones start empty.
+    /// Moves the window forward until `steps[0]` contains `now`. The oldest steps drop out, and the
+    /// new ones start empty.
     fn advance(&mut self, now: Timestamp) {
         // If the clock has gone back, the attempts count for a step that begins now.
         self.newest_step = self.newest_step.min(now);

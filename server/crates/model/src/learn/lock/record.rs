@@ -42,7 +42,9 @@ pub(crate) enum Presence {
     /// The directory is empty, for example between two holders, so only the console remembers the
     /// lock.
     Idle,
-    /// The path is no longer a lock. The record stays only if it has short terms or a vacancy. The directory of an election may be a container, which ZooKeeper deletes when it is empty, and those two facts must outlast that.
+    /// The path is no longer a lock. The record stays only if it has short terms or a vacancy. The
+    /// directory of an election may be a container, which ZooKeeper deletes when it is empty, and
+    /// those two facts must outlast that.
     Gone,
 }
 
@@ -88,7 +90,9 @@ pub(crate) struct Vacancy {
 }
 
 impl Vacancy {
-    /// Whether the vacancy should be forgotten. It is reported for an hour if the leader's session has expired. Without evidence of an expiry, the leader has probably left on purpose, and the vacancy is dropped after three minutes.
+    /// Whether the vacancy should be forgotten. It is reported for an hour if the leader's session
+    /// has expired. Without evidence of an expiry, the leader has probably left on purpose, and the
+    /// vacancy is dropped after three minutes.
     fn is_outdated(&self, now: Timestamp) -> bool {
         const MAX_REPORTED_MS: u64 = 3_600_000;
         const MAX_UNEXPLAINED_MS: u64 = 180_000;
@@ -255,7 +259,8 @@ impl LockRecord {
         let lease = lease.and_then(|directory| lock.rule.lease(&directory));
         let has_lease_ended = lease.is_some_and(|(_, end)| clock.has_reached(end));
 
-        // With `HolderRule::Listed`, one znode lists all holders, so the start of each hold is unknown.
+        // With `HolderRule::Listed`, one znode lists all holders, so the start of each hold is
+        // unknown.
         let has_tenure = !has_lease_ended && lock.rule != HolderRule::Listed;
         let tenure = self.track.tenures.first().filter(|_| has_tenure);
         let written = directory.and_then(|directory| anonymous_lease_written(lock, &directory));
@@ -281,7 +286,9 @@ impl LockRecord {
         }
     }
 
-    /// Returns the kind of the lock, and the evidence for it. Where the tree cannot tell a lock from an election, short recent holds or the stat of the directory may show that it is a mutex.
+    /// Returns the kind of the lock, and the evidence for it. Where the tree cannot tell a lock
+    /// from an election, short recent holds or the stat of the directory may show that it is a
+    /// mutex.
     fn kind(
         &self,
         path: &ZnodePath,
@@ -305,7 +312,9 @@ impl LockRecord {
             return (LockKind::Mutex, KindEvidence::ShortHolds);
         }
 
-        // An estimate needs a waiter. If clients time out and retry, there is none between two attempts, and the kind would keep changing. So an earlier estimate stays valid once clients have timed out.
+        // An estimate needs a waiter. If clients time out and retry, there is none between two
+        // attempts, and the kind would keep changing. So an earlier estimate stays valid once
+        // clients have timed out.
         let attempts = self.track.attempts.as_ref();
         let had_estimate =
             self.track.has_estimate && attempts.is_some_and(|it| it.timeouts.is_some());

@@ -1,6 +1,11 @@
-//! Notices when a lock that looks like a mutex is *shared*, which means that it has several holders at once. Some hand-written locks let readers hold together. kazurator 0.2.0 allows several holders, but names its znodes like a Curator mutex.
+//! Notices when a lock that looks like a mutex is *shared*, which means that it has several holders
+//! at once. Some hand-written locks let readers hold together. kazurator 0.2.0 allows several
+//! holders, but names its znodes like a Curator mutex.
 //!
-//! The main sign is an *overtaker*: a contender that leaves before the one ahead of it. If it has done its work, it cannot have been waiting. But a client that gives up also leaves early, so the two must be told apart. A try-lock stays only for a moment, and timeouts all last about equally long. Both also watch a contender ahead of them, if they wait at all.
+//! The main sign is an *overtaker*: a contender that leaves before the one ahead of it. If it has
+//! done its work, it cannot have been waiting. But a client that gives up also leaves early, so the
+//! two must be told apart. A try-lock stays only for a moment, and timeouts all last about equally
+//! long. Both also watch a contender ahead of them, if they wait at all.
 //!
 //! Each sign raises or lowers a score, which decides whether the lock counts as shared.
 
@@ -24,7 +29,8 @@ const STEP: u8 = 8;
 const MIN_SCORE: u8 = 3 * STEP;
 const MAX_SCORE: u8 = 5 * STEP;
 
-/// This many handovers in a row, with no contender leaving out of order, lower the score by one `STEP`.
+/// This many handovers in a row, with no contender leaving out of order, lower the score by one
+/// `STEP`.
 const MIN_ORDERLY: u8 = 16;
 
 /// A contender that leaves sooner has only tried the lock.
@@ -66,9 +72,13 @@ pub(crate) struct Sharing {
 }
 
 impl Sharing {
-    /// Updates the score for the contenders that left the lock in one change of the tree. A contender that finished its work before the one ahead of it raises the score. Timeouts and orderly handovers lower it.
+    /// Updates the score for the contenders that left the lock in one change of the tree. A
+    /// contender that finished its work before the one ahead of it raises the score. Timeouts and
+    /// orderly handovers lower it.
     ///
-    /// If the score shows that the lock has several holders at once, or no longer does, that is saved in `lessons` for the lock's whole family. `known` is the state before the change. Returns `None` if there is nothing to remember.
+    /// If the score shows that the lock has several holders at once, or no longer does, that is
+    /// saved in `lessons` for the lock's whole family. `known` is the state before the change.
+    /// Returns `None` if there is nothing to remember.
     pub(super) fn after(
         known: Option<&Self>,
         step: &LockStep<'_>,
@@ -114,7 +124,8 @@ impl Sharing {
         Some(sharing)
     }
 
-    /// Updates the evidence from the watches that the servers have reported. A real waiter watches a contender ahead of it, so a waiter that watches nothing may be a holder.
+    /// Updates the evidence from the watches that the servers have reported. A real waiter watches
+    /// a contender ahead of it, so a waiter that watches nothing may be a holder.
     pub(super) fn with_report(
         known: Option<&Self>,
         watched: &WatchedLock<'_>,
@@ -194,11 +205,14 @@ impl Sharing {
 
         // The cases are, in this order:
         //
-        // 1. The contender it watched is still there, so it timed out. That speaks strongly against sharing, unless its watch may be left over from an earlier attempt.
+        // 1. The contender it watched is still there, so it timed out. That speaks strongly against
+        //    sharing, unless its watch may be left over from an earlier attempt.
         // 2. It stayed only for a moment, like a try-lock. That says little.
         // 3. It stayed as long as a normal turn, and some waiters watch nothing. So it has worked.
-        // 4. It stayed too long for a turn, or as long as other overtakers. So it probably timed out.
-        // 5. It stayed as long as a normal turn, and there are enough earlier overtakers to see that it was unlike a timeout. So it has probably worked.
+        // 4. It stayed too long for a turn, or as long as other overtakers. So it probably timed
+        //    out.
+        // 5. It stayed as long as a normal turn, and there are enough earlier overtakers to see
+        //    that it was unlike a timeout. So it has probably worked.
         if has_timed_out {
             self.lower(if self.has_silent_passers { 0 } else { 2 * STEP });
         } else if stay_ms < MIN_STAY_MS {
@@ -213,7 +227,8 @@ impl Sharing {
         remember(&mut self.overtakers_ms, stay_ms);
     }
 
-    /// Updates the score after the first contender has left. Contenders that keep leaving in their order slowly lower it.
+    /// Updates the score after the first contender has left. Contenders that keep leaving in their
+    /// order slowly lower it.
     fn observe_handover(&mut self, lock: &DetectedLock, step: &LockStep<'_>, lessons: &Lessons) {
         let now = step.change.at;
         let Some(ended) = step.released.first().filter(|_| step.change.is_complete) else {
@@ -270,7 +285,9 @@ impl Sharing {
         self.score = self.score.saturating_sub(points);
     }
 
-    /// Saves in `lessons` whether the lock's family is shared. While the score is between 0 and `MIN_SCORE`, the earlier verdict stays. The lock of a known library counts as shared only if one of its waiters has also been seen without a watch.
+    /// Saves in `lessons` whether the lock's family is shared. While the score is between 0 and
+    /// `MIN_SCORE`, the earlier verdict stays. The lock of a known library counts as shared only if
+    /// one of its waiters has also been seen without a watch.
     fn conclude(
         &mut self,
         path: &ZnodePath,
@@ -317,7 +334,8 @@ pub(super) fn doubt_give_ups(events: &mut [TurnEvent]) {
     }
 }
 
-/// Whether the znodes certainly have the layout of a known library, as opposed to a hand-written lock.
+/// Whether the znodes certainly have the layout of a known library, as opposed to a hand-written
+/// lock.
 fn is_of_library(lock: &DetectedLock) -> bool {
     lock.recipe.confidence == Confidence::Certain
 }

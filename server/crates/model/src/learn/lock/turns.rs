@@ -253,7 +253,10 @@ impl Observations {
         (counter, turns.events)
     }
 
-    /// Whether a newly recognised lock also counts the contenders that came and went before it was recognised. It does so if its directory was created within the last minute, while the console was watching. Locks of large families are excluded, because the console may have counted their contenders before and then forgotten the lock.
+    /// Whether a newly recognised lock also counts the contenders that came and went before it was
+    /// recognised. It does so if its directory was created within the last minute, while the
+    /// console was watching. Locks of large families are excluded, because the console may have
+    /// counted their contenders before and then forgotten the lock.
     fn counts_from_creation(&self, step: &LockStep<'_>) -> bool {
         const MAX_AGE_MS: u64 = 60_000;
 
@@ -294,7 +297,8 @@ impl Turns<'_> {
         }
     }
 
-    /// Creates the events for a lock whose `directory` has one child for each hold. The contenders that the mirror has seen come first, and then those that only the directory's stat shows.
+    /// Creates the events for a lock whose `directory` has one child for each hold. The contenders
+    /// that the mirror has seen come first, and then those that only the directory's stat shows.
     fn follow_directory(
         &mut self,
         lock: &DetectedLock,
@@ -372,7 +376,11 @@ impl Turns<'_> {
     }
 
     fn begin_wait(&mut self, waiter: Member) {
-        // The difference between now and the waiter's creation time is the offset between the two clocks, plus the delay with which the mirror has read the znode. That delay varies, so the lowest difference is the best estimate of the offset. A higher difference raises the estimate by only an eighth of the gap, in case a clock was adjusted. The estimate starts again with the first waiter of each new line.
+        // The difference between now and the waiter's creation time is the offset between the two
+        // clocks, plus the delay with which the mirror has read the znode. That delay varies, so
+        // the lowest difference is the best estimate of the offset. A higher difference raises the
+        // estimate by only an eighth of the gap, in case a clock was adjusted. The estimate starts
+        // again with the first waiter of each new line.
         let difference = self.step.change.at.0.saturating_sub(waiter.created.0);
         let offset = i64::from(self.clock_offset_ms);
         let offset = match self.step.had_waiters() && offset < difference {
@@ -384,7 +392,8 @@ impl Turns<'_> {
         self.events.push(TurnEvent::WaitBegan(Box::new(waiter)));
     }
 
-    /// Returns how long a waiter has waited, by the console's clock. The result is capped at the time for which the lock has had waiters.
+    /// Returns how long a waiter has waited, by the console's clock. The result is capped at the
+    /// time for which the lock has had waiters.
     fn waited_ms(&self, waiter: &Member) -> u64 {
         let joined = Timestamp(waiter.created.0.saturating_add(self.clock_offset_ms.into()));
         joined
@@ -529,7 +538,8 @@ fn outcome_of_waiter(waiter: &Member, front: &[Member], step: &LockStep<'_>) -> 
         }
     };
 
-    // The end of a session deletes its holder and its waiting threads at once. So a waiter that has left together with a holder of its own session may never have had the lock.
+    // The end of a session deletes its holder and its waiting threads at once. So a waiter that has
+    // left together with a holder of its own session may never have had the lock.
     let has_left_with_holder = step.released.iter().any(|holder| {
         holder.session == waiter.session
             && holder.since.millis_until(step.change.at) > MAX_READ_DELAY_MS

@@ -80,11 +80,14 @@ impl QueueFlow {
 
     /// Classifies the recent course of the backlog.
     ///
-    /// A backlog that has just been nearly empty is level. Otherwise a fall since the peak is looked for first. If there is none, the window is split into thirds, and the backlog is rising if each third has a higher low than the one before.
+    /// A backlog that has just been nearly empty is level. Otherwise a fall since the peak is
+    /// looked for first. If there is none, the window is split into thirds, and the backlog is
+    /// rising if each third has a higher low than the one before.
     pub(crate) fn recent_trend(&self, thresholds: &Thresholds) -> BacklogTrend {
         const MIN_WINDOW_MS: u64 = 6_000;
 
-        // The window is a tenth of the time after which growth counts as a problem. That threshold is in seconds, so the factor 100 gives a tenth in milliseconds.
+        // The window is a tenth of the time after which growth counts as a problem. That threshold
+        // is in seconds, so the factor 100 gives a tenth in milliseconds.
         let window_ms = thresholds
             .growing
             .saturating_mul(100)

@@ -56,7 +56,8 @@ pub(crate) struct ReturningItem {
     pub(crate) has_claims_beside: bool,
     /// The most recent znodes that the item has had.
     znodes: VecDeque<ZnodeId>,
-    /// An id that stays the same across all znodes of the item: the [number](ZnodeId::number) of its first znode. It is set only if the item is recognised by its data.
+    /// An id that stays the same across all znodes of the item: the [number](ZnodeId::number) of
+    /// its first znode. It is set only if the item is recognised by its data.
     pub(crate) chain: Option<u64>,
     /// How often the item has come back. `last` is the time of its latest return.
     pub(crate) times: u32,
@@ -78,9 +79,12 @@ const MAX_RETURNED: usize = 100;
 const MAX_ZNODES_PER_ITEM: usize = 250;
 
 impl ReturningItems {
-    /// Finds the items that have come back between two trees. `changes` has the names of the changed children of each directory.
+    /// Finds the items that have come back between two trees. `changes` has the names of the
+    /// changed children of each directory.
     ///
-    /// Deleted items are handled before created ones, so that an item which was deleted and created again in the same change is recognised by its data. Finally, each claim that has ended while its item stayed counts as a return.
+    /// Deleted items are handled before created ones, so that an item which was deleted and created
+    /// again in the same change is recognised by its data. Finally, each claim that has ended while
+    /// its item stayed counts as a return.
     pub(super) fn update(
         &mut self,
         queue: &DetectedQueue,
@@ -346,7 +350,8 @@ impl ReturningItem {
         (period / u64::from(self.times.max(1)) * 3 + 5_000).min(RETURN_WINDOW_MS)
     }
 
-    /// Whether the item has come back at least `times` times, on average that often per `RETURN_WINDOW_MS`, and is still coming back.
+    /// Whether the item has come back at least `times` times, on average that often per
+    /// `RETURN_WINDOW_MS`, and is still coming back.
     fn is_returning(&self, times: u32, now: Timestamp) -> bool {
         let period = self.since.millis_until(self.last);
         let is_frequent = u64::from(self.times) * RETURN_WINDOW_MS >= u64::from(times) * period;

@@ -16,7 +16,8 @@ use crate::tree::thresholds::Thresholds;
 const MIN_BATCH_ITEMS: u32 = 3;
 /// A batch may last this many times as long as its items have waited.
 const MAX_BATCH_FACTOR: u64 = 3;
-/// The longest time for which the mirror may be disconnected while that time still counts as part of a pause.
+/// The longest time for which the mirror may be disconnected while that time still counts as part
+/// of a pause.
 const MAX_LAPSE_MS: u64 = 10_000;
 
 /// The state of one queue at one tick.
@@ -64,7 +65,8 @@ pub(crate) struct Pause {
     due_since: Timestamp,
     head: Zxid,
     start: Sample,
-    /// Whether a consumer held a claim for long during this pause. Such a pause is not learned as an example, because the slow work explains it, and that is learned as the length of a claim.
+    /// Whether a consumer held a claim for long during this pause. Such a pause is not learned as
+    /// an example, because the slow work explains it, and that is learned as the length of a claim.
     had_long_claim: bool,
 }
 
@@ -102,7 +104,8 @@ impl QueueRhythm {
             .filter(|interval_ms| run.since.millis_until(now) / 2 < *interval_ms)
     }
 
-    /// Returns the period in which the consumers have been too slow, if its last two pauses have both lasted at least `limit_ms` and the backlog has grown meanwhile.
+    /// Returns the period in which the consumers have been too slow, if its last two pauses have
+    /// both lasted at least `limit_ms` and the backlog has grown meanwhile.
     pub(crate) fn crawl(&self, limit_ms: u64) -> Option<Crawl> {
         self.crawl.filter(|crawl| {
             let growth = crawl.last.backlog.saturating_sub(crawl.first.backlog);
@@ -117,7 +120,8 @@ impl QueueRhythm {
         self.run = None;
     }
 
-    /// Follows the queue for one tick. If an item has left, the present pause ends and its length is learned. If an item is still due, the next pause begins.
+    /// Follows the queue for one tick. If an item has left, the present pause ends and its length
+    /// is learned. If an item is still due, the next pause begins.
     pub(super) fn update(
         &mut self,
         tick: &QueueTick<'_>,
@@ -169,7 +173,8 @@ impl QueueRhythm {
         self.last_tick = Some(tick.at);
     }
 
-    /// Adds the pause that ends now to the queue's baseline. If the backlog has grown during the pause, the pause counts as an example only once the consumers have caught up.
+    /// Adds the pause that ends now to the queue's baseline. If the backlog has grown during the
+    /// pause, the pause counts as an example only once the consumers have caught up.
     fn learn_pause(&mut self, tick: &QueueTick<'_>, endings: &mut Endings, lessons: &mut Lessons) {
         let key = BaselineKey::of_queue(tick.path, Measure::Pause);
         let backlog = tick.sample.backlog;
@@ -224,7 +229,8 @@ impl QueueRhythm {
         true
     }
 
-    /// Extends the [`Crawl`] if the pause that ends now was overdue. The crawl ends when the consumers have caught up, or have kept a quicker pace for as long as its last pause took.
+    /// Extends the [`Crawl`] if the pause that ends now was overdue. The crawl ends when the
+    /// consumers have caught up, or have kept a quicker pace for as long as its last pause took.
     fn follow_crawl(&mut self, tick: &QueueTick<'_>) {
         let min_ms = tick.thresholds.min_overdue_ms();
 
@@ -252,7 +258,9 @@ impl QueueRhythm {
         self.next_lesson = Timestamp(tick.at.0.saturating_add_unsigned(batch_ms));
     }
 
-    /// Counts the items that have left since the last long pause, and begins a new [`Run`] after such a pause. The previous run was a batch if it had several items, and took at most `MAX_BATCH_FACTOR` times as long as the pause after it.
+    /// Counts the items that have left since the last long pause, and begins a new [`Run`] after
+    /// such a pause. The previous run was a batch if it had several items, and took at most
+    /// `MAX_BATCH_FACTOR` times as long as the pause after it.
     fn follow_run(&mut self, tick: &QueueTick<'_>) {
         let pause_ms = self.pause_ms();
         if pause_ms >= tick.thresholds.long_pause_ms() {
@@ -270,7 +278,8 @@ impl QueueRhythm {
         }
     }
 
-    /// Learns from the claims that began and ended before the mirror could read them. They show only in the stat of their directory, and are added to the baseline with a length of 0 ms.
+    /// Learns from the claims that began and ended before the mirror could read them. They show
+    /// only in the stat of their directory, and are added to the baseline with a length of 0 ms.
     fn learn_missed_claims(
         &mut self,
         tick: &QueueTick<'_>,

@@ -1,4 +1,6 @@
-//! Links each queue to the directory in which its consumers claim items, if that directory was declared or learned. Such a directory can be anywhere, so its queues cannot be found from its name.
+//! Links each queue to the directory in which its consumers claim items, if that directory was
+//! declared or learned. Such a directory can be anywhere, so its queues cannot be found from its
+//! name.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,6 @@
-//! Facts about directories that do not depend on a recipe: their findings, their sizes, and how many of their subdirectories are *left over*, which means that they had children once and are empty now.
+//! Facts about directories that do not depend on a recipe: their findings, their sizes, and how
+//! many of their subdirectories are *left over*, which means that they had children once and are
+//! empty now.
 
 use std::sync::Arc;
 
@@ -12,7 +14,8 @@ use crate::recognize::family_patterns::family_pattern;
 use crate::small_map::SmallMap;
 use crate::tree::{Difference, Tree, Znode};
 
-/// A count for each family of siblings whose names differ only in an id. The key is their [`family_pattern`].
+/// A count for each family of siblings whose names differ only in an id. The key is their
+/// [`family_pattern`].
 pub(crate) type FamilyCounts = SmallMap<ZnodePath, u32>;
 
 /// The facts about all directories of a tree. A clone costs a few pointers.
@@ -69,7 +72,9 @@ impl Directories {
     }
 }
 
-/// Updates the count of [left-over](is_left_over) directories in the family of a znode that has changed from `old` to `new`. A znode whose name has no number or id belongs to no family, and is not counted.
+/// Updates the count of [left-over](is_left_over) directories in the family of a znode that has
+/// changed from `old` to `new`. A znode whose name has no number or id belongs to no family, and is
+/// not counted.
 pub(crate) fn count_left_over(
     counts: &mut FamilyCounts,
     path: &ZnodePath,

@@ -1,4 +1,5 @@
-//! *Foreign* children of a lock's directory, which are not its contenders, and how each library treats them.
+//! *Foreign* children of a lock's directory, which are not its contenders, and how each library
+//! treats them.
 
 use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::finding::directories::{Creator, ForeignChild, ForeignChildEffect};
@@ -75,7 +76,8 @@ pub(crate) fn blocking_child<'a>(
     }
 }
 
-/// Finds a foreign child that the lock's library sorts before the first real contender, and so mistakes for the holder. Returns the names of that child and of the library.
+/// Finds a foreign child that the lock's library sorts before the first real contender, and so
+/// mistakes for the holder. Returns the names of that child and of the library.
 fn false_holder<'a>(
     directory: &Directory<'a>,
     kinds: &[MemberKind],

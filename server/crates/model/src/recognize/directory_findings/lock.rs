@@ -29,7 +29,10 @@ pub(crate) fn of_lock(directory: &Directory<'_>, rule: &HolderRule) -> Vec<Findi
     found
 }
 
-/// Returns the uuid at the start of a kazoo contender's name, which identifies the `Lock` object that created it (`kazoo/recipe/lock.py`, up to 2.11). If the reply to its create request is lost, the object may create a second znode with the same uuid (kazoo#732), and nobody releases the first one.
+/// Returns the uuid at the start of a kazoo contender's name, which identifies the `Lock` object
+/// that created it (`kazoo/recipe/lock.py`, up to 2.11). If the reply to its create request is
+/// lost, the object may create a second znode with the same uuid (kazoo#732), and nobody releases
+/// the first one.
 fn kazoo_object(name: &str) -> Option<&str> {
     name.get(..32)
 }
@@ -62,7 +65,9 @@ fn leaked_contender(
         .iter()
         .map(|(session, position)| (*session, position));
 
-    // Scan the holder's own contenders first, then the first contenders in the order of their sessions. `own` has the contenders seen so far of the current session. Names are compared before any `Member` is built, because this runs at each change and duplicates are rare.
+    // Scan the holder's own contenders first, then the first contenders in the order of their
+    // sessions. `own` has the contenders seen so far of the current session. Names are compared
+    // before any `Member` is built, because this runs at each change and duplicates are rare.
     let mut own: Vec<(SessionId, &Position)> = Vec::new();
     for (session, position) in of_holder.take(MAX_SCANNED).chain(all.take(MAX_SCANNED)) {
         own.retain(|(before, _)| *before == session);

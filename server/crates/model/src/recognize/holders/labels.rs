@@ -67,7 +67,8 @@ impl<'a> Resources<'a> {
             }
         }
 
-        // A holder has no waiters if it is also the last contender with its label. Those holders go to the end.
+        // A holder has no waiters if it is also the last contender with its label. Those holders go
+        // to the end.
         holders
             .sort_by_cached_key(|holder| last_by_label.get(label_of(&holder.name)) == Some(holder));
         Self {

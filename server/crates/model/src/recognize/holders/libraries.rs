@@ -19,7 +19,8 @@ pub(crate) fn library_kinds(directory: &Directory<'_>) -> Vec<MemberKind> {
         return Vec::new();
     };
 
-    // `NumberedItem` is the kind of any unknown persistent znode with a number, so it counts as a contender only if its name mentions a lock.
+    // `NumberedItem` is the kind of any unknown persistent znode with a number, so it counts as a
+    // contender only if its name mentions a lock.
     let contends = |(kind, members): &&(MemberKind, Members)| match kind {
         MemberKind::NumberedItem => members
             .first()
@@ -105,9 +106,12 @@ impl<'a> SeveralLibraries<'a> {
         libraries.find_map(|(kind, library)| library.member(path).map(|_| *kind))
     }
 
-    /// Corrects a member's state for the contenders of other libraries. `member` comes with the state that its own library's rule gives it, and `kind` is that library.
+    /// Corrects a member's state for the contenders of other libraries. `member` comes with the
+    /// state that its own library's rule gives it, and `kind` is that library.
     ///
-    /// The member waits for an earlier contender of another library if it was seen watching one, or if its library always waits for such names. That contender must be nearer than the member's predecessor in its own library.
+    /// The member waits for an earlier contender of another library if it was seen watching one, or
+    /// if its library always waits for such names. That contender must be nearer than the member's
+    /// predecessor in its own library.
     fn resolve(&self, kind: MemberKind, member: Member) -> Member {
         let index = self.directory.member_index;
         let was_seen_waiting = index.is_some_and(|index| {
@@ -115,7 +119,8 @@ impl<'a> SeveralLibraries<'a> {
             waiters.contains(member.name.as_str())
         });
 
-        // This is the lowest possible position with the member's number. Its predecessor in another library is that library's last contender with a lower number.
+        // This is the lowest possible position with the member's number. Its predecessor in another
+        // library is that library's last contender with a lower number.
         let position = Position {
             primary: 0,
             sequence: member.sequence.unwrap_or_default(),

@@ -1,4 +1,6 @@
-//! Finds the holders of read/write locks: the readers before the first writer, or else that writer alone. A contender can also hold *out of turn*, although an earlier contender should block it. An example is a Curator writer that also takes the read lock.
+//! Finds the holders of read/write locks: the readers before the first writer, or else that writer
+//! alone. A contender can also hold *out of turn*, although an earlier contender should block it.
+//! An example is a Curator writer that also takes the read lock.
 
 use std::collections::BTreeSet;
 
@@ -79,7 +81,8 @@ impl<'a> ReadWrite<'a> {
         })
     }
 
-    /// Whether a contender holds by its position alone: a reader with no writer before it, or a writer that is first.
+    /// Whether a contender holds by its position alone: a reader with no writer before it, or a
+    /// writer that is first.
     fn has_turn(&self, position: &Position) -> bool {
         let members = self.directory.members;
         match position.mode {

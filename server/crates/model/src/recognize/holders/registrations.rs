@@ -1,4 +1,5 @@
-//! A group in which each process registers with a name of its own choice. Those names may be classified as different [`MemberKind`]s, so this module merges the members of all these kinds.
+//! A group in which each process registers with a name of its own choice. Those names may be
+//! classified as different [`MemberKind`]s, so this module merges the members of all these kinds.
 
 use zooscope_protocol::{LockMode, Member, MemberState, ZnodePath};
 

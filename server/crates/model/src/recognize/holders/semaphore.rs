@@ -71,7 +71,8 @@ impl<'a> Semaphore<'a> {
         let first = self.first_queued()?;
         let newest = leases.members.ordered.last()?;
         let newest_stat = leases.znode.child(&newest.name)?.stat();
-        // If ZooKeeper withholds a stat, the order of creation is unknown. Assume that the newest lease is pending, unless it is known to belong to another session.
+        // If ZooKeeper withholds a stat, the order of creation is unknown. Assume that the newest
+        // lease is pending, unless it is known to belong to another session.
         if !first.is_known() || !newest_stat.is_known() {
             let is_foreign = first
                 .owner()
@@ -84,7 +85,8 @@ impl<'a> Semaphore<'a> {
         (leases.znode.child(&lease.name)?.stat().czxid > first.czxid).then_some(lease)
     }
 
-    /// Describes a waiter in the inner lock. The first waiter waits for the directory of the leases, and each other one for its predecessor.
+    /// Describes a waiter in the inner lock. The first waiter waits for the directory of the
+    /// leases, and each other one for its predecessor.
     fn queued_member(&self, position: &Position) -> Option<Member> {
         let queue = self.queue.as_ref()?;
         let watched = match queue.members.predecessor(position) {

@@ -30,7 +30,9 @@ struct OwnedMember {
     czxid: Zxid,
 }
 
-/// Whether only the watches can tell what a directory is. That is the case if it is not a lock for certain, and its members could be the contenders of a lock or the participants of a double barrier.
+/// Whether only the watches can tell what a directory is. That is the case if it is not a lock for
+/// certain, and its members could be the contenders of a lock or the participants of a double
+/// barrier.
 pub(super) fn is_decisive(catalog: &Catalog, directory: &Directory<'_>) -> bool {
     let lock = catalog.locks.get(directory.path);
     let may_be_barrier = || {
@@ -83,7 +85,8 @@ fn barrier_kind(directory: &Directory<'_>) -> Option<MemberKind> {
     BARRIER_KINDS.into_iter().find(is_barrier)
 }
 
-/// Returns the members if they could all be contenders of one lock: they have numbered names of one kind, and belong to several sessions.
+/// Returns the members if they could all be contenders of one lock: they have numbered names of one
+/// kind, and belong to several sessions.
 fn contenders<'a>(directory: &Directory<'a>) -> Option<&'a Members> {
     let kind = QUEUE_KINDS
         .into_iter()
@@ -155,7 +158,8 @@ fn queue_pattern(directory: &Directory<'_>, watches: &LockWatches) -> Option<Wat
         return Some(WatchPattern::Queue);
     }
 
-    // Only the front of the line can disprove a lock, because a later waiter may simply have lost its watch. The front reaches up to the first member of a second session.
+    // Only the front of the line can disprove a lock, because a later waiter may simply have lost
+    // its watch. The front reaches up to the first member of a second session.
     let other_session = members
         .iter()
         .position(|member| Some(member.session) != members.first().map(|first| first.session))?;
@@ -179,13 +183,15 @@ fn is_queue(members: &[OwnedMember], watches: &LockWatches) -> bool {
     })
 }
 
-/// Whether the members watch each other in one of three shapes that the waiters of a lock would not form:
+/// Whether the members watch each other in one of three shapes that the waiters of a lock would not
+/// form:
 ///
 /// - a chain, in which each member watches its successor;
 /// - a star, in which the first member and each other member watch each other;
 /// - a ring, in which each member watches its predecessor, and the first watches the last.
 ///
-/// With more than two members, a single contender that caches the lock's directory produces none of these shapes.
+/// With more than two members, a single contender that caches the lock's directory produces none of
+/// these shapes.
 fn is_mutual(members: &[OwnedMember], watches: &LockWatches) -> bool {
     let Some((first, later)) = members.split_first() else {
         return false;

@@ -236,7 +236,8 @@ impl DeclaredRecipe {
             0
         };
 
-        // Members are sorted by `primary` before their number. Without a number, their czxid gives the order.
+        // Members are sorted by `primary` before their number. Without a number, their czxid gives
+        // the order.
         let primary = match self.kind() {
             DeclaredKind::PriorityQueue => number("priority")?,
             _ if self.is_numbered => 0_i64,
@@ -272,7 +273,8 @@ impl DeclaredRecipe {
         znode: &Znode,
         by_name: Option<MemberKind>,
     ) -> Option<ClassifiedChild> {
-        // A name is free for this queue if it fits no recipe, or only the generic kinds that any application may produce.
+        // A name is free for this queue if it fits no recipe, or only the generic kinds that any
+        // application may produce.
         let has_free_name = by_name.is_none_or(|kind| {
             MemberKind::REGISTRATIONS.contains(&kind) || kind == MemberKind::NumberedItem
         });
@@ -302,7 +304,8 @@ impl DeclaredRecipe {
         })
     }
 
-    /// Whether the name of a member contains a sequence number. Without a pattern for names, this is guessed from the name.
+    /// Whether the name of a member contains a sequence number. Without a pattern for names, this
+    /// is guessed from the name.
     pub(crate) fn has_number(&self, name: &str) -> bool {
         self.is_numbered || !self.has_names() && likely_number(name).is_some()
     }
@@ -394,7 +397,9 @@ impl Declarations {
 
         ranked.sort_by_cached_key(|declared| {
             let Declaration { path, cluster, .. } = &declared.declaration;
-            // A pattern is more specific if it has more literal text, then if it has fewer `**`, then fewer `*`. Among equal patterns, a declaration for this cluster precedes one for all clusters.
+            // A pattern is more specific if it has more literal text, then if it has fewer `**`,
+            // then fewer `*`. Among equal patterns, a declaration for this cluster precedes one for
+            // all clusters.
             let specificity = (
                 Reverse(declared.path.literal_length()),
                 path.matches("**").count(),

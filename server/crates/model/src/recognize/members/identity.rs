@@ -83,7 +83,9 @@ pub(crate) fn decode_identity(kind: MemberKind, name: &str, data: &[u8]) -> Opti
         _ => {}
     }
 
-    // A short protocol buffer can be valid UTF-8, because its tags and lengths are control characters. So data that begins with the tag of field 1 or 2, as a number or as bytes, is tried as a protocol buffer first.
+    // A short protocol buffer can be valid UTF-8, because its tags and lengths are control
+    // characters. So data that begins with the tag of field 1 or 2, as a number or as bytes, is
+    // tried as a protocol buffer first.
     let may_be_protobuf = matches!(data.first(), Some(b'\n' | 8 | 0x10 | 0x12));
     let is_text =
         |text: &&str| !may_be_protobuf || protobuf::decode_texts(text.as_bytes()).is_none();
@@ -325,7 +327,9 @@ fn json_texts(json: &Value) -> Option<String> {
     Some(texts.collect::<Vec<_>>().join(" "))
 }
 
-/// Extracts the identity of a client from the JSON object `text`. `name` is the name of its znode. The formats of known applications are tried first, then common field names, and last any strings.
+/// Extracts the identity of a client from the JSON object `text`. `name` is the name of its znode.
+/// The formats of known applications are tried first, then common field names, and last any
+/// strings.
 fn json_client(name: &str, text: &str) -> Option<String> {
     fn field<'a>(json: &'a Value, key: &str) -> Option<&'a str> {
         json.get(key)?.as_str().filter(|text| !text.is_empty())

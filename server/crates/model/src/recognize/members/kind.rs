@@ -1,6 +1,7 @@
 //! The kinds of children that recipes create. They are recognised by their names.
 //!
-//! In the names below, `<seq>` is the sequence number that ZooKeeper appends. A Curator item is *framed* if its data is wrapped in the format of Curator's `ItemSerializer`.
+//! In the names below, `<seq>` is the sequence number that ZooKeeper appends. A Curator item is
+//! *framed* if its data is wrapped in the format of Curator's `ItemSerializer`.
 
 use zooscope_protocol::{LockMode, SessionId};
 
@@ -324,7 +325,8 @@ impl MemberKind {
         }
     }
 
-    /// The name of the *companion*: a child with a fixed name that the recipe creates beside its members, such as the znode that opens a barrier.
+    /// The name of the *companion*: a child with a fixed name that the recipe creates beside its
+    /// members, such as the znode that opens a barrier.
     pub(crate) fn companion_name(self) -> Option<&'static str> {
         match self {
             Self::RubyBallot => Some("leader_ack"),

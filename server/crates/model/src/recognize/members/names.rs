@@ -57,7 +57,9 @@ pub(super) fn classify(
         session: znode.stat().owner(),
     };
 
-    // The name of a persistent member ends with a digit, or consists of 32 hexadecimal digits, as for kazoo's semaphore leases. Most znodes have neither form. For those, only check whether the znode is a lock by itself.
+    // The name of a persistent member ends with a digit, or consists of 32 hexadecimal digits, as
+    // for kazoo's semaphore leases. Most znodes have neither form. For those, only check whether
+    // the znode is a lock by itself.
     if znode.is_persistent() && !last.is_ascii_digit() && name.len() != 32 {
         return child.lock_znode();
     }
@@ -392,7 +394,8 @@ impl NamedZnode<'_> {
         let rest = self.name.strip_prefix("queue-")?;
         let data = self.znode.data();
         let is_framed = self.session.is_none() && data.starts_with(&Item::CURATOR_FRAME);
-        // Two or more sequence numbers of ten digits each show an item that Curator has requeued under a longer name.
+        // Two or more sequence numbers of ten digits each show an item that Curator has requeued
+        // under a longer name.
         let has_numbers = rest.len() >= 20 && rest.len().is_multiple_of(10);
         if is_framed && has_numbers && rest.bytes().all(|byte| byte.is_ascii_digit()) {
             let number = sequence::parse(&rest[rest.len() - 10..])?;
@@ -416,7 +419,9 @@ impl NamedZnode<'_> {
         })
     }
 
-    /// Classifies a name that ends with a digit. The text before its sequence number, its *label*, is compared with the known prefixes first, and then with the formats that contain a session or an id.
+    /// Classifies a name that ends with a digit. The text before its sequence number, its *label*,
+    /// is compared with the known prefixes first, and then with the formats that contain a session
+    /// or an id.
     fn numbered(&self) -> Option<ClassifiedChild> {
         // These digits are the id of a ledger, not a sequence number.
         if self
@@ -477,14 +482,16 @@ impl NamedZnode<'_> {
         Some(self.member(kind, mode, 0, number))
     }
 
-    /// Classifies a persistent znode that may be a lock by itself: it is named like a lock, and has never had children.
+    /// Classifies a persistent znode that may be a lock by itself: it is named like a lock, and has
+    /// never had children.
     fn lock_znode(&self) -> Option<ClassifiedChild> {
         let is_lock = self.name.ends_with("lock") || self.name.ends_with("Lock");
         (is_lock && self.znode.stat().children_created() == 0)
             .then(|| self.member(MemberKind::LockZnode, LockMode::Exclusive, 0, 0))
     }
 
-    /// Classifies a name that no other rule has matched: a claim beside its item, a participant of a Curator double barrier, or any other ephemeral znode.
+    /// Classifies a name that no other rule has matched: a claim beside its item, a participant of
+    /// a Curator double barrier, or any other ephemeral znode.
     fn unnumbered(&self) -> Option<ClassifiedChild> {
         let item = claimed_item(self.name).and_then(sequence::split);
         if let Some((_, number)) = item
@@ -506,7 +513,8 @@ impl NamedZnode<'_> {
     }
 }
 
-/// Whether this may be the data that Curator writes if the application supplies none. That is the IP address of its host, or nothing if the application has switched that off.
+/// Whether this may be the data that Curator writes if the application supplies none. That is the
+/// IP address of its host, or nothing if the application has switched that off.
 pub(super) fn is_default_of_curator(data: &[u8]) -> bool {
     data.is_empty() || str::from_utf8(data).is_ok_and(|text| text.parse::<IpAddr>().is_ok())
 }
@@ -572,7 +580,8 @@ fn aiozk_label(label: &str) -> Option<(MemberKind, LockMode)> {
     })
 }
 
-/// Classifies the remaining known labels: `<anything>-lock-`, `<uuid>_`, `latch-<id>-` and `zlock#<uuid>#`.
+/// Classifies the remaining known labels: `<anything>-lock-`, `<uuid>_`, `latch-<id>-` and
+/// `zlock#<uuid>#`.
 fn other_label(label: &str) -> Option<(MemberKind, LockMode)> {
     if label
         .strip_suffix("lock-")

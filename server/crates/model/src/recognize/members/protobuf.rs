@@ -12,7 +12,8 @@ pub(super) fn decode_texts(data: &[u8]) -> Option<String> {
     let mut values = Vec::new();
     read(message(data), &mut values, MAX_DEPTH)?;
 
-    // Data that starts with 0xff has HBase's header. HBase's `Master` message begins with the host and the port. The rest is a version and another port.
+    // Data that starts with 0xff has HBase's header. HBase's `Master` message begins with the host
+    // and the port. The rest is a version and another port.
     if let ([host, port, ..], true) = (values.as_slice(), data.starts_with(&[0xff]))
         && port.parse::<u16>().is_ok()
     {
@@ -56,7 +57,8 @@ fn read(mut data: &[u8], values: &mut Vec<String>, depth: usize) -> Option<()> {
     Some(())
 }
 
-/// Reads a length-delimited field as a text, or else as a nested message. If it is neither, no values are added.
+/// Reads a length-delimited field as a text, or else as a nested message. If it is neither, no
+/// values are added.
 fn read_value(field: &[u8], values: &mut Vec<String>, depth: usize) {
     let text = std::str::from_utf8(field)
         .ok()

@@ -217,7 +217,9 @@ fn best(
     excess: u64,
 ) -> Option<(Globs<'_>, SuggestedPattern)> {
     let sizes = effects.iter().map(|(_, effect)| effect.size.memory_bytes);
-    // A pattern qualifies if it removes the whole excess, or at least 90% as much as the largest pattern. The sort key below prefers the former, then the smallest loss, then the smallest size, and last the longest pattern.
+    // A pattern qualifies if it removes the whole excess, or at least 90% as much as the largest
+    // pattern. The sort key below prefers the former, then the smallest loss, then the smallest
+    // size, and last the longest pattern.
     let enough = excess.min(sizes.max()? / 10 * 9);
 
     let large = effects

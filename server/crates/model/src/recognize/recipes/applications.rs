@@ -1,6 +1,9 @@
-//! Describes the known applications that own a subtree, such as Kafka or Solr. The path of that subtree, the application's *root*, is configurable in each application. So a root is recognised by the znodes below it, never by its own path.
+//! Describes the known applications that own a subtree, such as Kafka or Solr. The path of that
+//! subtree, the application's *root*, is configurable in each application. So a root is recognised
+//! by the znodes below it, never by its own path.
 //!
-//! All paths in a description are [patterns](pattern) relative to the root. The README explains how to add an application.
+//! All paths in a description are [patterns](pattern) relative to the root. The README explains how
+//! to add an application.
 
 use super::{Evidence, Recipe};
 use crate::tree::{Tree, Znode};
@@ -79,7 +82,9 @@ pub(crate) struct KnownApplication {
     /// The versions in which the layout was found. Empty if that is not known. An application with
     /// a recording in `tests/applications` leaves it empty.
     pub(super) version: &'static str,
-    /// The ways to identify the application. Each signature is a set of *marks*, which are znodes that are typical of the application. A znode is a root if all marks of one signature exist below it. Put the rarest mark first, because the first scan looks for that one.
+    /// The ways to identify the application. Each signature is a set of *marks*, which are znodes
+    /// that are typical of the application. A znode is a root if all marks of one signature exist
+    /// below it. Put the rarest mark first, because the first scan looks for that one.
     signatures: &'static [&'static [Mark]],
     /// The children that the application creates in its root. If the root is `/`, it owns only
     /// these.
@@ -107,7 +112,9 @@ pub(crate) struct KnownApplication {
     pub(super) recipes: &'static [(&'static str, &'static Recipe)],
     /// The roles for which the application elects a leader, starting with the main role.
     pub(super) leaderships: &'static [Leadership],
-    /// Patterns for the znodes of the candidates for the main role. An application that has never run in a test sets this instead of `leaderships`. Unlike there, no problem is raised if the znodes are missing.
+    /// Patterns for the znodes of the candidates for the main role. An application that has never
+    /// run in a test sets this instead of `leaderships`. Unlike there, no problem is raised if the
+    /// znodes are missing.
     pub(crate) unchecked_leader: Option<&'static [&'static str]>,
     pub(super) publications: &'static [Publication],
     /// The directories in which each running member has an ephemeral znode.
@@ -237,7 +244,9 @@ impl KnownApplication {
             .any(|marks| Mark::are_all_in(marks, znode))
     }
 
-    /// Checks whether `znode` could be a root although some of the application's marks are not in the tree. If so, returns the top of the left-out subtree that may contain them. `path` is the path of `znode`.
+    /// Checks whether `znode` could be a root although some of the application's marks are not in
+    /// the tree. If so, returns the top of the left-out subtree that may contain them. `path` is
+    /// the path of `znode`.
     fn left_out_marks(&self, path: &ZnodePath, znode: &Znode) -> Option<ZnodePath> {
         let mut signatures = self.signatures.iter();
         signatures.find_map(|marks| Mark::left_out(marks, path, znode))
@@ -279,7 +288,9 @@ impl KnownApplication {
         !self.is_guest_at(root) || self.children.iter().any(is_own)
     }
 
-    /// Returns the tops of the subtrees that the application at `root` owns. `is_taken` means that another application owns the root. In that case the application's `children` are returned instead of the root.
+    /// Returns the tops of the subtrees that the application at `root` owns. `is_taken` means that
+    /// another application owns the root. In that case the application's `children` are returned
+    /// instead of the root.
     pub(crate) fn subtrees(&self, tree: &Tree, root: &ZnodePath, is_taken: bool) -> Vec<ZnodePath> {
         let mut subtrees = if is_taken || self.is_guest_at(root) {
             pattern::paths(tree, root, self.children)
@@ -323,7 +334,9 @@ impl KnownApplication {
         }
     }
 
-    /// Builds the advice for a case in which the znodes contradict the application's description, so that its usual `fix` may be wrong. The advice consists of the text `known`, and of the tool or log that `fix` names for checking the application.
+    /// Builds the advice for a case in which the znodes contradict the application's description,
+    /// so that its usual `fix` may be wrong. The advice consists of the text `known`, and of the
+    /// tool or log that `fix` names for checking the application.
     fn unknown_mode(&self, known: &'static str) -> Guidance {
         let check = match self.fix {
             Guidance::Untried { check, .. } | Guidance::UnknownMode { check, .. } => check,

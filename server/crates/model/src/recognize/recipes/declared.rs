@@ -52,7 +52,8 @@ pub(super) fn detect(directory: &Directory<'_>) -> Option<Detection> {
     (is_match && declared.has_names()).then(|| apply(directory, declared))?
 }
 
-/// Corrects what the console has `found` by itself, if a setting declares only the kind of the path and no pattern for the names of its members. A protected lock or queue is never changed.
+/// Corrects what the console has `found` by itself, if a setting declares only the kind of the path
+/// and no pattern for the names of its members. A protected lock or queue is never changed.
 pub(super) fn correct(
     directory: &Directory<'_>,
     declarations: &Declarations,

@@ -222,7 +222,9 @@ impl DetectedRecipe {
 impl DetectedLock {
     /// Whether the members of this lock could instead be claims on the items of a queue.
     pub(crate) fn may_be_claims(&self) -> bool {
-        // A claim is named after its item, so members with a random id in their names cannot be claims. That holds for all recipes whose names are never used twice, and for kazoo, which may reuse a name but also puts a random id into it.
+        // A claim is named after its item, so members with a random id in their names cannot be
+        // claims. That holds for all recipes whose names are never used twice, and for kazoo, which
+        // may reuse a name but also puts a random id into it.
         let has_random_names = self.release.pin == super::IdentityPin::UniqueName
             || self
                 .recipe
@@ -443,7 +445,8 @@ impl QueueLayout {
         let has = |kind| directory.members(kind).is_some();
         match self {
             Self::Children(kind) | Self::WithClaims(kind) | Self::Locked(kind) => has(kind),
-            // Curator can requeue an item under a longer name (`CuratorGrown`). Such items are not counted, but a directory that has only those is still a queue.
+            // Curator can requeue an item under a longer name (`CuratorGrown`). Such items are not
+            // counted, but a directory that has only those is still a queue.
             Self::Curator => has(MemberKind::CuratorItem) || has(MemberKind::CuratorGrown),
             Self::Kazoo => super::kazoo::is_locking_queue(directory),
             Self::TaskFlow => has(MemberKind::TaskflowJob),
@@ -529,9 +532,12 @@ impl TakenItems {
         })
     }
 
-    /// Counts the claims in a directory that was declared or learned to hold them. Claims there can have any names, and `names` tells how they relate to the names of the items. The directory may be missing, because the server removes empty containers.
+    /// Counts the claims in a directory that was declared or learned to hold them. Claims there can
+    /// have any names, and `names` tells how they relate to the names of the items. The directory
+    /// may be missing, because the server removes empty containers.
     ///
-    /// `is_shared` means that another queue or a lock uses the same directory. A child without an item may then belong to that one, and is not reported as an orphaned claim.
+    /// `is_shared` means that another queue or a lock uses the same directory. A child without an
+    /// item may then belong to that one, and is not reported as an orphaned claim.
     pub(crate) fn scan_place(
         queue: &Directory<'_>,
         place: &ZnodePath,

@@ -11,7 +11,9 @@ use crate::recognize::holders::HolderRule;
 use crate::recognize::members::{Declarations, Directory, MemberKind};
 
 impl DetectedLock {
-    /// Settles the confidence and the kind of a detected lock. First, a guessed lock becomes certain if a setting declares it. Then the strongest evidence decides whether it is a mutex or an election. That decision does not change the holder, which is the same for both.
+    /// Settles the confidence and the kind of a detected lock. First, a guessed lock becomes
+    /// certain if a setting declares it. Then the strongest evidence decides whether it is a mutex
+    /// or an election. That decision does not change the holder, which is the same for both.
     pub(crate) fn judged(mut self, declarations: &Declarations, directory: &Directory<'_>) -> Self {
         // A lock that several libraries share stays uncertain, because no setting says whether
         // their contenders exclude each other.

@@ -1,4 +1,6 @@
-//! Recognises the locks whose names do not identify them, but which were seen to pass from client to client like a lock. `learn/handovers.rs` collects that evidence, and stores its conclusion as a [`Role`] of the path.
+//! Recognises the locks whose names do not identify them, but which were seen to pass from client
+//! to client like a lock. `learn/handovers.rs` collects that evidence, and stores its conclusion as
+//! a [`Role`] of the path.
 
 use zooscope_protocol::tree::lock::KindEvidence;
 use zooscope_protocol::{Confidence, LockKind, RecipeNames, ZnodePath};
@@ -56,7 +58,9 @@ impl DetectedLock {
             && !is_named()
     }
 
-    /// Whether this directory is shown as one lock but may contain several. Its clients choose the text before the sequence number themselves, and each such text may stand for a different resource.
+    /// Whether this directory is shown as one lock but may contain several. Its clients choose the
+    /// text before the sequence number themselves, and each such text may stand for a different
+    /// resource.
     pub(crate) fn may_have_resources(&self) -> bool {
         matches!(
             self.rule,
@@ -69,7 +73,8 @@ impl DetectedLock {
             && self.is_unsettled()
     }
 
-    /// Whether the tree alone cannot tell what this path is. The console must then observe how it passes from one holder to the next.
+    /// Whether the tree alone cannot tell what this path is. The console must then observe how it
+    /// passes from one holder to the next.
     pub(crate) fn is_unsettled(&self) -> bool {
         matches!(
             self.recipe.confidence,
@@ -89,7 +94,9 @@ impl DetectedLock {
         self.recipe.confidence != Confidence::Likely && self.release.pin != IdentityPin::Never
     }
 
-    /// Marks a lock as confirmed by the way it passes from holder to holder. The effects of a release stay unknown: the names may be those of a library, but nothing shows that the library's code is running.
+    /// Marks a lock as confirmed by the way it passes from holder to holder. The effects of a
+    /// release stay unknown: the names may be those of a library, but nothing shows that the
+    /// library's code is running.
     pub(super) fn confirmed(mut self) -> Self {
         let pin = match self.rule {
             HolderRule::Znode { .. } => IdentityPin::Reread,
@@ -106,7 +113,8 @@ impl DetectedLock {
     }
 }
 
-/// Corrects what was `found` in the tree by the [`Role`] that was learned for the path from the behaviour of its clients. Only a guess or an unrecognised path is corrected.
+/// Corrects what was `found` in the tree by the [`Role`] that was learned for the path from the
+/// behaviour of its clients. Only a guess or an unrecognised path is corrected.
 pub(super) fn detect(
     directory: &Directory<'_>,
     roles: &Roles,
@@ -161,7 +169,9 @@ pub(super) fn by_names(directory: &Directory<'_>, names: &RecipeNames) -> Option
         .map(DetectedLock::confirmed)
 }
 
-/// Builds a lock for a znode on the assumption that it is one, whatever its names suggest. An ephemeral znode becomes a single-znode lock, but only if `may_be_single` is set. Returns `None` if the lock would have no holder, or if the order of its contenders is unknown.
+/// Builds a lock for a znode on the assumption that it is one, whatever its names suggest. An
+/// ephemeral znode becomes a single-znode lock, but only if `may_be_single` is set. Returns `None`
+/// if the lock would have no holder, or if the order of its contenders is unknown.
 pub(super) fn any_lock(directory: &Directory<'_>, may_be_single: bool) -> Option<DetectedLock> {
     let lock = if directory.znode.is_ephemeral() {
         apply(&shapes::SINGLE_LOCK, directory).filter(|_| may_be_single)
@@ -256,7 +266,9 @@ pub(crate) fn possible_single_role(path: &ZnodePath, znode: &Znode) -> Option<Ro
     }
 }
 
-/// Returns the kind of the children that would be the contenders if the directory were a lock. Persistent children count only if `guess` already treats them as contenders, which requires a name that suggests a lock.
+/// Returns the kind of the children that would be the contenders if the directory were a lock.
+/// Persistent children count only if `guess` already treats them as contenders, which requires a
+/// name that suggests a lock.
 pub(crate) fn contender_kind(
     directory: &Directory<'_>,
     guess: Option<&DetectedLock>,

@@ -36,7 +36,9 @@ pub(crate) enum OldHolder {
 pub(crate) enum IdentityPin {
     /// The znode's name is never used twice.
     UniqueName,
-    /// The znode's name is never used twice while its parent exists. So the console writes the parent's own data back to it, and the transaction checks the new version. That check fails if the parent was recreated in the meantime.
+    /// The znode's name is never used twice while its parent exists. So the console writes the
+    /// parent's own data back to it, and the transaction checks the new version. That check fails
+    /// if the parent was recreated in the meantime.
     Parent,
     /// The znode's name may be reused, so the console writes the znode's own data back and compares
     /// the stat.

@@ -158,7 +158,9 @@ pub(super) const DOCUMENTED_ELECTION_OF_NUMBERS: Recipe = Recipe {
     ..DOCUMENTED_ELECTION
 };
 
-/// An election whose candidates watch each other. Its recipe names differ from those of [`DOCUMENTED_ELECTION`], because a recording stores no watches. When a past moment is shown, only the recorded names tell the two recipes apart.
+/// An election whose candidates watch each other. Its recipe names differ from those of
+/// [`DOCUMENTED_ELECTION`], because a recording stores no watches. When a past moment is shown,
+/// only the recorded names tell the two recipes apart.
 pub(super) const MUTUAL_ELECTION: Recipe = Recipe {
     names: &["zookeeper-docs.LeaderElection", "unknown.Election"],
     structure: Structure::election(MemberKind::Sequential),

@@ -38,7 +38,8 @@ fact!(
             first: FactPath,
             refusal: Refusal,
         },
-        /// The outcome is only likely, because the transaction did not create a marker znode that would prove whether it was committed.
+        /// The outcome is only likely, because the transaction did not create a marker znode that
+        /// would prove whether it was committed.
         OutcomeLikely,
         /// A later entry has the outcome.
         OutcomePending,
@@ -96,7 +97,8 @@ fact!(
             incident: u64,
             finding: Verbatim,
         },
-        /// An operator marked an incident as a real fault, so the console does not learn from it that such long durations are normal.
+        /// An operator marked an incident as a real fault, so the console does not learn from it
+        /// that such long durations are normal.
         MarkedAsFault {
             incident: u64,
             finding: Verbatim,
@@ -170,7 +172,8 @@ fact!(
             id: Verbatim,
             guest: Verbatim,
         },
-        /// Old entries were archived. `seq` and `hash` belong to the last archived entry, from which the hash chain of the remaining log continues.
+        /// Old entries were archived. `seq` and `hash` belong to the last archived entry, from
+        /// which the hash chain of the remaining log continues.
         Archived {
             seq: u64,
             hash: Verbatim,

@@ -45,7 +45,8 @@ worded_fact! {
         )]
         StillHeld { lock: Option<NamedLock>, client: Client },
 
-        /// The next holder is a writer, although `client`, a reader that queued after it, holds a read lock. Curator's writers ignore later readers, so both may work at once.
+        /// The next holder is a writer, although `client`, a reader that queued after it, holds a
+        /// read lock. Curator's writers ignore later readers, so both may work at once.
         #[sentence(at_lock(lock.as_ref(), &reader_overlaps(client)))]
         ReaderOverlaps { lock: Option<NamedLock>, client: Client },
 
@@ -61,7 +62,8 @@ worded_fact! {
         #[sentence("Also releases {}.", counted(*count, "more lock"))]
         MoreLocksReleased { count: u32 },
 
-        /// The old holder's session is not closed. `evicted` is true if the action releases all locks of the session, and false if it releases one.
+        /// The old holder's session is not closed. `evicted` is true if the action releases all
+        /// locks of the session, and false if it releases one.
         #[sentence(match evicted {
             true => "The session stays open, with its other znodes and waits.".into(),
             false => "The old holder's session stays open, with its other locks and waits.".into(),
@@ -81,7 +83,8 @@ worded_fact! {
         #[sentence("Another pending client acquires its lease if the semaphore has a free slot.")]
         PendingLeaseAcquired,
 
-        /// The owner of the deleted znode joins the line again at its end. `writer` is that owner if it is a writer, and `null` if the znode was the lease of a semaphore.
+        /// The owner of the deleted znode joins the line again at its end. `writer` is that owner
+        /// if it is a writer, and `null` if the znode was the lease of a semaphore.
         #[sentence(queues_again(writer.as_ref()))]
         QueuesAgain { writer: Option<Client> },
 
@@ -295,7 +298,8 @@ worded_fact! {
         #[sentence(in_batches(*transactions, *unit))]
         InBatches { transactions: u32, unit: JobUnit },
 
-        /// The first action in a cluster creates the directory for commit markers, the znodes that prove that a transaction was committed.
+        /// The first action in a cluster creates the directory for commit markers, the znodes that
+        /// prove that a transaction was committed.
         #[sentence("Also creates `/zooscope/ops` for the console's markers, if allowed.")]
         CreatesMarkerDirectory,
     }

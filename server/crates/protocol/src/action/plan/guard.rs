@@ -94,7 +94,8 @@ worded_fact! {
         })]
         UniqueName { declared: bool },
 
-        /// The znode may be replaced by another one of the same name. To detect that, the console writes the znode's data back to it and compares the returned stat.
+        /// The znode may be replaced by another one of the same name. To detect that, the console
+        /// writes the znode's data back to it and compares the returned stat.
         #[sentence({
             let znode = match znode {
                 TouchedZnode::Holder => "znode",
@@ -104,7 +105,9 @@ worded_fact! {
         })]
         StatVerified { znode: TouchedZnode },
 
-        /// The znode may be replaced by another one of the same name, and the console can check that only by reading it just before the deletion. A replacement between the read and the deletion goes unnoticed.
+        /// The znode may be replaced by another one of the same name, and the console can check
+        /// that only by reading it just before the deletion. A replacement between the read and the
+        /// deletion goes unnoticed.
         #[sentence(
             "The znode is read again right before its deletion. A client that takes the lock in \
              the milliseconds between loses it."
@@ -117,11 +120,16 @@ worded_fact! {
         )]
         ParentPinned,
 
-        /// The console still cannot read the znode. If the znode has become readable, the plan is outdated: the data could now be saved before the deletion, and it may even be a different znode.
+        /// The console still cannot read the znode. If the znode has become readable, the plan is
+        /// outdated: the data could now be saved before the deletion, and it may even be a
+        /// different znode.
         #[sentence("The console still cannot read it.")]
         StillUnreadable,
 
-        /// If ZooKeeper withholds the stat of a znode, its czxid cannot be checked. This guard checks instead that no child of its parent was deleted, so the znode cannot have been replaced. The guard does not contain the number of deleted children, because that would reveal hidden znodes.
+        /// If ZooKeeper withholds the stat of a znode, its czxid cannot be checked. This guard
+        /// checks instead that no child of its parent was deleted, so the znode cannot have been
+        /// replaced. The guard does not contain the number of deleted children, because that would
+        /// reveal hidden znodes.
         #[sentence(
             "No child of `{parent}` was deleted since this plan, so it is still the same znode."
         )]

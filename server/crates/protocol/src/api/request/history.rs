@@ -247,7 +247,10 @@ pub struct ContentionProfileRequest {
     pub selected_from: Option<Timestamp>,
     /// The end of the selection. The default is `to`.
     pub selected_to: Option<Timestamp>,
-    /// A text to search for, ignoring case. Only locks that contain it in their path, a client or a session are counted. The locks of a family are then ranked one by one instead of as one row, unless the text has a `*`. If `path` is set, the text filters only the individual locks in the answer's `keys`.
+    /// A text to search for, ignoring case. Only locks that contain it in their path, a client or a
+    /// session are counted. The locks of a family are then ranked one by one instead of as one row,
+    /// unless the text has a `*`. If `path` is set, the text filters only the individual locks in
+    /// the answer's `keys`.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub q: String,
     /// The name of a client. Locks are then ranked by how long this client waited and made others
@@ -267,7 +270,8 @@ impl Request for ContentionProfileRequest {
 
 nothing_to_redact!(HistoryStep);
 
-// Nothing needs redaction: the pattern comes from the request, and a family with hidden locks gets no statistics.
+// Nothing needs redaction: the pattern comes from the request, and a family with hidden locks gets
+// no statistics.
 nothing_to_redact!(FamilyStatistics);
 
 impl Redact for RecordedPeriod {

@@ -20,7 +20,8 @@ pub struct LocksRequest {
     /// Whether to omit membership groups, whose members neither hold nor wait.
     #[serde(default)]
     pub without_groups: bool,
-    /// Whether to omit the locks that belong to a family, unless they have a problem. `locks/families` lists the families.
+    /// Whether to omit the locks that belong to a family, unless they have a problem.
+    /// `locks/families` lists the families.
     #[serde(default)]
     pub fold_families: bool,
     /// Selects only the locks of the family with this pattern, such as `/locks/order-*`.
@@ -40,7 +41,8 @@ impl Request for LocksRequest {
     type Answer = Page<LockBody>;
 }
 
-/// The families of locks, sorted by pattern. A family consists of ten or more sibling locks whose names differ only in a number or an id.
+/// The families of locks, sorted by pattern. A family consists of ten or more sibling locks whose
+/// names differ only in a number or an id.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]

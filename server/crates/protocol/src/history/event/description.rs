@@ -81,7 +81,8 @@ impl Description {
         self.add(Emphasis::Client, &client.subject())
     }
 
-    /// Appends a detail. The details are joined into one line, so only the first one gets a capital letter.
+    /// Appends a detail. The details are joined into one line, so only the first one gets a capital
+    /// letter.
     fn add_detail(&mut self, detail: &str) {
         let mut detail = detail.to_owned();
         if let Some(first) = detail.get_mut(..1).filter(|_| self.details.is_empty()) {
@@ -282,7 +283,8 @@ impl Description {
         }
     }
 
-    /// Appends a change of data as `CONTEXT old → new`. A pure addition is written as `CONTEXT + new`, and a pure removal as `CONTEXT − old`.
+    /// Appends a change of data as `CONTEXT old → new`. A pure addition is written as
+    /// `CONTEXT + new`, and a pure removal as `CONTEXT − old`.
     fn add_difference(&mut self, context: &str, removed: &str, added: &str) {
         self.add(Emphasis::Data, context);
         let space = if context.is_empty() || context.ends_with(' ') {
@@ -327,7 +329,8 @@ fn duration_text(millis: u64) -> String {
     }
 }
 
-/// The words that describe events at one kind of lock. For example, a client "holds the lock" of a mutex, but "is the leader" of an election.
+/// The words that describe events at one kind of lock. For example, a client "holds the lock" of a
+/// mutex, but "is the leader" of an election.
 struct LockWords {
     subject: &'static str,
     holds: &'static str,

@@ -1,4 +1,6 @@
-//! What a watch event means for a lock, a queue or the data of a znode, for example that a lock has passed to the next client. The model crate derives this by comparing the mirror before and after the change.
+//! What a watch event means for a lock, a queue or the data of a znode, for example that a lock has
+//! passed to the next client. The model crate derives this by comparing the mirror before and after
+//! the change.
 
 use serde::{Deserialize, Serialize};
 
@@ -58,11 +60,13 @@ fact!(
             state: Option<MemberState>,
             /// The duration of the client's hold or wait.
             duration_ms: Option<u64>,
-            /// The waiters that acquired the lock as a result. If there are many, only the first ones are listed.
+            /// The waiters that acquired the lock as a result. If there are many, only the first
+            /// ones are listed.
             successors: Successors,
             /// Whether the successors took over directly from this client.
             is_handover: bool,
-            /// Whether the client has only moved on within a semaphore. Its clients queue at an inner lock, and leave that lock once they have obtained a lease.
+            /// Whether the client has only moved on within a semaphore. Its clients queue at an
+            /// inner lock, and leave that lock once they have obtained a lease.
             #[serde(default)]
             has_lease: bool,
             remaining: Count,

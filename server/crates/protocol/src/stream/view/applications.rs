@@ -1,4 +1,5 @@
-//! The queries for the applications that use a cluster, their answers, and the redaction of those answers.
+//! The queries for the applications that use a cluster, their answers, and the redaction of those
+//! answers.
 
 use serde::{Deserialize, Serialize};
 
@@ -45,7 +46,8 @@ pub struct Application {
     /// The leader of the whole application, or of its only election. `None` if there is no leader,
     /// or the application has no such role.
     pub leader: Option<Process>,
-    /// Whether the application needs a leader, but the console does not check that it has one. If so, a missing leader raises no problem.
+    /// Whether the application needs a leader, but the console does not check that it has one. If
+    /// so, a missing leader raises no problem.
     pub is_leader_unchecked: bool,
     /// The number of processes that have an ephemeral znode in the application. Sessions with the
     /// same host and port count once.
@@ -70,7 +72,8 @@ pub struct Usage {
     /// Creations, deletions and writes in the last 10 to 20 seconds. `None` while the mirror is not
     /// live, and if a rule hides any znodes from the caller.
     pub changes_per_second: Option<f64>,
-    /// Whether some of the znodes are excluded from the mirror by `leave_out`. All numbers about the application are then lower bounds, and its leader may be unknown.
+    /// Whether some of the znodes are excluded from the mirror by `leave_out`. All numbers about
+    /// the application are then lower bounds, and its leader may be unknown.
     pub is_partial: bool,
 }
 

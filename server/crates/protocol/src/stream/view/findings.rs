@@ -1,4 +1,5 @@
-//! The queries for findings, their answers, and the redaction of those answers. Findings that are hidden from the reader are not counted.
+//! The queries for findings, their answers, and the redaction of those answers. Findings that are
+//! hidden from the reader are not counted.
 
 use std::cmp::Reverse;
 
@@ -34,7 +35,9 @@ pub struct FindingList {
 }
 
 impl FindingList {
-    /// Adds a finding that does not come from the znodes, such as one about a server, to this answer of `query`. The finding is always counted in `counts`. If it passes the query's filter, it also becomes the first row of its severity.
+    /// Adds a finding that does not come from the znodes, such as one about a server, to this
+    /// answer of `query`. The finding is always counted in `counts`. If it passes the query's
+    /// filter, it also becomes the first row of its severity.
     pub fn insert(&mut self, finding: Finding, query: &FindingsQuery) {
         let code = finding.code();
         let severity = finding.severity;

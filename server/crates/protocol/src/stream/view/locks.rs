@@ -1,6 +1,8 @@
 //! The queries for locks, their answers, and the redaction of those answers.
 //!
-//! In this file, a *member* is a holder or waiter of one lock. A *family* is a set of sibling locks whose names differ only in a number or an id, such as `/locks/order-*`; a list can show them as one row.
+//! In this file, a *member* is a holder or waiter of one lock. A *family* is a set of sibling locks
+//! whose names differ only in a number or an id, such as `/locks/order-*`; a list can show them as
+//! one row.
 
 use serde::{Deserialize, Serialize};
 
@@ -13,13 +15,17 @@ use crate::tree::lock::LockSort;
 use crate::tree::recipe::{DetectionReason, RecipeTrial};
 use crate::{Lock, LockFamily, Member, ZnodePath};
 
-/// Selects one page of a flat list of locks, for the HTTP API and the metrics. The answer has a cursor for the next page, and no rows for families. The stream uses [`LockListQuery`] instead.
+/// Selects one page of a flat list of locks, for the HTTP API and the metrics. The answer has a
+/// cursor for the next page, and no rows for families. The stream uses [`LockListQuery`] instead.
 ///
-/// The search text of `list` matches the path of a lock, and the identities and sessions of its holders and waiters.
+/// The search text of `list` matches the path of a lock, and the identities and sessions of its
+/// holders and waiters.
 #[derive(Debug, Clone, Copy)]
 pub struct LocksQuery<'a> {
     pub list: ListQuery<'a, LockSort>,
-    /// Whether to omit directories that only register the members of a group ([`LockKind::Group`](crate::LockKind::Group)). They count as locks, although nobody holds them or waits for them.
+    /// Whether to omit directories that only register the members of a group
+    /// ([`LockKind::Group`](crate::LockKind::Group)). They count as locks, although nobody holds
+    /// them or waits for them.
     pub without_groups: bool,
     pub scope: LockScope<'a>,
     /// The maximum number of holders to include for each lock.
@@ -28,12 +34,14 @@ pub struct LocksQuery<'a> {
     pub max_waiters: usize,
 }
 
-/// Selects the locks that a list is made from. The scopes differ mainly in how they treat the locks of a [family](LockFamily).
+/// Selects the locks that a list is made from. The scopes differ mainly in how they treat the locks
+/// of a [family](LockFamily).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum LockScope<'a> {
     /// Every lock, whether or not it belongs to a family.
     All,
-    /// All locks, except those that are represented by the row of their family. A lock with a problem is always included.
+    /// All locks, except those that are represented by the row of their family. A lock with a
+    /// problem is always included.
     Folded,
     /// Only the locks of the family with this pattern.
     Family(&'a ZnodePath),
@@ -45,12 +53,16 @@ pub enum LockScope<'a> {
 #[derive(Debug, Clone, Copy)]
 pub struct FamiliesQuery;
 
-/// Selects the list of locks that the stream sends to the frontend. Unlike [`LocksQuery`], it has no pages: the answer has the first locks sorted by [section](Lock::section), a row for each family, and the size of each section.
+/// Selects the list of locks that the stream sends to the frontend. Unlike [`LocksQuery`], it has
+/// no pages: the answer has the first locks sorted by [section](Lock::section), a row for each
+/// family, and the size of each section.
 ///
-/// Directories that only register the members of a group ([`LockKind::Group`](crate::LockKind::Group)) are never included.
+/// Directories that only register the members of a group
+/// ([`LockKind::Group`](crate::LockKind::Group)) are never included.
 #[derive(Debug, Clone, Copy)]
 pub struct LockListQuery<'a> {
-    /// Selects only the locks that have this text in their path, or in the identity or session of a holder or waiter, ignoring case. A family is matched by its pattern.
+    /// Selects only the locks that have this text in their path, or in the identity or session of a
+    /// holder or waiter, ignoring case. A family is matched by its pattern.
     pub text: &'a str,
     pub sort: LockSort,
     /// The maximum number of locks. The same limit applies separately to the families.
@@ -58,7 +70,8 @@ pub struct LockListQuery<'a> {
     pub scope: LockScope<'a>,
 }
 
-/// Selects one lock with its holders and waiters, and with the remedies that an operator could apply.
+/// Selects one lock with its holders and waiters, and with the remedies that an operator could
+/// apply.
 #[derive(Debug, Clone, Copy)]
 pub struct LockQuery<'a> {
     pub path: &'a ZnodePath,
@@ -82,7 +95,8 @@ pub struct MemberQuery<'a> {
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
 pub struct LockList {
     pub sort: LockSort,
-    /// The number of all matching locks, regardless of the limit. Locks that are shown only through the row of their family are not counted.
+    /// The number of all matching locks, regardless of the limit. Locks that are shown only through
+    /// the row of their family are not counted.
     pub total: u32,
     /// The first locks in the order of [`Lock::order_by_section`], each with at most 4 holders and
     /// 1 waiter.
@@ -109,7 +123,8 @@ pub struct SectionCounts {
 /// One lock with its holders and waiters.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
 pub struct LockDetail {
-    /// The lock. Its own `holders` and `waiters` are empty, because they are in the fields of the same names here. `None` if the path is not a lock.
+    /// The lock. Its own `holders` and `waiters` are empty, because they are in the fields of the
+    /// same names here. `None` if the path is not a lock.
     pub lock: Option<Box<Lock>>,
     /// The first holders. The stream sends at most 1,000.
     pub holders: Vec<Member>,

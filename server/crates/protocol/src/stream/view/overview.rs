@@ -14,14 +14,16 @@ pub struct StatusQuery;
 /// The most urgent problems, locks and queues.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct OverviewQuery<'a> {
-    /// A search text that selects locks and queues in the same way as in their lists. An empty text selects all.
+    /// A search text that selects locks and queues in the same way as in their lists. An empty text
+    /// selects all.
     pub text: &'a str,
 }
 
 /// The most urgent problems, locks and queues.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
 pub struct Overview {
-    /// The number of locks. It includes elections and each lock of a family, but not directories that only register the members of a group.
+    /// The number of locks. It includes elections and each lock of a family, but not directories
+    /// that only register the members of a group.
     pub locks: u32,
     /// The number of known elections.
     pub elections: u32,
@@ -30,7 +32,8 @@ pub struct Overview {
     /// The acquisitions per second of all locks; see [`Lock::rate`]. Also `None` with a filter, and
     /// if the policy may hide locks from the reader.
     pub rate: Option<f64>,
-    /// Whether any lock, election or queue belongs to none of the applications that the console knows, such as Kafka.
+    /// Whether any lock, election or queue belongs to none of the applications that the console
+    /// knows, such as Kafka.
     pub has_own_locks: bool,
     /// The number of locks with waiting clients.
     pub contended: u32,
@@ -52,7 +55,9 @@ pub struct Overview {
     pub findings: Vec<Finding>,
     /// The number of findings of each code, the worst code first.
     pub finding_counts: Vec<FindingCount>,
-    /// Up to 10 locks: those with problems first, then those that block the most clients, then other held locks. Known elections and the locks of a family are included only if they have a problem.
+    /// Up to 10 locks: those with problems first, then those that block the most clients, then
+    /// other held locks. Known elections and the locks of a family are included only if they have a
+    /// problem.
     pub top_locks: Vec<Lock>,
     /// The busiest families, at most 5, by pattern.
     pub top_families: Vec<LockFamily>,

@@ -1,4 +1,5 @@
-//! The filter for the list of problems. The cluster crate builds that list, and not the model, because the list includes problems that have ended, which the current revision no longer shows.
+//! The filter for the list of problems. The cluster crate builds that list, and not the model,
+//! because the list includes problems that have ended, which the current revision no longer shows.
 
 use serde::{Deserialize, Serialize};
 

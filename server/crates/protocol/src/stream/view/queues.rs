@@ -45,7 +45,9 @@ pub struct QueueDetail {
     pub items: Vec<Item>,
     /// The 500 oldest claims, the oldest first, whatever the range of `items`.
     pub claims: Vec<Claim>,
-    /// Remedies for the five oldest claims, sorted by the path of the claim. Each claim has two: `stop`, which stops the consumer, and `release`, which returns the item to the queue with the action `give_back`. Empty for a moment in the recording.
+    /// Remedies for the five oldest claims, sorted by the path of the claim. Each claim has two:
+    /// `stop`, which stops the consumer, and `release`, which returns the item to the queue with
+    /// the action `give_back`. Empty for a moment in the recording.
     pub remedies: Vec<HolderRemedies>,
     /// Why the directory was recognised as a queue. `None` if the path is not a queue.
     pub detection_reason: Option<Statement<DetectionReason>>,
@@ -58,7 +60,9 @@ impl Redact for Queue {
     }
 }
 
-/// Removes the origin of a dead letter if it names a hidden znode. The item's data needs no redaction here, because the item was read from a revision from which masked data was already removed.
+/// Removes the origin of a dead letter if it names a hidden znode. The item's data needs no
+/// redaction here, because the item was read from a revision from which masked data was already
+/// removed.
 impl Redact for Item {
     fn redact(&mut self, reader: &dyn Reader) {
         self.dead_letter_origin.take_if(|origin| {
@@ -68,7 +72,8 @@ impl Redact for Item {
     }
 }
 
-/// Only the item needs redaction. The claim was read from a revision from which hidden claims and masked names were already removed.
+/// Only the item needs redaction. The claim was read from a revision from which hidden claims and
+/// masked names were already removed.
 impl Redact for Claim {
     fn redact(&mut self, reader: &dyn Reader) {
         self.item.redact(reader);

@@ -7,7 +7,8 @@ use crate::text::duration::Elapsed;
 use crate::tree::session::{Session, SessionSource};
 use crate::{LockKind, Member, SessionId, ZnodePath};
 
-/// Selects the sessions that own ephemeral znodes, and those that may still be running after their lock was force-released. The holders of stuck locks come first.
+/// Selects the sessions that own ephemeral znodes, and those that may still be running after their
+/// lock was force-released. The holders of stuck locks come first.
 #[derive(Debug, Clone, Copy)]
 pub struct SessionsQuery<'a> {
     /// Selects only the rows whose id, client, identity or lock contains this text, ignoring case.
@@ -40,7 +41,8 @@ pub struct SessionList {
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct SessionDetail<S = Option<Box<Session>>> {
-    /// The session. `None` if it is unknown: it owns no ephemeral znode, no lock was force-released from it, and no server reports it.
+    /// The session. `None` if it is unknown: it owns no ephemeral znode, no lock was force-released
+    /// from it, and no server reports it.
     pub session: S,
     /// The session's first 200 contenders that hold a lock.
     pub holds: Vec<LockMembership>,
@@ -65,14 +67,16 @@ pub struct LockMembership {
     pub time_held: Option<Elapsed>,
 }
 
-/// Only the sources need redaction. The sessions were read from a revision from which hidden znodes and masked data were already removed.
+/// Only the sources need redaction. The sessions were read from a revision from which hidden znodes
+/// and masked data were already removed.
 impl Redact for SessionList {
     fn redact(&mut self, reader: &dyn Reader) {
         self.sources.redact(reader);
     }
 }
 
-/// Only the sources need redaction. The session was read from a revision from which hidden znodes and masked data were already removed.
+/// Only the sources need redaction. The session was read from a revision from which hidden znodes
+/// and masked data were already removed.
 impl<S> Redact for SessionDetail<S> {
     fn redact(&mut self, reader: &dyn Reader) {
         self.sources.redact(reader);

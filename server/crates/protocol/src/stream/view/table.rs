@@ -2,7 +2,8 @@
 
 use super::{Content, View};
 
-/// A view that is a struct of its own, instead of a variant of [`View`]. The associated type says which content the view has, so code that expects another content does not compile.
+/// A view that is a struct of its own, instead of a variant of [`View`]. The associated type says
+/// which content the view has, so code that expects another content does not compile.
 pub trait TypedView {
     type Content: ViewContent;
 
@@ -26,10 +27,14 @@ pub trait ViewContent: 'static {
 
 /// Declares [`View`], [`Content`], and a [`TypedView`] for each view in the module `typed`.
 ///
-/// Each entry has the form `Name(Payload) from SOURCE { views }`. It declares the variant `Content::Name`, and the variants of `View` whose answer has that content. The source decides where the content is redacted:
+/// Each entry has the form `Name(Payload) from SOURCE { views }`. It declares the variant
+/// `Content::Name`, and the variants of `View` whose answer has that content. The source decides
+/// where the content is redacted:
 ///
-/// - `from revision`: the content is computed from one revision of the mirror, and `Content::redact` redacts it.
-/// - `from server`: the content comes from state that is kept across revisions, such as the journal of events. The server redacts it while reading it, so `Content::redact` leaves it alone.
+/// - `from revision`: the content is computed from one revision of the mirror, and
+///   `Content::redact` redacts it.
+/// - `from server`: the content comes from state that is kept across revisions, such as the journal
+///   of events. The server redacts it while reading it, so `Content::redact` leaves it alone.
 macro_rules! views {
     ($(
         $(#[$content_meta:meta])*

@@ -1,4 +1,5 @@
-//! The queries for the wait graph and its deadlocks, their answers, and the redaction of those answers.
+//! The queries for the wait graph and its deadlocks, their answers, and the redaction of those
+//! answers.
 
 use serde::{Deserialize, Serialize};
 
@@ -81,13 +82,16 @@ pub struct Deadlock {
     pub since: crate::Timestamp,
     /// The cycle: each session holds the lock for which the previous one waits.
     pub members: Vec<DeadlockMember>,
-    /// Whether the znodes of the cycle have been unchanged for longer than the time after which each lock raises a warning. Until then, the cycle may be harmless: if several threads share a session, one thread can wait while another holds a lock and will still release it.
+    /// Whether the znodes of the cycle have been unchanged for longer than the time after which
+    /// each lock raises a warning. Until then, the cycle may be harmless: if several threads share
+    /// a session, one thread can wait while another holds a lock and will still release it.
     pub confirmed: bool,
     /// The holder to release. `None` if the console may release none of them.
     pub victim: Option<Victim>,
 }
 
-/// Removes the deadlocks that involve a hidden lock. The names of the clients need no redaction here, because they were taken only from znodes that the reader may see.
+/// Removes the deadlocks that involve a hidden lock. The names of the clients need no redaction
+/// here, because they were taken only from znodes that the reader may see.
 impl Redact for Vec<Deadlock> {
     fn redact(&mut self, reader: &dyn Reader) {
         // Each lock of a cycle is held by one of its members.
@@ -136,7 +140,8 @@ pub struct DeadlockMember {
     pub waits_for: ZnodePath,
 }
 
-/// Only the deadlocks need redaction. The rest of the graph was built from a revision from which hidden znodes were already removed.
+/// Only the deadlocks need redaction. The rest of the graph was built from a revision from which
+/// hidden znodes were already removed.
 impl Redact for WaitGraph {
     fn redact(&mut self, reader: &dyn Reader) {
         self.deadlocks.redact(reader);

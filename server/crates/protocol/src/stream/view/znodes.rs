@@ -1,4 +1,5 @@
-//! The queries for one znode and for its children, their answers, and the redaction of those answers.
+//! The queries for one znode and for its children, their answers, and the redaction of those
+//! answers.
 
 use serde::{Deserialize, Serialize};
 
@@ -11,7 +12,8 @@ use crate::{Bytes, Child, LeftOut, Node, Stat, ZnodePath};
 #[derive(Debug, Clone, Copy)]
 pub struct NodeQuery<'a>(pub &'a ZnodePath);
 
-/// Finds the subtree that contains a path and is excluded from the mirror by `leave_out`, if there is one.
+/// Finds the subtree that contains a path and is excluded from the mirror by `leave_out`, if there
+/// is one.
 #[derive(Debug, Clone, Copy)]
 pub struct LeftOutQuery<'a>(pub &'a ZnodePath);
 
@@ -121,7 +123,8 @@ impl Redact for Watchers {
     }
 }
 
-/// Removes masked data. Other answers come from a revision from which masked data was already removed, but this znode may have been read directly from ZooKeeper.
+/// Removes masked data. Other answers come from a revision from which masked data was already
+/// removed, but this znode may have been read directly from ZooKeeper.
 impl Redact for Node {
     fn redact(&mut self, reader: &dyn Reader) {
         if !reader.can_see_data(&self.path) {

@@ -72,7 +72,9 @@ impl Deletions {
             .children_deleted()
             .saturating_sub(present.saturating_sub(listed));
 
-        // Each missed contender takes at least one transaction, so the count is capped at their number. This matters because the console's copy or undo raises the counters of its new directory by many numbers in one transaction.
+        // Each missed contender takes at least one transaction, so the count is capped at their
+        // number. This matters because the console's copy or undo raises the counters of its new
+        // directory by many numbers in one transaction.
         let transactions = stat.pzxid.0.saturating_sub(self.complete_until.0).max(0);
         let count = deleted
             .saturating_sub(self.known)

@@ -121,9 +121,13 @@ impl Leases {
         }
     }
 
-    /// Ends the turn of a Curator client whose lease was deleted before any revision showed it as held. The client has given up if the semaphore stayed full. Otherwise it has probably held the lease too briefly to be seen.
+    /// Ends the turn of a Curator client whose lease was deleted before any revision showed it as
+    /// held. The client has given up if the semaphore stayed full. Otherwise it has probably held
+    /// the lease too briefly to be seen.
     ///
-    /// `index` is the position of the lease in `pending`. `departed` has the requests that were deleted in this change, and the client's own request is removed from it. `first` is the request that is now at the front of the line.
+    /// `index` is the position of the lease in `pending`. `departed` has the requests that were
+    /// deleted in this change, and the client's own request is removed from it. `first` is the
+    /// request that is now at the front of the line.
     fn end_pending(
         &mut self,
         index: usize,
@@ -135,7 +139,8 @@ impl Leases {
         let (lease, since) = self.pending.remove(index);
         let is_own = |request: &Member| belongs_to(&lease, request.session, request.czxid);
 
-        // A client that has got its lease deletes its request before it goes on. So if its request remains after its lease is gone, the client was blocked and is giving up.
+        // A client that has got its lease deletes its request before it goes on. So if its request
+        // remains after its lease is gone, the client was blocked and is giving up.
         let own = departed.iter().position(is_own);
         let remaining = first.filter(|first| own.is_none() && is_own(first));
         let held_by = step.lock.map_or(0, |lock| lock.counts.held_by);
@@ -161,7 +166,9 @@ impl Leases {
         turns.leave(outcome, request.or(remaining.cloned()).unwrap_or(lease));
     }
 
-    /// Handles a deleted request. Its client has given up if an earlier request is still there, or if the semaphore has stayed full. Otherwise the client has got a lease, and its waiting time is kept until the mirror shows that lease.
+    /// Handles a deleted request. Its client has given up if an earlier request is still there, or
+    /// if the semaphore has stayed full. Otherwise the client has got a lease, and its waiting time
+    /// is kept until the mirror shows that lease.
     fn end_request(
         &mut self,
         request: Member,
@@ -225,7 +232,8 @@ impl Leases {
     }
 }
 
-/// Whether a lease may have been created for a request, which is given by its session and its czxid.
+/// Whether a lease may have been created for a request, which is given by its session and its
+/// czxid.
 fn belongs_to(lease: &Member, session: Option<SessionId>, request: Zxid) -> bool {
     // A persistent lease of kazoo has no owner.
     lease.session.is_none_or(|_| lease.session == session) && request <= lease.czxid

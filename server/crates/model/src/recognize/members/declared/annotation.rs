@@ -1,6 +1,9 @@
-//! The parts of a declaration that do not describe the names of members: limits, notes, `actions = false`, a kind that is stated without a pattern for names, and the directory of a queue's claims.
+//! The parts of a declaration that do not describe the names of members: limits, notes,
+//! `actions = false`, a kind that is stated without a pattern for names, and the directory of a
+//! queue's claims.
 //!
-//! Only the kind and the directory of claims are stored in the catalogue. The other parts are looked up by path, so they also apply to idle locks and to plain znodes.
+//! Only the kind and the directory of claims are stored in the catalogue. The other parts are
+//! looked up by path, so they also apply to idle locks and to plain znodes.
 
 use serde::{Deserialize, Serialize};
 use zooscope_protocol::fact::Verbatim;
@@ -116,7 +119,9 @@ pub struct PathRules {
     limits: Vec<(Limit, u32)>,
 }
 
-/// Whether the template for the directory of claims gives a literal path that differs from the queue's. It is tried on an example path, in which each wildcard of the declared path is replaced by `x`.
+/// Whether the template for the directory of claims gives a literal path that differs from the
+/// queue's. It is tried on an example path, in which each wildcard of the declared path is replaced
+/// by `x`.
 fn has_valid_claims(declaration: &Declaration) -> bool {
     const MAX_BYTES: usize = 500;
 
@@ -138,7 +143,8 @@ fn is_note(text: &str) -> bool {
         && !text.chars().any(char::is_control)
 }
 
-/// Whether a runbook's URL is safe. It becomes a link in the frontend, in Slack and in Markdown, so it must neither run a script nor end the link.
+/// Whether a runbook's URL is safe. It becomes a link in the frontend, in Slack and in Markdown, so
+/// it must neither run a script nor end the link.
 fn is_web_url(url: &str) -> bool {
     let rest = url
         .strip_prefix("https://")

@@ -69,7 +69,8 @@ impl NamedZnode<'_> {
         is_event.then(|| self.member(MemberKind::ZuulEvent, LockMode::Exclusive, 0, number))
     }
 
-    /// Classifies the registration of a Zuul or Nodepool process, which is two levels below `components`.
+    /// Classifies the registration of a Zuul or Nodepool process, which is two levels below
+    /// `components`.
     fn component(&self) -> Option<ClassifiedChild> {
         let is_component = self.directory.segments().rev().nth(1) == Some("components")
             && self.znode.data_contains("\"hostname\":")
@@ -93,7 +94,8 @@ pub(crate) fn request_priority(position: &Position) -> i64 {
     position.primary >> TIE_BITS
 }
 
-/// Packs two values into one key that sorts by `priority` first, and by `tie` among equal priorities.
+/// Packs two values into one key that sorts by `priority` first, and by `tie` among equal
+/// priorities.
 fn sort_key(priority: i64, tie: i64) -> i64 {
     let priority = priority.clamp(0, i64::MAX >> TIE_BITS);
     (priority << TIE_BITS) | tie.clamp(0, (1 << TIE_BITS) - 1)

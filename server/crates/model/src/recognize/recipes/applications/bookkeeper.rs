@@ -92,7 +92,8 @@ const UNDERREPLICATED_LEDGERS: Fault = Fault {
     ),
 };
 
-/// Reports the ledgers that lack a copy as a backlog. BookKeeper's auditor creates a znode for each such ledger, below four levels of directories, and a worker deletes that znode after the repair.
+/// Reports the ledgers that lack a copy as a backlog. BookKeeper's auditor creates a znode for each
+/// such ledger, below four levels of directories, and a worker deletes that znode after the repair.
 fn underreplicated_ledgers(root: &ApplicationRoot<'_>, found: &mut Vec<Symptom>) {
     /// The maximum number of ledgers that are listed, because this check runs once a second.
     const MAX_LISTED: usize = 2_000;

@@ -143,7 +143,9 @@ fn is_query(_: &str, znode: &Znode) -> bool {
     znode.data().starts_with(b"version: ") && znode.data_contains("\nquery: ")
 }
 
-/// The fault of a replica that is down. The SQL statement in the advice must include `FROM ZKPATH`. Without that clause, it succeeds but skips any table that is missing on the server which runs it (ClickHouse 26.9.2).
+/// The fault of a replica that is down. The SQL statement in the advice must include `FROM ZKPATH`.
+/// Without that clause, it succeeds but skips any table that is missing on the server which runs it
+/// (ClickHouse 26.9.2).
 const INACTIVE_REPLICA: Fault = Fault {
     name: "inactive replica",
     evidence: Evidence::Run,
@@ -216,7 +218,8 @@ const ABSENT_HOST: Fault = Fault {
     },
 };
 
-/// Finds the hosts that block the queue of distributed DDL. Each host runs the queries in their order, so its first unfinished query blocks the later ones.
+/// Finds the hosts that block the queue of distributed DDL. Each host runs the queries in their
+/// order, so its first unfinished query blocks the later ones.
 fn blocking_hosts(root: &ApplicationRoot<'_>, found: &mut Vec<Symptom>) {
     /// ClickHouse keeps 1,000 queries by default (`max_tasks_in_queue`).
     const MAX_SCANNED: usize = 2_000;
@@ -267,7 +270,9 @@ fn blocking_hosts(root: &ApplicationRoot<'_>, found: &mut Vec<Symptom>) {
     }
 }
 
-/// Returns the hosts that should run a query but have not finished it. The query's data has a line `hosts: ['a:9000','b:9000']`, with the names that the hosts use in its children `active` and `finished`.
+/// Returns the hosts that should run a query but have not finished it. The query's data has a line
+/// `hosts: ['a:9000','b:9000']`, with the names that the hosts use in its children `active` and
+/// `finished`.
 fn unfinished_hosts(query: &Znode) -> BTreeSet<&str> {
     let finished = query.child("finished");
     if query.is_partial() || finished.is_some_and(|finished| !finished.readable()) {

@@ -72,7 +72,8 @@ const INSTANCES: Recipe = Recipe {
     ..Recipe::DEFAULT
 };
 
-/// Whether all servers of a job are disabled. The job then has no leader on purpose, because an instance on a disabled server does not stand for election.
+/// Whether all servers of a job are disabled. The job then has no leader on purpose, because an
+/// instance on a disabled server does not stand for election.
 fn is_disabled(job: &ApplicationRoot<'_>) -> bool {
     let servers = job.find("servers/*");
     !servers.is_empty()
@@ -97,7 +98,10 @@ const ORPHANED_SHARD: Fault = Fault {
     ),
 };
 
-/// Finds the shards of a job that have stopped running. ElasticJob creates the znode `necessary` when the shards must be reassigned. While it exists, the next run waits until no shard is running, and then reassigns them. Without it, a shard stays with its instance even if that instance is gone. Both were observed with 3.0.4.
+/// Finds the shards of a job that have stopped running. ElasticJob creates the znode `necessary`
+/// when the shards must be reassigned. While it exists, the next run waits until no shard is
+/// running, and then reassigns them. Without it, a shard stays with its instance even if that
+/// instance is gone. Both were observed with 3.0.4.
 fn stopped_shards(job: &ApplicationRoot<'_>, found: &mut Vec<Symptom>) {
     let Some(instances) = job
         .znode

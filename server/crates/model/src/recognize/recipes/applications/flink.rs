@@ -71,7 +71,9 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
 
 /// The znodes in which Flink's leader publishes its address.
 ///
-/// Observed with 2.3.0: after the leader's latch znode was deleted, both JobManagers led and kept replacing each other's address. When only the old leader was stopped, the job's address disappeared with it, and no checkpoint completed in four minutes.
+/// Observed with 2.3.0: after the leader's latch znode was deleted, both JobManagers led and kept
+/// replacing each other's address. When only the old leader was stopped, the job's address
+/// disappeared with it, and no checkpoint completed in four minutes.
 const PUBLISHED_ADDRESS: Publication = Publication {
     role: "JobManager",
     evidence: Evidence::Run,

@@ -96,7 +96,8 @@ const PENDING_MESSAGES: Fault = Fault {
     ),
 };
 
-/// Reports the messages that wait for each Helix participant as a backlog. A participant deletes a message when it has finished the state transition that the message requests.
+/// Reports the messages that wait for each Helix participant as a backlog. A participant deletes a
+/// message when it has finished the state transition that the message requests.
 fn pending_messages(root: &ApplicationRoot<'_>, found: &mut Vec<Symptom>) {
     for (path, directory) in root.find("INSTANCES/*/MESSAGES") {
         let messages = pattern::find(&path, directory, "*");

@@ -1,4 +1,5 @@
-//! Apache Hive. No znode identifies Hive's namespace, so each locked database, table or partition counts as a separate root of the application.
+//! Apache Hive. No znode identifies Hive's namespace, so each locked database, table or partition
+//! counts as a separate root of the application.
 
 use zooscope_protocol::LockKind;
 use zooscope_protocol::fact::Guidance;

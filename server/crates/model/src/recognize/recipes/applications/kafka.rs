@@ -125,7 +125,9 @@ const PENDING_DELETIONS: Fault = Fault {
     ),
 };
 
-/// Reports the topics that wait for their deletion as a backlog. The controller deletes a topic only when all brokers with its replicas are alive (Kafka 3.9.1), so a missing broker is recorded as the cause.
+/// Reports the topics that wait for their deletion as a backlog. The controller deletes a topic
+/// only when all brokers with its replicas are alive (Kafka 3.9.1), so a missing broker is recorded
+/// as the cause.
 fn pending_deletions(root: &ApplicationRoot<'_>, found: &mut Vec<Symptom>) {
     let Some((path, directory)) = root.find("admin/delete_topics").pop() else {
         return;
@@ -166,7 +168,9 @@ const STALLED_REASSIGNMENTS: Fault = Fault {
     ),
 };
 
-/// Finds the reassignments that wait for a dead broker. A reassignment ends when all brokers of its target are in sync. If they are all alive, it may take any time and is not reported (Kafka 3.9.1).
+/// Finds the reassignments that wait for a dead broker. A reassignment ends when all brokers of its
+/// target are in sync. If they are all alive, it may take any time and is not reported (Kafka
+/// 3.9.1).
 fn stalled_reassignments(root: &ApplicationRoot<'_>, found: &mut Vec<Symptom>) {
     let Some((path, topics)) = root.find("brokers/topics").pop() else {
         return;
@@ -276,9 +280,11 @@ const OFFLINE_PARTITIONS: Fault = Fault {
     ),
 };
 
-/// Finds the partitions that have no leader. The controller writes the leader -1 into a partition's state when none of its in-sync replicas is alive (Kafka 3.9.1).
+/// Finds the partitions that have no leader. The controller writes the leader -1 into a partition's
+/// state when none of its in-sync replicas is alive (Kafka 3.9.1).
 fn offline_partitions(root: &ApplicationRoot<'_>, found: &mut Vec<Symptom>) {
-    // A cluster that was stopped has no partition leaders either. So nothing is reported if no broker is registered, unless a KRaft controller is active.
+    // A cluster that was stopped has no partition leaders either. So nothing is reported if no
+    // broker is registered, unless a KRaft controller is active.
     let Some((path, topics)) = root.find("brokers/topics").pop() else {
         return;
     };

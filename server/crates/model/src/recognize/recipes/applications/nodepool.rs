@@ -81,7 +81,8 @@ const REQUESTS: Recipe = Recipe {
     ..Recipe::DEFAULT
 };
 
-/// The lock of a Nodepool request. Failed attempts are normal here, because Nodepool's `CleanupWorker._cleanupLostRequests` tries the lock of each pending request.
+/// The lock of a Nodepool request. Failed attempts are normal here, because Nodepool's
+/// `CleanupWorker._cleanupLostRequests` tries the lock of each pending request.
 const REQUEST_LOCK: Recipe = Recipe {
     names: &["nodepool.RequestLock", "kazoo.Lock"],
     evidence: Evidence::Run,

@@ -95,7 +95,9 @@ fn is_paused(cluster: &ApplicationRoot<'_>) -> bool {
     config.is_some_and(|config| config.data_contains("\"pause\":true"))
 }
 
-/// Whether all members have recently reported a clean stop, so that having no leader is no fault. The members still look alive, because the znode of each stays until its session expires (Patroni 4.1.5).
+/// Whether all members have recently reported a clean stop, so that having no leader is no fault.
+/// The members still look alive, because the znode of each stays until its session expires (Patroni
+/// 4.1.5).
 fn is_shut_down(cluster: &ApplicationRoot<'_>) -> bool {
     /// The longest time for which the session of a stopped member may last: twice Patroni's default
     /// `ttl`. A member whose znode stays longer is alive.
@@ -154,7 +156,8 @@ fn failed_members(cluster: &ApplicationRoot<'_>, found: &mut Vec<Symptom>) {
         let is_leader = matches!(role, "primary" | "master" | "standby_leader")
             && leader.is_none_or(|leader| leader.data() == member.as_bytes());
 
-        // The state `stopped` is a fault only for the leader of a paused cluster. It also occurs during a rewind, and a replica of a paused cluster may be stopped for maintenance.
+        // The state `stopped` is a fault only for the leader of a paused cluster. It also occurs
+        // during a rewind, and a replica of a paused cluster may be stopped for maintenance.
         let fault = match state {
             "start failed" if !is_leader && !is_paused(cluster) => &REPLICA_CANNOT_START,
             "stopped" if is_leader && is_paused(cluster) => &PRIMARY_STOPPED,

@@ -1,11 +1,16 @@
 //! An index of the roots of known applications, which tells which application owns a path.
 //!
-//! - A *mark* is a znode that is typical of an application, and a *signature* is a set of marks. A *root* is a znode that has all the marks of one signature below it.
-//! - The *owner* of a path is the application at the nearest root whose description covers the path. A few applications also own siblings of their root.
-//! - A *possible root* lacks some marks, but they may be in a subtree that the mirror leaves out. Its application is a *possible owner*.
-//! - An application whose root is `/` owns only the children that its description lists. It is the *neighbour* of the paths that have no owner.
+//! - A *mark* is a znode that is typical of an application, and a *signature* is a set of marks. A
+//!   *root* is a znode that has all the marks of one signature below it.
+//! - The *owner* of a path is the application at the nearest root whose description covers the
+//!   path. A few applications also own siblings of their root.
+//! - A *possible root* lacks some marks, but they may be in a subtree that the mirror leaves out.
+//!   Its application is a *possible owner*.
+//! - An application whose root is `/` owns only the children that its description lists. It is the
+//!   *neighbour* of the paths that have no owner.
 //!
-//! Updates are cheap: for a changed znode that is not a mark, only the names in its path are compared.
+//! Updates are cheap: for a changed znode that is not a mark, only the names in its path are
+//! compared.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
@@ -591,7 +596,9 @@ pub fn secrets_marked_by(tree: &Tree, path: &ZnodePath) -> Vec<PathPattern> {
     secrets.flatten().collect()
 }
 
-/// Checks whether this path matches a mark that identifies an application with secrets. Returns each ancestor that would then be the root, together with the application. The other marks of the signature are not checked.
+/// Checks whether this path matches a mark that identifies an application with secrets. Returns
+/// each ancestor that would then be the root, together with the application. The other marks of the
+/// signature are not checked.
 fn marked_roots(path: &ZnodePath) -> impl Iterator<Item = (&str, &'static KnownApplication)> {
     ancestors_with_rest(path).flat_map(|(root, below)| {
         let name = pattern::segments(below).next().unwrap_or_default();

@@ -174,7 +174,8 @@ const NODE_ROLES: Recipe = Recipe {
     ..REGISTRY
 };
 
-/// The lock that each command takes on its collection or shard if Solr runs without the overseer (9.10.1).
+/// The lock that each command takes on its collection or shard if Solr runs without the overseer
+/// (9.10.1).
 const SOLR_LOCK: Recipe = Recipe {
     names: &["solr.ZkDistributedLock"],
     evidence: Evidence::Run,
@@ -191,7 +192,8 @@ const SHARDS_WITHOUT_REPLICAS: Fault = Fault {
     ),
 };
 
-/// Finds the shards that have neither a leader nor a candidate. All replicas of such a shard are down, because a replica stands for election while its node is alive (Solr 9.10.1).
+/// Finds the shards that have neither a leader nor a candidate. All replicas of such a shard are
+/// down, because a replica stands for election while its node is alive (Solr 9.10.1).
 fn shards_without_candidates(root: &ApplicationRoot<'_>, found: &mut Vec<Symptom>) {
     if pattern::is_absent(root.znode, "live_nodes/*") || root.leaves_out(&["live_nodes/*"]) {
         return;

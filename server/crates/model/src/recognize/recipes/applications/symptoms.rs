@@ -27,7 +27,8 @@ pub(crate) struct Symptom {
     /// - For a backlog or a service, it names the party that should do the work.
     /// - For a leader that is not the first candidate, it is that leader's address.
     /// - For a failed member, it is the member's state.
-    /// - Otherwise it is the application's name for the evidence, if that differs from the name of the znode.
+    /// - Otherwise it is the application's name for the evidence, if that differs from the name of
+    ///   the znode.
     pub(crate) name: Option<String>,
     /// The advice on what to do about the fault.
     pub(crate) fix: Guidance,
@@ -60,7 +61,8 @@ pub(crate) enum SymptomKind {
         role: &'static str,
         session: SessionId,
     },
-    /// A second process acts as leader beside the holder of the election. The evidence is a znode that this process has written since the holder was elected.
+    /// A second process acts as leader beside the holder of the election. The evidence is a znode
+    /// that this process has written since the holder was elected.
     SecondLeader { role: &'static str },
     /// The evidence is the persistent znode in which the previous leader has published itself, in
     /// the transaction `published`.
@@ -316,7 +318,9 @@ impl<'a> ApplicationRoot<'a> {
                 found.push(Symptom {
                     stalled: self.paths(leadership.queues),
                     unchanged_since: changed.map(|zxid| zxid.max(registration.stat().czxid)),
-                    // Use the member's path as the key of the process. If that member has also reported a failure, the two symptoms become one problem, because the failure explains why it does not lead.
+                    // Use the member's path as the key of the process. If that member has also
+                    // reported a failure, the two symptoms become one problem, because the failure
+                    // explains why it does not lead.
                     process: Some(member.to_string()),
                     ..self.symptom_with_fix(group.clone(), member, kind, fix)
                 });
@@ -358,7 +362,9 @@ impl<'a> ApplicationRoot<'a> {
                 let changed = znode.last_child_change();
                 found.push(Symptom {
                     name,
-                    // The role is part of the key, so that the symptoms of one session in different roles stay separate problems. Each role has its own consequence and its own fix.
+                    // The role is part of the key, so that the symptoms of one session in different
+                    // roles stay separate problems. Each role has its own consequence and its own
+                    // fix.
                     process: Some(format!("{role} {session}")),
                     unchanged_since: changed.map(|zxid| zxid.max(published.stat().czxid)),
                     ..self.symptom_with_fix(election, path, kind, fix)

@@ -1,4 +1,5 @@
-//! Vitess' topology. The root of the global topology, the root of each cell and each locked directory all count as separate roots of the application.
+//! Vitess' topology. The root of the global topology, the root of each cell and each locked
+//! directory all count as separate roots of the application.
 
 use zooscope_protocol::fact::Guidance;
 

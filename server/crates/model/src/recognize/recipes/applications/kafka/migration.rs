@@ -110,7 +110,9 @@ pub(super) const SILENT_CONTROLLER: Fault = Fault {
     ),
 };
 
-/// Reports a KRaft controller that has stopped writing to `migration` while a broker is still registered in ZooKeeper. The writes also stop when the migration is finished, but it cannot be finished while such a broker exists.
+/// Reports a KRaft controller that has stopped writing to `migration` while a broker is still
+/// registered in ZooKeeper. The writes also stop when the migration is finished, but it cannot be
+/// finished while such a broker exists.
 pub(super) fn silent_controller(root: &ApplicationRoot<'_>, found: &mut Vec<Symptom>) {
     let progress = Progress::under_kraft(root.znode);
     let Some(progress) =
@@ -144,7 +146,9 @@ pub(super) const SECOND_CONTROLLER: Fault = Fault {
     ),
 };
 
-/// Reports a KRaft controller that has written to `migration` after a ZooKeeper broker was elected controller, so that both are active. In a proper rollback of a migration this cannot happen, because the KRaft controller is stopped first.
+/// Reports a KRaft controller that has written to `migration` after a ZooKeeper broker was elected
+/// controller, so that both are active. In a proper rollback of a migration this cannot happen,
+/// because the KRaft controller is stopped first.
 pub(super) fn second_controller(root: &ApplicationRoot<'_>, found: &mut Vec<Symptom>) {
     let Some(progress) = Progress::of(root.znode).filter(|progress| progress.has_copied) else {
         return;
