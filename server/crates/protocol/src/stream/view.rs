@@ -52,12 +52,12 @@ pub use znodes::{
 };
 
 views! {
-    Status(Box<ClusterInfo>) from revision {
+    Status(ClusterInfo, boxed) from revision {
         /// The state of the cluster's mirror.
         Status,
     }
 
-    Overview(Box<Overview>) from revision {
+    Overview(Overview, boxed) from revision {
         /// The most urgent problems, locks and queues.
         Overview,
         /// The overview, limited to the locks and queues that match `query`. The text is matched as
@@ -176,7 +176,7 @@ views! {
         Problem { key: ProblemKey },
     }
 
-    Ensemble(Box<Ensemble>) from server {
+    Ensemble(Ensemble, boxed) from server {
         /// The health of the servers. This view is updated even while ZooKeeper is down.
         Ensemble,
     }

@@ -35,10 +35,12 @@ pub trait ViewContent: 'static {
 ///   `Content::redact` redacts it.
 /// - `from server`: the content comes from state that is kept across revisions, such as the journal
 ///   of events. The server redacts it while reading it, so `Content::redact` leaves it alone.
+///
+/// A large payload is marked `boxed`, so that `Content` stays small.
 macro_rules! views {
     ($(
         $(#[$content_meta:meta])*
-        $content:ident($payload:ty) from $source:ident {$(
+        $content:ident($payload:ty $(, $boxed:ident)?) from $source:ident {$(
             $(#[$meta:meta])*
             $view:ident
             $({ $($(#[$field_meta:meta])* $field:ident: $field_type:ty),* $(,)? })?
@@ -58,7 +60,7 @@ macro_rules! views {
         #[serde(rename_all = "snake_case")]
         pub enum Content {$(
             $(#[$content_meta])*
-            $content($payload),
+            $content(views!(@stored $payload $(, $boxed)?)),
         )*}
 
         impl $crate::access::redact::Redact for Content {
@@ -93,6 +95,12 @@ macro_rules! views {
                 }
             })*
         )*
+    };
+    (@stored $payload:ty) => {
+        $payload
+    };
+    (@stored $payload:ty, boxed) => {
+        Box<$payload>
     };
     (@redact revision, $payload:ident, $reader:ident) => {
         $payload.redact($reader)
