@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # In reactive_graph 0.2.16, the core of Leptos 0.8, an effect does not run after a memo that it reads has changed, if it first reads another
-# memo that depends on that one and keeps its value. With the two reads in the other order, it runs.
+# memo that depends on that one and keeps its value. With the two reads in the other order, it runs. Version 0.2.17 has repaired this.
 #
 # Seen after the folder was closed:
 #   dependent memo first: is_open = true

@@ -36,7 +36,6 @@ use crate::components::{
     review_dialog, skeleton, when,
 };
 use crate::format::Level;
-use crate::memo::memo;
 use crate::router::{BASE_PATH, CLUSTERS_PANEL, Page, Route, Router, SIGN_IN_PATH, console_url};
 use crate::state::{
     Clock, ClusterState, ConnectionState, CurrentUser, Drafts, Fetch, OpenProblems, Operations,
@@ -199,7 +198,7 @@ fn provide_state() {
 
     provide_context(Permissions::new(user, router));
 
-    let cluster_name = memo(move |_| router.cluster());
+    let cluster_name = Memo::new(move |_| router.cluster());
     let cluster = ClusterState::follow(stream, rewind, user, cluster_name.into());
     provide_context(cluster);
     provide_context(OpenProblems::follow(router));
@@ -224,7 +223,7 @@ fn unknown_cluster_message(
     stream: Stream,
     known_clusters: Fetch<Vec<ClusterInfo>>,
 ) -> Memo<Option<String>> {
-    memo(move |_| {
+    Memo::new(move |_| {
         let cluster_name = router.cluster();
         let known = stream.cluster_names();
         let known = known.or_else(|| {
@@ -250,7 +249,7 @@ fn main_content(
     let router = expect_context::<Router>();
 
     // Redraw the whole page when the cluster changes.
-    let page = memo(move |_| {
+    let page = Memo::new(move |_| {
         let route = router.route()?;
         let page = match route.page {
             _ if is_first_start() => Page::Settings,
@@ -263,16 +262,17 @@ fn main_content(
 
     // A page may read the capabilities and `shows_files` only once, so it is redrawn when they
     // change. The two change together.
-    let source = memo(|_| (capabilities(), shows_files()));
+    let source = Memo::new(|_| (capabilities(), shows_files()));
     let is_available = move |page: &Page| {
         let (capabilities, _) = source.get();
         page.is_available(capabilities)
     };
 
     let cluster = expect_context::<ClusterState>();
-    let awaits_files = memo(move |_| cluster.opening_stage() == Some(OpeningStage::NewestFiles));
+    let awaits_files =
+        Memo::new(move |_| cluster.opening_stage() == Some(OpeningStage::NewestFiles));
 
-    let is_too_large = memo(move |_| shows_oversize(router, cluster));
+    let is_too_large = Memo::new(move |_| shows_oversize(router, cluster));
 
     dynamic(move || match (unknown_cluster.get(), page.get()) {
         (Some(message), _) => cluster_not_found(message),

@@ -10,9 +10,6 @@ pub mod text;
 pub mod timeline;
 pub mod wait_graph;
 
-#[cfg(any(target_arch = "wasm32", test))]
-mod memo;
-
 // The following modules need a browser.
 #[cfg(target_arch = "wasm32")]
 mod api;

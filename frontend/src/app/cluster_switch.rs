@@ -4,7 +4,6 @@ use leptos::prelude::*;
 
 use crate::app::dropdown::{Dropdown, dropdown};
 use crate::components::{Icon, dynamic, icon};
-use crate::memo::memo;
 use crate::router::{CLUSTERS_PANEL, Page, Route, Router};
 use crate::state::{CurrentUser, Stream, capabilities};
 
@@ -20,9 +19,9 @@ pub(crate) fn ClusterSwitch() -> impl IntoView {
     let router = expect_context::<Router>();
     let user = expect_context::<CurrentUser>();
 
-    let names = memo(move |_| stream.cluster_names().unwrap_or_default());
-    let can_manage = memo(move |_| user.is_administrator() && capabilities().audit_log);
-    let has_menu = memo(move |_| names.read().len() > 1 || can_manage.get());
+    let names = Memo::new(move |_| stream.cluster_names().unwrap_or_default());
+    let can_manage = Memo::new(move |_| user.is_administrator() && capabilities().audit_log);
+    let has_menu = Memo::new(move |_| names.read().len() > 1 || can_manage.get());
 
     let is_open = RwSignal::new(false);
     let name =

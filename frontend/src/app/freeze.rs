@@ -9,7 +9,6 @@ use crate::components::{
     Icon, Submission, cancel_button, card_dialog, dynamic, form_footer, guarded_button, icon,
     is_reason_missing, prose,
 };
-use crate::memo::memo;
 use crate::state::{CurrentUser, Permissions, Toasts};
 use crate::{api, text};
 
@@ -37,7 +36,7 @@ pub(crate) fn freeze_disabled_reason(
 #[component]
 pub(crate) fn FreezeBanner(freeze_dialog_state: FreezeDialogState) -> impl IntoView {
     let user = expect_context::<CurrentUser>();
-    let reason = memo(move |_| user.freeze_reason());
+    let reason = Memo::new(move |_| user.freeze_reason());
 
     dynamic(move || {
         let reason = reason.get()?;
@@ -59,7 +58,7 @@ pub(crate) fn FreezeBanner(freeze_dialog_state: FreezeDialogState) -> impl IntoV
 /// Renders the banner for a damaged audit log, which stops all actions just like a freeze.
 pub(crate) fn audit_damage_banner() -> impl IntoView {
     let user = expect_context::<CurrentUser>();
-    let reason = memo(move |_| user.audit_damage());
+    let reason = Memo::new(move |_| user.audit_damage());
 
     dynamic(move || {
         let reason = prose(&text::as_sentence(&reason.get()?));

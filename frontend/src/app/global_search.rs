@@ -12,7 +12,6 @@ use zooscope_protocol::{Session, ZnodePath};
 use crate::app::commands::{Command, Commands, Offer};
 use crate::browser::{scoped_timeout, set_focus};
 use crate::components::{Icon, PathSyntax, dynamic, follow_suggestions, icon, path_text, when};
-use crate::memo::memo;
 use crate::pages::tree::dialog_view;
 use crate::pages::tree::search::excerpt;
 use crate::router::{Page, Router};
@@ -277,7 +276,7 @@ fn settled(query: RwSignal<String>) -> Memo<String> {
         }
     });
 
-    memo(move |_| settled.get())
+    Memo::new(move |_| settled.get())
 }
 
 fn follow_results(
@@ -318,7 +317,7 @@ fn follow_results(
     let completions = follow_suggestions(PathSyntax::Whole { base: None }, None, partial_path);
 
     let saved = expect_context::<SavedPaths>();
-    memo(move |_| {
+    Memo::new(move |_| {
         let text = query.read().trim().to_lowercase();
         if text.is_empty() {
             return first_results(saved, commands);

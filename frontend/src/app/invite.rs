@@ -7,14 +7,13 @@ use zooscope_protocol::{AuthMode, Role};
 use crate::app::first_look::sign_in_steps;
 use crate::app::invitations::invitations_dialog;
 use crate::components::{card_dialog, config_line, dynamic};
-use crate::memo::memo;
 use crate::state::CurrentUser;
 
 const INVITE_COMMAND: &str = "zooscope invite NAME";
 
 pub(super) fn invite_dialog(open: RwSignal<bool>) -> AnyView {
     let user = expect_context::<CurrentUser>();
-    let access = memo(move |_| user.with(|session| (session.mode, session.role)));
+    let access = Memo::new(move |_| user.with(|session| (session.mode, session.role)));
 
     dynamic(move || {
         let (mode, role) = access.get()?;

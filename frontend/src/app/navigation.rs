@@ -2,12 +2,10 @@
 
 use leptos::prelude::*;
 use zooscope_protocol::history::problem::ProblemList;
-use zooscope_protocol::stream::view::Overview;
 
 use super::FrameDialogs;
 use crate::components::{Icon, dynamic, icon, level_class, problem_level, sized_icon, when};
 use crate::format::{Level, format_number};
-use crate::memo::memo;
 use crate::router::{Audience, ListPage, Page, Place, Router};
 use crate::state::{ClusterState, OpenProblems, Operations, Setup, capabilities, use_view, views};
 use crate::text;
@@ -67,7 +65,7 @@ pub(super) fn follow_audience() -> Memo<Audience> {
     let router = expect_context::<Router>();
     let operations = expect_context::<Operations>();
 
-    memo(move |_| Audience {
+    Memo::new(move |_| Audience {
         capabilities: capabilities(),
         has_approvals: operations.has_approvals()
             || router
@@ -85,7 +83,7 @@ pub(super) fn brand() -> impl IntoView {
 pub(crate) fn Sidebar() -> impl IntoView {
     let router = expect_context::<Router>();
     let setup = expect_context::<Memo<Setup>>();
-    let current = memo(move |_| router.route().map(|route| route.page.place()));
+    let current = Memo::new(move |_| router.route().map(|route| route.page.place()));
 
     // The first start redirects to Settings. The entries of the sidebar must not flash up there.
     let has_places = move || match router.route() {
@@ -107,8 +105,8 @@ fn places(current: Memo<Option<Place>>) -> impl IntoView {
     let open_problems = expect_context::<OpenProblems>();
     let dialogs = expect_context::<FrameDialogs>();
 
-    let problems = memo(move |_| open_problems.current(Badge::problems).flatten());
-    let requests = memo(move |_| Badge::requests(operations.pending_count()));
+    let problems = Memo::new(move |_| open_problems.current(Badge::problems).flatten());
+    let requests = Memo::new(move |_| Badge::requests(operations.pending_count()));
     let link = move |place: Place| {
         let badge = match place {
             Place::Problems => Some(problems),
@@ -180,7 +178,7 @@ fn place_link(
 ) -> AnyView {
     let router = expect_context::<Router>();
     let audience = expect_context::<Memo<Audience>>();
-    let first_page = memo(move |_| audience.get().pages(place).first().copied());
+    let first_page = Memo::new(move |_| audience.get().pages(place).first().copied());
     let aria_current = move || (current.get() == Some(place)).then_some("page");
 
     dynamic(move || {
@@ -237,13 +235,13 @@ pub(crate) fn Tabs() -> impl IntoView {
     // This subscription exists on every page. As a side effect, it makes the console ask the
     // servers for the addresses of their clients.
     let overview = use_view(|| views::Overview);
-    let deadlocks = memo(move |_| {
-        let count = overview.read(|overview: &Overview| overview.deadlocks.len() as u64)?;
+    let deadlocks = Memo::new(move |_| {
+        let count = overview.read(|overview| overview.deadlocks.len() as u64)?;
         (count > 0 && overview.is_ready() && cluster.has_evidence.get()).then_some(count)
     });
 
-    let current = memo(move |_| router.route().map(|route| route.page.origin()));
-    let tabs = memo(move |_| {
+    let current = Memo::new(move |_| router.route().map(|route| route.page.origin()));
+    let tabs = Memo::new(move |_| {
         let route = router.route();
         route.map_or_else(Vec::new, |route| audience.get().tabs(&route.page))
     });

@@ -9,7 +9,6 @@ use zooscope_protocol::{Timestamp, ZnodePath};
 
 use crate::browser::is_narrow;
 use crate::components::{dynamic, path_text, prose, short_time, time_of_day, when};
-use crate::memo::memo;
 use crate::router::{MOMENT, Page, Router};
 use crate::state::{ClusterState, Load, Rewind, Stream, use_request};
 use crate::text;
@@ -58,7 +57,7 @@ fn panel() -> AnyView {
 
     let cluster = expect_context::<ClusterState>();
     let rewind = expect_context::<Rewind>();
-    let is_thinned = memo(move |_| {
+    let is_thinned = Memo::new(move |_| {
         let periods = rewind.thinned();
         let covers = changes.value(|changes| covers_any(changes, &periods));
         covers.is_some_and(|covers| covers || cluster.thinned().is_some())

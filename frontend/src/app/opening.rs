@@ -6,7 +6,6 @@ use zooscope_protocol::cluster::files::{Opening, OpeningStage};
 
 use crate::components::{Icon, date_and_time, dynamic, icon, prose, sized_icon, when};
 use crate::format::format_duration;
-use crate::memo::memo;
 use crate::router::Router;
 use crate::state::{ClusterState, Stream, shows_files};
 use crate::text;
@@ -26,7 +25,7 @@ pub(super) fn first_tree_progress() -> AnyView {
 
 pub(super) fn opening_banner() -> AnyView {
     let cluster = expect_context::<ClusterState>();
-    let missing = memo(move |_| {
+    let missing = Memo::new(move |_| {
         let files = cluster.info.read().as_ref()?.files?;
         Some((cluster.opening_stage()?, files.from, files.computed_from))
     });

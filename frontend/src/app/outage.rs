@@ -9,7 +9,6 @@ use zooscope_protocol::{ClusterInfo, ClusterStatus, Timestamp};
 
 use crate::components::{Icon, age, dynamic, icon, local_and_utc, local_seconds, prose, when};
 use crate::connection_status::ConnectionStatus;
-use crate::memo::memo;
 use crate::router::{CLUSTERS_PANEL, Route, Router};
 use crate::state::{ClusterState, ConnectionState, CurrentUser, Stream};
 use crate::text;
@@ -32,7 +31,7 @@ pub(crate) fn OutageBanner() -> impl IntoView {
     let stream = expect_context::<Stream>();
     let cluster = expect_context::<ClusterState>();
 
-    let outage = memo(move |_| match stream.connection.get() {
+    let outage = Memo::new(move |_| match stream.connection.get() {
         ConnectionState::Offline => {
             console_outage(stream, "This browser is offline", text::OFFLINE_CAUSE)
         }
@@ -46,7 +45,7 @@ pub(crate) fn OutageBanner() -> impl IntoView {
     });
 
     // The title has its own memo, because screen readers announce it again whenever it is redrawn.
-    let title = memo(move |_| outage.read().as_ref().map(|outage| outage.title));
+    let title = Memo::new(move |_| outage.read().as_ref().map(|outage| outage.title));
 
     let details = move || {
         let Outage {
@@ -92,7 +91,7 @@ pub(crate) fn OutageBanner() -> impl IntoView {
 #[component]
 pub(crate) fn RollbackBanner() -> impl IntoView {
     let cluster = expect_context::<ClusterState>();
-    let rollback = memo(move |_| cluster.info.read().as_ref()?.rollback);
+    let rollback = Memo::new(move |_| cluster.info.read().as_ref()?.rollback);
 
     dynamic(move || {
         let rollback = rollback.get()?;
@@ -115,7 +114,7 @@ pub(crate) fn RollbackBanner() -> impl IntoView {
 pub(crate) fn StandbyBanner() -> impl IntoView {
     let router = expect_context::<Router>();
     let cluster = expect_context::<ClusterState>();
-    let sender = memo(move |_| cluster.info.read().as_ref()?.alert_sender.clone());
+    let sender = Memo::new(move |_| cluster.info.read().as_ref()?.alert_sender.clone());
 
     dynamic(move || {
         let url = sender.get()?;

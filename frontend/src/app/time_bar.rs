@@ -14,7 +14,6 @@ use crate::components::{
     short_time, span_control, time_axis, time_shapes,
 };
 use crate::format::escape_invisible;
-use crate::memo::memo;
 use crate::router::{Page, Router};
 use crate::state::{
     Clock, ClusterState, OpenProblems, Rewind, Stream, shows_files, utc_offset_minutes,
@@ -56,7 +55,7 @@ pub(crate) fn TimeBar() -> impl IntoView {
     let clock = expect_context::<Stream>().clock;
 
     // The memo keeps the scrubber from being redrawn while the user drags it.
-    let bar = memo(move |_| match clock.moment.get() {
+    let bar = Memo::new(move |_| match clock.moment.get() {
         _ if !router.is_rewound() => Bar::Hidden,
         None => Bar::Note,
         Some(_) => Bar::Scrubber,

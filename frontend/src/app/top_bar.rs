@@ -11,7 +11,6 @@ use crate::app::navigation::brand;
 use crate::app::user_menu::UserMenu;
 use crate::components::{EnvironmentLabel, Icon, card_dialog, dynamic, elapsed, icon, prose, when};
 use crate::connection_status::ConnectionStatus;
-use crate::memo::memo;
 use crate::router::Router;
 use crate::state::{ClusterState, Rewind, Stream, capabilities, is_first_start};
 use crate::text;
@@ -25,7 +24,7 @@ pub(crate) fn TopBar(freeze_dialog_state: FreezeDialogState) -> impl IntoView {
     let info = expect_context::<ClusterState>().info;
     let dialogs = expect_context::<FrameDialogs>();
 
-    let read_only = memo(move |_| {
+    let read_only = Memo::new(move |_| {
         if stream.is_read_only() {
             return Some(text::READ_ONLY_ACTIONS);
         }
@@ -79,8 +78,8 @@ pub(crate) fn TopBar(freeze_dialog_state: FreezeDialogState) -> impl IntoView {
 #[component]
 fn FallbackButton() -> impl IntoView {
     let cluster = expect_context::<ClusterState>();
-    let fallback = memo(move |_| cluster.info.read().as_ref()?.fallback);
-    let cause = memo(move |_| fallback.get().map(|fallback| fallback.cause));
+    let fallback = Memo::new(move |_| cluster.info.read().as_ref()?.fallback);
+    let cause = Memo::new(move |_| fallback.get().map(|fallback| fallback.cause));
     let scan_age = move || elapsed(move || fallback.get().map(|fallback| fallback.scanned_at));
     let is_open = RwSignal::new(false);
 
@@ -164,7 +163,7 @@ fn unencrypted_button() -> impl IntoView {
 fn RewindButton() -> impl IntoView {
     let router = expect_context::<Router>();
     let rewind = expect_context::<Rewind>();
-    let is_rewound = memo(move |_| router.is_rewound());
+    let is_rewound = Memo::new(move |_| router.is_rewound());
 
     let press = move |_| {
         if !rewind.leave() {
@@ -222,7 +221,7 @@ fn ConnectionIndicator() -> impl IntoView {
 
     // Screen readers should announce only changes of the connection state, not each change of its
     // age.
-    let announcement = memo(move |_| match cluster.status.get() {
+    let announcement = Memo::new(move |_| match cluster.status.get() {
         status @ ConnectionStatus::Live(_) => text::capitalized(status.name()),
         ConnectionStatus::Scanning { .. } => "Loading all znodes".to_owned(),
         other => other.description(),

@@ -14,7 +14,6 @@ use zooscope_protocol::{
 };
 
 use crate::components::{CopyButton, dynamic};
-use crate::memo::memo;
 use crate::router::Router;
 use crate::state::{
     ClusterState, Reviews, Toasts, expected_item, expected_member, expected_node, use_view, views,
@@ -137,16 +136,16 @@ pub(crate) fn action_button(
 ) -> AnyView {
     let cluster = expect_context::<ClusterState>();
     let reviews = expect_context::<Reviews>();
-    let path = memo(move |_| path());
+    let path = Memo::new(move |_| path());
 
-    let disabled_reason = memo(move |_| {
+    let disabled_reason = Memo::new(move |_| {
         let common_reason = match &*path.read() {
             Some(path) => cluster.action_disabled_reason(path.as_str(), button.permission),
             None => cluster.disabled_reason.get(),
         };
         common_reason.or_else(&other_reason)
     });
-    let working = memo(move |_| target().is_some_and(|target| reviews.is_in_progress(target)));
+    let working = Memo::new(move |_| target().is_some_and(|target| reviews.is_in_progress(target)));
 
     view! {
         <span title=move || disabled_reason.get() class="action">
@@ -373,7 +372,7 @@ pub(crate) fn remedy_button(
 /// Renders a button that copies the command that stops a client, or else the client's address. It
 /// renders nothing if the remedy has neither.
 pub(crate) fn copy_stop_button(remedy: Memo<Option<Remedy>>) -> AnyView {
-    let copied = memo(move |_| {
+    let copied = Memo::new(move |_| {
         let remedy = remedy.get()?;
         let command = remedy.command.map(|command| ("command", command));
         command.or(remedy.client.map(|address| ("address", address)))
@@ -388,7 +387,7 @@ pub(crate) fn copy_stop_button(remedy: Memo<Option<Remedy>>) -> AnyView {
 
 /// Renders the command that stops the pod of a holder, if the remedy has one.
 pub(crate) fn stop_command(remedy: Memo<Option<Remedy>>) -> AnyView {
-    let command = memo(move |_| remedy.read().as_ref()?.command.clone());
+    let command = Memo::new(move |_| remedy.read().as_ref()?.command.clone());
 
     dynamic(move || {
         let arguments: Vec<AnyView> = command

@@ -10,7 +10,6 @@ use crate::components::{
     Icon, dynamic, icon, level_class, level_mark, level_of, path_suffix, prose, sized_icon,
 };
 use crate::format::{Level, recipe_title};
-use crate::memo::memo;
 use crate::router::{PANEL, Page, Route, Router, WATCHES_PANEL};
 use crate::state::{ClusterState, is_first_start, shows_files};
 use crate::text;
@@ -158,7 +157,7 @@ pub(crate) fn environment_label(environment: &Environment) -> Option<AnyView> {
 #[component]
 pub(crate) fn EnvironmentLabel() -> impl IntoView {
     let cluster = expect_context::<ClusterState>();
-    let environment = memo(move |_| Some(cluster.info.read().as_ref()?.environment.clone()));
+    let environment = Memo::new(move |_| Some(cluster.info.read().as_ref()?.environment.clone()));
     dynamic(move || environment.read().as_ref().and_then(environment_label))
 }
 

@@ -4,7 +4,6 @@ use leptos::prelude::*;
 use zooscope_protocol::ZnodePath;
 
 use crate::components::{Icon, icon, is_too_long};
-use crate::memo::memo;
 use crate::state::SavedPaths;
 
 /// Renders the star button for `path`. It renders nothing for a path that cannot be opened.
@@ -15,7 +14,7 @@ pub(crate) fn bookmark_button(path: &str) -> AnyView {
 
     let saved = expect_context::<SavedPaths>();
     let path = StoredValue::new(path);
-    let is_bookmarked = memo(move |_| saved.is_bookmarked(&path.read_value()));
+    let is_bookmarked = Memo::new(move |_| saved.is_bookmarked(&path.read_value()));
     let toggle = move |_| saved.set_bookmark(&path.get_value(), !is_bookmarked.get_untracked());
 
     view! {

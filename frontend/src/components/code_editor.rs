@@ -8,7 +8,6 @@ use wasm_bindgen_futures::{JsFuture, spawn_local};
 
 use crate::components::{Icon, button, dynamic, error_state, icon, level_mark, skeleton};
 use crate::format::{Language, Level};
-use crate::memo::memo;
 
 const NOT_LOADED: &str =
     "Check your connection. If the console was upgraded in the meantime, reload the page.";
@@ -288,7 +287,7 @@ pub(crate) fn code_editor(editor: CodeEditor) -> AnyView {
 /// Renders "Valid JSON", or the line number of the first error. The error message itself appears in
 /// the editor, at that line.
 pub(crate) fn syntax_label(status: EditorStatus, language: Signal<Language>) -> AnyView {
-    let syntax = memo(move |_| status.syntax.get());
+    let syntax = Memo::new(move |_| status.syntax.get());
 
     dynamic(move || {
         let name = language.get().name();

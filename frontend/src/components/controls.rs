@@ -13,7 +13,6 @@ use crate::browser::{closest_target, open_dialog, set_focus};
 use crate::components::path_field::{PathCompletion, PathSyntax};
 use crate::components::{Icon, dynamic, icon, wrapping_code};
 use crate::format::Level;
-use crate::memo::memo;
 use crate::router::{Router, UrlOption};
 use crate::state::Toasts;
 use crate::{api, text};
@@ -47,7 +46,7 @@ pub(crate) fn FilterField(
         }
     });
 
-    let value = memo(move |_| router.query(key));
+    let value = Memo::new(move |_| router.query(key));
     let complete = |syntax, accept| PathCompletion::new(testid, syntax, None, value.into(), accept);
     let completion = match open_path {
         Some(open_path) => Some(complete(PathSyntax::Whole { base: None }, open_path)),
@@ -204,7 +203,7 @@ pub(crate) fn guarded_button(
     disabled_reason: impl Fn() -> Option<String> + Send + Sync + 'static,
     press: impl Fn() + 'static,
 ) -> AnyView {
-    let reason = memo(move |_| disabled_reason());
+    let reason = Memo::new(move |_| disabled_reason());
     let button = disableable_button("button small", testid, label.into(), reason, press);
     view! { <span class="action" title=move || reason.get()>{button}</span> }.into_any()
 }

@@ -7,7 +7,6 @@ use crate::browser::{
     find_element, focus_without_scrolling, is_touch_screen, open_dialog, set_focus,
 };
 use crate::components::{EnvironmentLabel, Icon, button, dynamic, icon_button, path_text};
-use crate::memo::memo;
 use crate::router::Router;
 
 /// The attributes of a `dialog` element.
@@ -263,7 +262,7 @@ pub(crate) fn input_dialog<T: Clone + Send + Sync + 'static>(
         }
     };
 
-    let error = memo(move |_| input.get().err());
+    let error = Memo::new(move |_| input.get().err());
     let main = view! {
         <button
             type="submit"

@@ -4,7 +4,6 @@ use leptos::prelude::*;
 
 use crate::components::dynamic;
 use crate::format::{JsonToken, json_tokens, looks_like_json};
-use crate::memo::memo;
 
 /// The most tokens that are coloured. More elements would slow down the page, so the rest stays
 /// plain.
@@ -39,6 +38,6 @@ pub(crate) fn data_text(text: &str) -> AnyView {
 
 /// Like [`data_text`], and redrawn only if the text changes.
 pub(crate) fn live_data_text(text: Signal<String>) -> AnyView {
-    let text = memo(move |_| text.get());
+    let text = Memo::new(move |_| text.get());
     dynamic(move || data_text(&text.read())).into_any()
 }

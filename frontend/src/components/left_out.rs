@@ -8,7 +8,6 @@ use zooscope_protocol::{ChildRange, LeftOut, RefusalCode, ZnodePath};
 use super::placeholder::{empty_state_with, loading_state_of};
 use crate::components::{Icon, dynamic, loading_state, prose, wrapping_code};
 use crate::format::visible_name;
-use crate::memo::memo;
 use crate::router::{Page, Router};
 use crate::state::{ClusterState, Stream, use_request, use_view, views};
 use crate::text;
@@ -16,7 +15,7 @@ use crate::text;
 /// Whether the open cluster leaves out any subtree.
 pub(crate) fn follow_has_left_out() -> Memo<bool> {
     let info = expect_context::<ClusterState>().info;
-    memo(move |_| {
+    Memo::new(move |_| {
         let info = info.read();
         info.as_ref().is_some_and(|info| info.has_left_out_subtrees)
     })
@@ -40,7 +39,7 @@ pub(crate) fn unless_left_out(
         is_possible.get().then_some(views::Children(range))
     });
     let top = view.select(|list: &ChildList| Some(list.left_out.as_ref()?.path.clone()));
-    let is_loading = memo(move |_| is_possible.get() && !view.is_ready());
+    let is_loading = Memo::new(move |_| is_possible.get() && !view.is_ready());
 
     dynamic(move || match top.get().filter(|_| is_possible.get()) {
         _ if is_loading.get() => loading_state(*view, 3),
@@ -55,7 +54,7 @@ pub(crate) fn unless_left_out(
 pub(crate) fn unless_lock_left_out(path: ZnodePath, absence: fn() -> AnyView) -> AnyView {
     let clock = expect_context::<Stream>().clock;
     let is_recorded =
-        memo(move |_| clock.moment.get().is_some() && clock.tree_moment.get().is_none());
+        Memo::new(move |_| clock.moment.get().is_some() && clock.tree_moment.get().is_none());
 
     dynamic(move || match is_recorded.get() {
         true => untrack(|| unless_left_out_then(path.clone(), absence)),
@@ -75,7 +74,7 @@ fn unless_left_out_then(path: ZnodePath, absence: fn() -> AnyView) -> AnyView {
             at: Some(moment.get()?),
         })
     });
-    let is_left_out = memo(move |_| match lock.last_error() {
+    let is_left_out = Memo::new(move |_| match lock.last_error() {
         Some(error) => Some(error.code() == Some(RefusalCode::LeftOut)),
         None => lock.last_value(|_| false),
     });

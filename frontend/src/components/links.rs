@@ -5,7 +5,6 @@ use zooscope_protocol::Timestamp;
 use zooscope_protocol::api::link::{Link, LinkClient, Period, links};
 
 use crate::components::{Icon, icon, keyed_rows, when};
-use crate::memo::memo;
 use crate::router::Router;
 use crate::state::{CurrentUser, Stream};
 
@@ -26,7 +25,7 @@ pub(crate) fn configured_links(
     let user = expect_context::<CurrentUser>();
     let clock = expect_context::<Stream>().clock;
 
-    let templates = memo(move |_| user.with(|user| user.links.clone()));
+    let templates = Memo::new(move |_| user.with(|user| user.links.clone()));
     let current = move || {
         let templates = templates.read();
         let templates = templates.as_ref().filter(|all| !all.is_empty())?;
@@ -41,7 +40,7 @@ pub(crate) fn configured_links(
             period,
         ))
     };
-    link_buttons(memo(move |_| current().unwrap_or_default()))
+    link_buttons(Memo::new(move |_| current().unwrap_or_default()))
 }
 
 /// Renders a button for each link. The buttons are keyed by their label, so that one keeps the

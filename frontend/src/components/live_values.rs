@@ -10,7 +10,6 @@ use crate::format::{
     split_timestamps,
 };
 use crate::lists::Highlight;
-use crate::memo::memo;
 use crate::state::{Stream, browser_time_ms, utc_offset_minutes};
 use crate::text;
 
@@ -53,8 +52,8 @@ pub(crate) fn duration(
     level: impl Fn() -> Level + Send + Sync + 'static,
 ) -> AnyView {
     live_time(
-        memo(move |_| elapsed()),
-        memo(move |_| level()),
+        Memo::new(move |_| elapsed()),
+        Memo::new(move |_| level()),
         Elapsed::text,
     )
 }
@@ -109,14 +108,14 @@ pub(crate) fn countdown(moment: Timestamp) -> impl IntoView + use<> {
     const SOON_MS: i64 = 60_000;
 
     let clock = expect_context::<Stream>().clock;
-    let level = memo(move |_| {
+    let level = Memo::new(move |_| {
         if moment.0 - clock.now() < SOON_MS {
             Level::Info
         } else {
             Level::Ok
         }
     });
-    let end = memo(move |_| Some(Elapsed::running(moment, Bound::Exact)));
+    let end = Memo::new(move |_| Some(Elapsed::running(moment, Bound::Exact)));
     live_time(end, level, |end, now| format_countdown(end.since.0 - now.0))
 }
 
@@ -210,7 +209,7 @@ pub(crate) fn highlighted<T: Send + Sync + 'static>(
     row: Memo<Option<T>>,
     text: fn(&T) -> String,
 ) -> AnyView {
-    let value = memo(move |_| row.read().as_ref().map(text).unwrap_or_default());
+    let value = Memo::new(move |_| row.read().as_ref().map(text).unwrap_or_default());
     let class = highlight_class(value);
     view! { <span class=class>{value}</span> }.into_any()
 }
@@ -218,7 +217,7 @@ pub(crate) fn highlighted<T: Send + Sync + 'static>(
 /// The class of an element that is highlighted when `value` changes.
 fn highlight_class(value: Memo<String>) -> impl Fn() -> &'static str + Copy + Send + 'static {
     let stream = expect_context::<Stream>();
-    let highlight = memo(move |before: Option<&Highlight>| {
+    let highlight = Memo::new(move |before: Option<&Highlight>| {
         value.with(|_| ());
         let now = browser_time_ms();
         before.map_or_else(
@@ -228,7 +227,7 @@ fn highlight_class(value: Memo<String>) -> impl Fn() -> &'static str + Copy + Se
     });
 
     // This memo notifies only when a new highlight begins.
-    let count = memo(move |_| highlight.read().count);
+    let count = Memo::new(move |_| highlight.read().count);
 
     // Two classes with the same animation alternate, so that each change restarts it.
     move || match count.get() {
@@ -247,8 +246,8 @@ pub(crate) fn sparkline(
     values: impl Fn() -> Vec<u32> + Send + Sync + 'static,
     describe: impl Fn(&[u32]) -> String + Send + Sync + 'static,
 ) -> impl IntoView {
-    let values = memo(move |_| values());
-    let label = memo(move |_| describe(&values.read()));
+    let values = Memo::new(move |_| values());
+    let label = Memo::new(move |_| describe(&values.read()));
     let line =
         move || values.with(|values| polyline_points(values, SPARKLINE_WIDTH, SPARKLINE_HEIGHT));
 

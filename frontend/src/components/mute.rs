@@ -5,12 +5,11 @@ use zooscope_protocol::ZnodePath;
 use zooscope_protocol::history::problem::ProblemRow;
 
 use crate::components::{dynamic, local_seconds};
-use crate::memo::memo;
 use crate::state::OpenProblems;
 
 /// Renders the "Muted" label, or nothing if the problem is not muted.
 pub(crate) fn mute_pill(problem: Memo<Option<ProblemRow>>) -> AnyView {
-    let until = memo(move |_| problem.read().as_ref()?.muted_until);
+    let until = Memo::new(move |_| problem.read().as_ref()?.muted_until);
     let pill = move || {
         let title = format!("No new alerts until {}", local_seconds(until.get()?));
         Some(view! { <span class="pill mute-pill" title=title data-testid="muted">"Muted"</span> })
@@ -22,7 +21,7 @@ pub(crate) fn mute_pill(problem: Memo<Option<ProblemRow>>) -> AnyView {
 pub(crate) fn lock_mute_pill(lock: ZnodePath) -> AnyView {
     let problems = expect_context::<OpenProblems>();
 
-    mute_pill(memo(move |_| {
+    mute_pill(Memo::new(move |_| {
         problems.find(|problem| {
             let mut findings = problem.symptoms.iter().chain([&problem.finding]);
             problem.muted_until.is_some()

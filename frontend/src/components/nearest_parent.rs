@@ -6,7 +6,6 @@ use zooscope_protocol::{Node, View, ZnodePath};
 
 use crate::components::{dynamic, wrapping_code};
 use crate::format::visible_name;
-use crate::memo::memo;
 use crate::router::{Page, Router};
 use crate::state::{ClusterState, use_view, views};
 
@@ -29,7 +28,7 @@ pub(crate) fn nearest_parent_note(missing: &ZnodePath) -> AnyView {
         }
     });
 
-    let nearest = memo(move |_| {
+    let nearest = Memo::new(move |_| {
         answered_path().filter(|_| exists() == Some(true) && cluster.has_evidence.get())
     });
 

@@ -8,7 +8,6 @@ use zooscope_protocol::{View, ZnodePath};
 
 use crate::components::dynamic;
 use crate::lists::join_path;
-use crate::memo::memo;
 use crate::router::Router;
 use crate::state::{use_cluster_view, views};
 
@@ -95,7 +94,7 @@ pub(crate) fn follow_suggestions(
     text: Signal<Option<String>>,
 ) -> Memo<Vec<String>> {
     let router = expect_context::<Router>();
-    let typed = memo(move |_| {
+    let typed = Memo::new(move |_| {
         let text = text.get()?;
         let cluster = cluster.map_or_else(|| router.cluster(), |cluster| cluster.get());
 
@@ -118,7 +117,7 @@ pub(crate) fn follow_suggestions(
         let suggestions = children.read(|list| typed.suggestions(list));
         if is_same { suggestions } else { None }
     };
-    memo(move |_| suggestions().unwrap_or_default())
+    Memo::new(move |_| suggestions().unwrap_or_default())
 }
 
 /// The suggestions of a combobox. No suggestion is selected at first, so Enter keeps its usual

@@ -6,7 +6,6 @@ use zooscope_protocol::cluster::notice;
 use crate::api::ApiError;
 use crate::components::{Icon, button, dynamic, prose, sized_icon};
 use crate::connection_status::ConnectionStatus;
-use crate::memo::memo;
 use crate::router::{RECIPES_PANEL, Route, Router};
 use crate::state::{ClusterState, Subscription, shows_files};
 use crate::text;
@@ -53,7 +52,7 @@ impl DetailState {
         view: Subscription,
         object: Memo<Option<T>>,
     ) -> Memo<Self> {
-        memo(move |_| match *object.read() {
+        Memo::new(move |_| match *object.read() {
             _ if !view.is_ready() => Self::Loading,
             None => Self::Missing,
             Some(_) => Self::Found,
@@ -96,7 +95,7 @@ pub(crate) fn absence_note(text: &'static str) -> AnyView {
 /// Renders a note about the parts of the cluster that the live mirror cannot show.
 pub(crate) fn blind_spots() -> AnyView {
     let cluster = expect_context::<ClusterState>();
-    let notes = memo(move |_| {
+    let notes = Memo::new(move |_| {
         let info = cluster.info.read();
         let info = info.as_ref()?;
         let private = info.has_private_znodes.then_some(notice::PRIVATE_ZNODES);

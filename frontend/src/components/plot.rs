@@ -15,7 +15,6 @@ use crate::components::live_values::{local_seconds, short_time};
 use crate::components::reactive::dynamic;
 use crate::components::virtual_rows::{Size, observe_size};
 use crate::format::format_duration;
-use crate::memo::memo;
 use crate::router::SPAN;
 use crate::state::{CHART_SPANS, Rewind, utc_offset_minutes};
 use crate::text;
@@ -85,7 +84,7 @@ fn pointer_position(element: NodeRef<Div>, event: &web_sys::MouseEvent) -> Optio
 pub(crate) fn measured_width(element: NodeRef<Div>) -> Memo<f64> {
     let size = RwSignal::new(Size::default());
     observe_size(element, size);
-    memo(move |_| size.read().width)
+    Memo::new(move |_| size.read().width)
 }
 
 /// Renders the time axis above or below a chart, with as many labels as fit.
@@ -114,7 +113,7 @@ pub(crate) fn time_axis(range: impl Fn() -> TimeRange + Send + 'static) -> AnyVi
 /// Renders the control that chooses the time span of the page's charts, or resets their zoom.
 pub(crate) fn span_control() -> AnyView {
     let rewind = expect_context::<Rewind>();
-    let is_zoomed = memo(move |_| rewind.zoom.read().is_some());
+    let is_zoomed = Memo::new(move |_| rewind.zoom.read().is_some());
 
     let control = move || match is_zoomed.get() {
         true => reset_zoom_button(),

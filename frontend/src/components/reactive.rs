@@ -6,7 +6,6 @@ use std::sync::{Arc, Mutex};
 use leptos::prelude::*;
 
 use crate::browser::keep_focus;
-use crate::memo::memo;
 
 /// A part of the page that updates itself. All such parts have this one type to keep the program
 /// small, because each closure type would add its own rendering code.
@@ -30,7 +29,7 @@ fn conditional(
     condition: Box<dyn Fn() -> bool + Send + Sync>,
     content: Box<dyn Fn() -> AnyView + Send>,
 ) -> Dynamic {
-    let is_shown = memo(move |_| condition());
+    let is_shown = Memo::new(move |_| condition());
     dynamic(move || is_shown.get().then(|| untrack(&content)))
 }
 
@@ -68,7 +67,7 @@ fn rows<K: Clone + Eq + Hash + Send + Sync + 'static>(keys: Keys<K>, render: Ren
 pub(crate) fn latest<T: Clone + PartialEq + Send + Sync + 'static>(
     current: impl Fn() -> Option<T> + Send + Sync + 'static,
 ) -> Memo<Option<T>> {
-    memo(move |before: Option<&Option<T>>| current().or_else(|| before.cloned().flatten()))
+    Memo::new(move |before: Option<&Option<T>>| current().or_else(|| before.cloned().flatten()))
 }
 
 /// Returns a signal with a text made from the data of a row. The text is empty while there is no
@@ -82,7 +81,7 @@ pub(crate) fn text_of<T: Send + Sync + 'static>(
 
 /// Returns a counter that increases whenever a signal that `track` reads changes.
 pub(crate) fn change_count(track: impl Fn() + Send + Sync + 'static) -> Memo<u32> {
-    memo(move |before: Option<&u32>| {
+    Memo::new(move |before: Option<&u32>| {
         track();
         before.map_or(0, |count| count.wrapping_add(1))
     })

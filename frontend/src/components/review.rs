@@ -31,7 +31,6 @@ use crate::components::{
     skeleton, step_up_form, when,
 };
 use crate::format::Level;
-use crate::memo::memo;
 use crate::state::{JobReview, JobSource, Review, Reviews, Stage, request_plan};
 use crate::{api, text};
 
@@ -155,7 +154,7 @@ impl Dialog {
         let stage = RwSignal::new(Stage::first(&review));
         let fields = ConfirmFields::default();
 
-        let shown_plan = memo(move |_| match &*stage.read() {
+        let shown_plan = Memo::new(move |_| match &*stage.read() {
             Stage::Changed(_, Ok(new)) => Some(new.clone()),
             other => other.plan().cloned(),
         });
@@ -167,7 +166,7 @@ impl Dialog {
             choice: ReleaseChoice::default(),
             idempotency_key: StoredValue::new(api::new_idempotency_key()),
             shown_plan,
-            has_changed: memo(move |_| {
+            has_changed: Memo::new(move |_| {
                 matches!(*stage.read(), Stage::Changed(..) | Stage::Gone(_))
             }),
             approval: matching_approval(review.cluster().to_owned(), stage, fields),

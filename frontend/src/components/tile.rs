@@ -4,7 +4,6 @@ use leptos::prelude::*;
 
 use crate::components::{Unit, level_class, time_shapes, when};
 use crate::format::{Level, UNKNOWN, format_average};
-use crate::memo::memo;
 use crate::text;
 use crate::timeline::{Steps, TimeRange, scale_top};
 
@@ -86,9 +85,9 @@ pub(crate) fn trend_shapes(trend: Signal<Trend>) -> AnyView {
 
 /// A small chart with its scale below it. In a tile, only the tooltip has the scale.
 pub(crate) fn trend_chart(trend: Signal<Trend>) -> AnyView {
-    let label = memo(move |_| trend.read().description());
+    let label = Memo::new(move |_| trend.read().description());
     let title = move || format!("{} ({})", label.get(), trend.read().scale());
-    let is_empty = memo(move |_| trend.read().steps.highest().is_none());
+    let is_empty = Memo::new(move |_| trend.read().steps.highest().is_none());
 
     view! {
         <span class="trend-chart" class:no-data=is_empty role="img" aria-label=label title=title data-testid="trend">

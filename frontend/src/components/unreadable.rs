@@ -4,7 +4,6 @@ use leptos::prelude::*;
 use zooscope_protocol::{Permission, ZnodePath};
 
 use crate::components::{dynamic, footnote, prose};
-use crate::memo::memo;
 use crate::state::Permissions;
 use crate::text;
 
@@ -13,7 +12,8 @@ use crate::text;
 pub(crate) fn unreadable_note(path: &ZnodePath) -> AnyView {
     let permissions = expect_context::<Permissions>();
     let path = path.clone();
-    let mask_reason = memo(move |_| permissions.disabled_reason(path.as_str(), Permission::Data));
+    let mask_reason =
+        Memo::new(move |_| permissions.disabled_reason(path.as_str(), Permission::Data));
 
     dynamic(move || mask_reason.get().map_or_else(acl_note, footnote)).into_any()
 }

@@ -13,7 +13,6 @@ use wasm_bindgen::closure::Closure;
 use crate::browser::{self, is_inside, scoped_timeout, set_focus, sibling};
 use crate::components::keyed_rows;
 use crate::lists::{OrderInput, StableOrder, scroll_to, visible};
-use crate::memo::memo;
 use crate::state::{Stream, browser_time_ms};
 
 /// A list that is narrower than this many pixels has two lines per row.
@@ -75,7 +74,7 @@ impl ListHandle {
     {
         let stream = expect_context::<Stream>();
         let ticks = RwSignal::new(0_u32);
-        let order = memo(move |before: Option<&StableOrder<K, S>>| {
+        let order = Memo::new(move |before: Option<&StableOrder<K, S>>| {
             let source = source();
             let paused = self.paused.get();
             let visible = self.range.get_untracked();
@@ -223,7 +222,7 @@ fn scroll_container(
     });
     let top = RwSignal::new(0.0);
 
-    let row_height = memo(move |_| {
+    let row_height = Memo::new(move |_| {
         let is_narrow = size.get().width < NARROW_WIDTH;
         match kind.lines {
             Lines::Two => TWO_LINE_HEIGHT,
@@ -238,7 +237,8 @@ fn scroll_container(
     });
     Effect::new(move || handle.row_height.set(row_height.get()));
 
-    let range = memo(move |_| visible(count.get(), row_height.get(), top.get(), size.get().height));
+    let range =
+        Memo::new(move |_| visible(count.get(), row_height.get(), top.get(), size.get().height));
     Effect::new(move || handle.range.set(range.get()));
     observe_size(handle.container, size);
 

@@ -9,7 +9,6 @@ use zooscope_protocol::stream::view::{Application, ApplicationList, Usage};
 
 use crate::components::{Icon, Lines, absence_state, dynamic, option_control, text_of};
 use crate::format::{format_size, visible_name};
-use crate::memo::memo;
 use crate::pages::applications::application::application_page;
 use crate::panels::applications::{
     LargestApplications, application_name, change_rate, find, keys, leader, member_count,
@@ -115,11 +114,11 @@ pub(crate) fn Applications() -> impl IntoView {
 
     let router = expect_context::<Router>();
     let content = data.view.select(ApplicationList::clone);
-    let shares = memo(move |_| shares(&content.read(), router.option("share", &MEASURES)));
+    let shares = Memo::new(move |_| shares(&content.read(), router.option("share", &MEASURES)));
 
     // The keys are sorted, so that two applications keep their colours when one overtakes the
     // other.
-    let largest = LargestApplications(memo(move |_| {
+    let largest = LargestApplications(Memo::new(move |_| {
         let mut keys: Vec<String> = shares
             .get()
             .into_iter()
@@ -140,7 +139,7 @@ pub(crate) fn Applications() -> impl IntoView {
 /// Renders the sentence that sums up the list. It is hidden while the list is filtered.
 fn summary_line(data: ListData<ApplicationList>) -> AnyView {
     let has_evidence = expect_context::<ClusterState>().has_evidence;
-    let sentence = memo(move |_| {
+    let sentence = Memo::new(move |_| {
         if !has_evidence.get() || !data.query.read().is_empty() {
             return None;
         }

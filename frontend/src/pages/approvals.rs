@@ -15,7 +15,6 @@ use crate::components::{
     plan_details, prose, skeleton, when,
 };
 use crate::format::Level;
-use crate::memo::memo;
 use crate::pages::approvals::decision::decision_form;
 use crate::pages::approvals::znodes::current_znodes;
 use crate::router::{Page, Route, Router};
@@ -88,7 +87,7 @@ pub(crate) fn Approvals() -> impl IntoView {
     let operations = expect_context::<Operations>();
 
     // Redraw the list only when its state changes, not for each request.
-    let state = memo(move |_| {
+    let state = Memo::new(move |_| {
         let is_listed = |operation: &Operation| Group::of(operations, operation).is_some();
 
         match &*operations.all.read() {
@@ -122,7 +121,7 @@ pub(crate) fn Approvals() -> impl IntoView {
 }
 
 fn group_section(operations: Operations, group: Group) -> AnyView {
-    let ids = memo(move |_| {
+    let ids = Memo::new(move |_| {
         let is_member = |operation: &Operation| Group::of(operations, operation) == Some(group);
         let members = operations.matching(&is_member).into_iter();
         members.map(|member| member.id).collect::<Vec<_>>()
@@ -144,7 +143,7 @@ impl Card {
     fn new(operations: Operations, id: String) -> Option<Self> {
         let original = operations.get(&id)?;
         let key = (original.cluster.clone(), id.clone());
-        let current = memo(move |_| operations.get(&id));
+        let current = Memo::new(move |_| operations.get(&id));
 
         let stored = use_fetch(
             move || Some(key.clone()),
@@ -154,9 +153,9 @@ impl Card {
         Some(Self {
             original: StoredValue::new(original),
             current,
-            state: memo(move |_| current.read().as_ref().map(|request| request.state)),
+            state: Memo::new(move |_| current.read().as_ref().map(|request| request.state)),
             stored,
-            plan: memo(move |_| stored.last_value(|stored| stored.plan.clone())),
+            plan: Memo::new(move |_| stored.last_value(|stored| stored.plan.clone())),
         })
     }
 
@@ -172,7 +171,7 @@ impl Card {
         let router = expect_context::<Router>();
 
         let id = request.id.clone();
-        let is_chosen = memo(move |_| router.query("id") == id);
+        let is_chosen = Memo::new(move |_| router.query("id") == id);
         let element = NodeRef::<leptos::html::Article>::new();
         Effect::new(move || {
             if let Some(element) = element.get()
@@ -195,7 +194,7 @@ impl Card {
             Route::new(&request.cluster, page).href()
         };
 
-        let decision = memo(move |_| self.current.read().as_ref().and_then(text::decision));
+        let decision = Memo::new(move |_| self.current.read().as_ref().and_then(text::decision));
         let decision = move || {
             let decision = decision.get()?;
             Some(
@@ -256,7 +255,7 @@ impl Card {
         let request = self.original.get_value();
 
         if request.state == OperationState::Running {
-            let progress = memo(move |_| self.current.read().as_ref()?.progress.clone());
+            let progress = Memo::new(move |_| self.current.read().as_ref()?.progress.clone());
             let show = move || reviews.open.set(Some(Review::of_job(&request)));
 
             return view! {

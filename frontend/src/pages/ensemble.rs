@@ -12,7 +12,6 @@ use crate::components::{
     Icon, config_line, dynamic, error_state, finding_list, icon, prose, skeleton, span_control,
     when,
 };
-use crate::memo::memo;
 use crate::panels::ensemble::health::{Health, UNKNOWN_HEALTH};
 use crate::panels::ensemble::{servers, verdict};
 use crate::router::Router;
@@ -21,8 +20,8 @@ use crate::text;
 pub(crate) fn ensemble_page() -> AnyView {
     let router = expect_context::<Router>();
     let health = Health::follow();
-    let has_sample = memo(move |_| health.with(|_| ()).is_some());
-    let findings = memo(move |_| {
+    let has_sample = Memo::new(move |_| health.with(|_| ()).is_some());
+    let findings = Memo::new(move |_| {
         let findings = health.with(|ensemble| ensemble.findings.clone());
         findings.unwrap_or_default()
     });
@@ -65,7 +64,7 @@ pub(crate) fn ensemble_page() -> AnyView {
 /// Renders the health checks. Only the checks that have passed are folded away.
 fn checks(health: Health) -> AnyView {
     let select = move |has_passed: bool| {
-        memo(move |_| {
+        Memo::new(move |_| {
             let mut checks = health
                 .with(|ensemble| ensemble.checks.clone())
                 .unwrap_or_default();
@@ -95,7 +94,7 @@ fn checks(health: Health) -> AnyView {
         }
     };
 
-    let whitelist = memo(move |_| health.with(|ensemble| ensemble.whitelist.clone())?);
+    let whitelist = Memo::new(move |_| health.with(|ensemble| ensemble.whitelist.clone())?);
     let setting = move || {
         let line = whitelist.get()?;
         Some(config_line(
@@ -104,7 +103,7 @@ fn checks(health: Health) -> AnyView {
         ))
     };
 
-    let pauses = memo(move |_| health.with(Ensemble::pauses).unwrap_or_default());
+    let pauses = Memo::new(move |_| health.with(Ensemble::pauses).unwrap_or_default());
     let pause =
         |line: &String| view! { <p class="soft" data-testid="paused-queries">{prose(line)}</p> };
 

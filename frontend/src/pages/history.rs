@@ -19,7 +19,6 @@ use crate::components::{
     span_control, when,
 };
 use crate::lists::{ACTION_VERBS, HistoryEntry, history_entries};
-use crate::memo::memo;
 use crate::router::{Router, SPAN};
 use crate::state::{CHART_SPANS, CurrentUser, Fetch, Rewind, Stream, capabilities, use_fetch};
 use crate::timeline::{TimeRange, gap_sides};
@@ -57,12 +56,12 @@ pub(crate) fn history_page() -> AnyView {
     let user = expect_context::<CurrentUser>();
 
     let fetched = follow_history();
-    let history: HistoryMemo = memo(move |_| {
+    let history: HistoryMemo = Memo::new(move |_| {
         let last = fetched.last_value(Arc::clone);
         last.filter(|history| history.cluster == router.cluster())
     });
-    let is_empty = memo(move |_| history.get().map(|history| history.entries.is_empty()));
-    let error = memo(move |_| fetched.last_error().map(|error| error.message()));
+    let is_empty = Memo::new(move |_| history.get().map(|history| history.entries.is_empty()));
+    let error = Memo::new(move |_| fetched.last_error().map(|error| error.message()));
 
     let placeholder = move || match (error.get(), is_empty.get()) {
         (Some(error), None) => error_state("Could not load the history", error),

@@ -12,7 +12,6 @@ mod waiting;
 pub(crate) mod waits;
 
 use leptos::prelude::*;
-use zooscope_protocol::stream::view::Overview;
 use zooscope_protocol::tree::lock::LockSort;
 
 pub(crate) use self::family::family_page;
@@ -23,7 +22,6 @@ use crate::components::{
     FilterField, button, dynamic, level_class, lock_level, option_control, span_control, when,
 };
 use crate::format::Level;
-use crate::memo::memo;
 use crate::panels::list::use_list;
 use crate::panels::profile::{Profile, ProfileChoice};
 use crate::panels::ranking::share_of;
@@ -38,7 +36,7 @@ const SELECTED: &str = "selected";
 #[component]
 pub(crate) fn Locks() -> impl IntoView {
     let router = expect_context::<Router>();
-    let sort: Memo<LockSort> = memo(move |_| router.option("sort", &SORTS));
+    let sort: Memo<LockSort> = Memo::new(move |_| router.option("sort", &SORTS));
     let data = use_list(move |query, limit| views::Locks {
         query,
         sort: sort.get(),
@@ -58,14 +56,14 @@ pub(crate) fn Locks() -> impl IntoView {
     });
     let table = LockTable::new(data, profile, sort, TableScope::All(overview));
 
-    let has_locks = overview.select(|it: &Overview| it.locks > 0 || !it.top_families.is_empty());
+    let has_locks = overview.select(|it| it.locks > 0 || !it.top_families.is_empty());
     let has_chart = move || has_locks.get() || !table.ranking.read().names.is_empty();
-    let problems = overview.select(|overview: &Overview| {
+    let problems = overview.select(|overview| {
         let level = overview.top_locks.iter().map(lock_level).max();
         Some((text::locks_headline(overview), level.unwrap_or(Level::Ok)))
     });
     let has_evidence = expect_context::<ClusterState>().has_evidence;
-    let problems = memo(move |_| {
+    let problems = Memo::new(move |_| {
         problems
             .get()
             .filter(|_| has_locks.get() && has_evidence.get())
@@ -88,7 +86,7 @@ pub(crate) fn Locks() -> impl IntoView {
 /// sentence below it gives the remaining facts.
 fn answer(table: LockTable, problems: Memo<Option<((String, String), Level)>>) -> AnyView {
     let profile = table.profile;
-    let first = memo(move |_| {
+    let first = Memo::new(move |_| {
         let path = table.ranked.read().first()?.path()?.clone();
         let share = share_of(profile, &path, true).filter(|share| *share > 0.0)?;
         let whose = match table.data.query.read().is_empty() {
@@ -159,7 +157,7 @@ fn chart_panel(table: LockTable) -> AnyView {
             &selection.map(Selection::to_url).unwrap_or_default(),
         );
     };
-    let has_selection = memo(move |_| !router.query(SELECTED).is_empty());
+    let has_selection = Memo::new(move |_| !router.query(SELECTED).is_empty());
     let hint = move || match has_selection.get() {
         true => button("clear-selection", "Clear selection", move || select(None)).into_any(),
         false => view! { <span class="quiet bar-note">"Drag to select a time"</span> }.into_any(),

@@ -16,7 +16,6 @@ use crate::components::{
     wrapping_code,
 };
 use crate::format::{Level, UNKNOWN, format_number};
-use crate::memo::memo;
 use crate::router::Router;
 use crate::state::{ClusterState, CurrentUser, Toasts, use_fetch};
 use crate::text;
@@ -41,7 +40,7 @@ pub(crate) fn oversize_page() -> AnyView {
         move || Some((router.cluster(), cluster.info.read().as_ref()?.revision)),
         |(cluster, _)| async move { api::read(&cluster, &OversizeRequest {}).await },
     );
-    let oversize = memo(move |_| answer.last_value(Option::clone).flatten());
+    let oversize = Memo::new(move |_| answer.last_value(Option::clone).flatten());
 
     let content = move || match oversize.get() {
         None => skeleton(4),

@@ -12,7 +12,6 @@ use zooscope_protocol::ZnodePath;
 
 use self::figures::key_figures;
 use crate::components::{Icon, blind_spots, dynamic, icon, loading_state, span_control, when};
-use crate::memo::memo;
 use crate::pages::overview::applications::application_section;
 use crate::pages::overview::contention::contention_section;
 use crate::pages::overview::demo_hints::demo_hints;
@@ -35,8 +34,8 @@ pub(crate) fn Overview() -> impl IntoView {
     let summary = view.select(Summary::clone);
     let is_files = untrack(shows_files);
     let has_servers = untrack(capabilities).servers;
-    let ready = memo(move |_| view.is_ready());
-    let has_deadlocks = view.select(|summary: &Summary| !summary.deadlocks.is_empty());
+    let ready = Memo::new(move |_| view.is_ready());
+    let has_deadlocks = view.select(|summary| !summary.deadlocks.is_empty());
 
     let is_used = move || summary.with(|summary| summary.locks > 0 || summary.queues > 0);
     // Applications are not recorded, so a rewound page does not show them.

@@ -14,7 +14,6 @@ use crate::components::{
     skeleton, text_of, when,
 };
 use crate::format::Level;
-use crate::memo::memo;
 use crate::pages::problems::problem::problem_page;
 use crate::panels::files::start::start_verdicts;
 use crate::panels::problem::parts::{
@@ -45,7 +44,7 @@ static STATES: [UrlOption<bool>; 2] = [
 #[component]
 pub(crate) fn Problems() -> impl IntoView {
     let router = expect_context::<Router>();
-    let selected = memo(move |_| router.route()?.page.problem_key());
+    let selected = Memo::new(move |_| router.route()?.page.problem_key());
 
     dynamic(move || {
         let key = selected.get();
@@ -58,10 +57,10 @@ fn list_page() -> AnyView {
     let has_evidence = expect_context::<ClusterState>().has_evidence;
 
     let limit = RwSignal::new(FIRST_ROWS);
-    let filter = memo(move |_| url_filter(router, limit.get()));
+    let filter = Memo::new(move |_| url_filter(router, limit.get()));
     let list = use_view(move || views::Problems(filter.get()));
 
-    let answer = memo(move |_| {
+    let answer = Memo::new(move |_| {
         let is_filtered = !filter.read().query.is_empty() || filter.read().code.is_some();
         let answer = list.read_current(|list: &ProblemList| open_count(list, is_filtered))?;
         answer.filter(|_| has_evidence.get())
@@ -144,8 +143,8 @@ fn problem_list(
 
     // Old rows may stay while the next ones load. But an old empty list is no proof that there are
     // no problems.
-    let error = memo(move |_| list.refusal());
-    let state = memo(move |_| {
+    let error = Memo::new(move |_| list.refusal());
+    let state = Memo::new(move |_| {
         let is_complete = list.read_current(|list: &ProblemList| !list.incomplete) == Some(true);
         let state = match list
             .read(|list: &ProblemList| list.items.len())
@@ -158,11 +157,12 @@ fn problem_list(
         state.filtered_if(*filter.read() != ProblemFilter::first(limit.get()))
     });
 
-    let note = memo(move |_| list_note(cluster, list));
-    let caveat = memo(move |_| list.read_current(|list: &ProblemList| list.caveats.sentence())?);
+    let note = Memo::new(move |_| list_note(cluster, list));
+    let caveat =
+        Memo::new(move |_| list.read_current(|list: &ProblemList| list.caveats.sentence())?);
     let is_clear = move || list.read_current(|list: &ProblemList| list.open) == Some(0);
     let has_caveat =
-        memo(move |_| cluster.has_start_problem() || cluster.opening_stage().is_some());
+        Memo::new(move |_| cluster.has_start_problem() || cluster.opening_stage().is_some());
 
     let rows = dynamic(move || match (error.get(), state.get()) {
         (Some(error), _) => error_state("Could not load the problems", error),
@@ -216,7 +216,7 @@ fn list_note(cluster: ClusterState, list: ViewHandle<ProblemList>) -> Option<&'s
 }
 
 fn more_rows(list: ViewHandle<ProblemList>, limit: RwSignal<u32>) -> AnyView {
-    let rest = memo(move |_| {
+    let rest = Memo::new(move |_| {
         let rest = |list: &ProblemList| (list.total as usize).saturating_sub(list.items.len());
         list.read(rest).unwrap_or(0)
     });
@@ -237,7 +237,7 @@ fn more_rows(list: ViewHandle<ProblemList>, limit: RwSignal<u32>) -> AnyView {
 /// Renders the table of the open problems if `is_open` is set, and otherwise the table of the ended
 /// ones.
 fn problem_table(list: ViewHandle<ProblemList>, is_open: bool) -> AnyView {
-    let keys: Memo<Vec<String>> = memo(move |_| {
+    let keys: Memo<Vec<String>> = Memo::new(move |_| {
         let keys = |list: &ProblemList| {
             let rows = list
                 .items

@@ -14,7 +14,6 @@ use crate::components::{
 };
 use crate::format::{Level, format_number, or_unknown, visible_name};
 use crate::lists::{QueueLine, dead_letter_count, queue_lines};
-use crate::memo::memo;
 use crate::panels::list::{ListData, RowCount, load_more_rows, truncated_note, use_list};
 use crate::panels::queue_rows::{find_queue, heading_row, queue_row, queue_table};
 use crate::router::{Router, UrlOption};
@@ -47,7 +46,7 @@ const SORTS: [UrlOption<QueueSort>; 4] = [
 #[component]
 pub(crate) fn Queues() -> impl IntoView {
     let router = expect_context::<Router>();
-    let sort = memo(move |_| router.option("sort", &SORTS));
+    let sort = Memo::new(move |_| router.option("sort", &SORTS));
     let data = use_list(move |query, limit| views::Queues {
         query,
         sort: sort.get(),
@@ -60,7 +59,7 @@ pub(crate) fn Queues() -> impl IntoView {
     let overview = overview.select(Overview::clone);
     let has_queues = move || overview.read().queues > 0;
     let has_evidence = expect_context::<ClusterState>().has_evidence;
-    let answer = memo(move |_| {
+    let answer = Memo::new(move |_| {
         let overview = overview.read();
         let levels = overview
             .top_queues
@@ -146,7 +145,7 @@ fn in_queues(count: u32) -> String {
 fn grouped_list(ListData { view, limit, query }: ListData<QueueList>) -> AnyView {
     let handle = ListHandle::with_groups();
     let last_source = StoredValue::new(None);
-    let lines = memo(move |before: Option<&Vec<QueueLine>>| {
+    let lines = Memo::new(move |before: Option<&Vec<QueueLine>>| {
         let source = view.source();
         let is_same = last_source.with_value(|last| *last == source);
         last_source.set_value(source);
@@ -157,7 +156,7 @@ fn grouped_list(ListData { view, limit, query }: ListData<QueueList>) -> AnyView
             .unwrap_or_default()
     });
     let ordered = handle.stable_order(lines, move || view.source());
-    let shown = memo(move |_| ordered.read().keys.clone());
+    let shown = Memo::new(move |_| ordered.read().keys.clone());
 
     let counts = view.select(|list: &QueueList| (list.rows.len(), list.total));
     let count = move || {
@@ -179,7 +178,7 @@ fn grouped_list(ListData { view, limit, query }: ListData<QueueList>) -> AnyView
         }
     };
 
-    let state = memo(move |_| {
+    let state = Memo::new(move |_| {
         ListState::of(*view, lines.with(Vec::len)).filtered_if(!query.read().is_empty())
     });
     let rows = move || match state.get() {

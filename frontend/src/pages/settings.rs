@@ -17,7 +17,6 @@ use zooscope_protocol::api::request::{RecipesRequest, SettingsRequest};
 use crate::api;
 use crate::browser::{find_element, set_focus};
 use crate::components::{SettingDialog, card_dialog, dynamic, error_note, skeleton, when};
-use crate::memo::memo;
 use crate::pages::settings::clusters::{clusters_panel, first_start_page};
 use crate::router::{CLUSTERS_PANEL, PANEL, RECIPES_PANEL, Router};
 use crate::state::{Load, capabilities, is_first_start, use_fetch, use_request};
@@ -25,7 +24,7 @@ use crate::state::{Load, capabilities, is_first_start, use_fetch, use_request};
 const REFRESH_INTERVAL: Duration = Duration::from_secs(2);
 
 pub(crate) fn settings_page() -> AnyView {
-    let is_first = memo(|_| is_first_start());
+    let is_first = Memo::new(|_| is_first_start());
     dynamic(move || {
         untrack(if is_first.get() {
             first_start_page
@@ -41,7 +40,7 @@ pub(crate) fn setting_dialog() -> AnyView {
     let SettingDialog(dialog) = expect_context();
     let close = move || _ = dialog.try_set(None);
 
-    let page = memo(move |_| router.route().map(|route| (route.cluster, route.page)));
+    let page = Memo::new(move |_| router.route().map(|route| (route.cluster, route.page)));
     Effect::new(move || page.with(|_| close()));
 
     dynamic(move || {
@@ -66,7 +65,7 @@ fn panels() -> AnyView {
     let settings = use_request(|| Some(SettingsRequest {}));
     settings.refresh_every(REFRESH_INTERVAL, || true);
 
-    let is_loaded = memo(move |_| settings.last_value(|_| ()).is_some());
+    let is_loaded = Memo::new(move |_| settings.last_value(|_| ()).is_some());
     let has_servers = capabilities().audit_log;
     let own_panels = move || {
         (
@@ -77,7 +76,7 @@ fn panels() -> AnyView {
 
     // Scrolling to the linked panel waits until the first panels have loaded, because they push it
     // down.
-    let linked = memo(move |_| {
+    let linked = Memo::new(move |_| {
         [CLUSTERS_PANEL, RECIPES_PANEL]
             .into_iter()
             .find(|panel| is_loaded.get() && router.query(PANEL) == *panel)

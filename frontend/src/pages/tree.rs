@@ -36,7 +36,6 @@ use crate::components::{
     Lines, ListHandle, ListKind, Point, dynamic, loading_state_of, popup_menu_at, virtual_rows,
 };
 use crate::lists::{Row, TreeRows, parent_path};
-use crate::memo::memo;
 use crate::pages::tree::node::{export_dialog, node_panel};
 use crate::pages::tree::transfer::{TransferDraft, transfer_dialog};
 use crate::panels::selection::{SelectableRows, ZnodeSelection};
@@ -141,27 +140,27 @@ pub(crate) fn Tree() -> impl IntoView {
     let order = sort_order();
     let directories = OpenDirectories::new(cluster, order.get_untracked());
 
-    let linked = memo(move |_| match router.route()?.page {
+    let linked = Memo::new(move |_| match router.route()?.page {
         Page::Tree(path) => path,
         _ => None,
     });
     // The root is not selected by default on a narrow screen, because its details would replace the
     // tree.
     let is_wide = follow_width();
-    let selected = memo(move |_| {
+    let selected = Memo::new(move |_| {
         linked
             .get()
             .or_else(|| is_wide.get().then(|| "/".to_owned()))
     });
 
     let handle = ListHandle::new();
-    let rows = memo(move |before| directories.rows(before));
+    let rows = Memo::new(move |before| directories.rows(before));
     let cursor = Cursor::new(directories, rows, handle);
     let dialogs = TreeDialogs::new(None);
 
     let filtered = filtered_directory(directories, selected);
 
-    let listing = memo(move |_| Listing {
+    let listing = Memo::new(move |_| Listing {
         sort: order.get(),
         filtered: filtered.get(),
         query: name_filter(router),
@@ -172,7 +171,7 @@ pub(crate) fn Tree() -> impl IntoView {
         directories,
         rows,
         selected,
-        filtered: memo(move |_| {
+        filtered: Memo::new(move |_| {
             let filtered = filtered.get()?;
             if listing.read().query.is_empty() {
                 return None;
@@ -180,13 +179,15 @@ pub(crate) fn Tree() -> impl IntoView {
 
             Some(filtered)
         }),
-        tab_stop: memo(move |_| cursor.tab_stop()),
+        tab_stop: Memo::new(move |_| cursor.tab_stop()),
         cursor,
         sort: order,
         problems: ProblemPaths::follow(),
         dialogs,
         selection,
-        shows_buttons: memo(move |_| selection.count() > 0 || !is_wide.get() || is_touch_screen()),
+        shows_buttons: Memo::new(move |_| {
+            selection.count() > 0 || !is_wide.get() || is_touch_screen()
+        }),
     };
 
     provide_context(tree.selection);
@@ -203,7 +204,7 @@ pub(crate) fn Tree() -> impl IntoView {
 
     let cluster = expect_context::<ClusterState>();
     let ready =
-        memo(move |_| !cluster.unavailable.get() && directories.with("/", |_| ()).is_some());
+        Memo::new(move |_| !cluster.unavailable.get() && directories.with("/", |_| ()).is_some());
 
     let list = move || match ready.get() {
         true => untrack(|| row_list(tree, handle)),
@@ -264,7 +265,7 @@ fn follow_width() -> Memo<bool> {
     let listener = window_event_listener(leptos::ev::resize, move |_| resized.notify());
     on_cleanup(move || listener.remove());
 
-    memo(move |_| {
+    Memo::new(move |_| {
         resized.track();
         shows_panes_side_by_side()
     })
@@ -282,7 +283,7 @@ fn name_filter(router: Router) -> String {
 /// Returns the sort order from the URL.
 fn sort_order() -> Memo<ChildSort> {
     let router = expect_context::<Router>();
-    memo(move |_| router.option("sort", &ORDERS))
+    Memo::new(move |_| router.option("sort", &ORDERS))
 }
 
 /// A selected znode with the directory that the filter applies to.
@@ -299,7 +300,7 @@ fn filtered_directory(
     selected: Memo<Option<String>>,
 ) -> Memo<Option<String>> {
     let router = expect_context::<Router>();
-    let scope = memo(move |before: Option<&FilterScope>| {
+    let scope = Memo::new(move |before: Option<&FilterScope>| {
         let selected = selected.get();
         let Some(path) = selected.as_deref().filter(|path| *path != "/") else {
             let directory = Some("/".to_owned());
@@ -326,7 +327,7 @@ fn filtered_directory(
         }
     });
 
-    let directory = memo(move |_| scope.read().directory.clone());
+    let directory = Memo::new(move |_| scope.read().directory.clone());
 
     // The filter ends when another directory is selected.
     Effect::new(move |before: Option<Option<String>>| {
@@ -381,7 +382,7 @@ fn load_visible_rows(tree: TreeState, handle: ListHandle) {
 }
 
 fn row_list(tree: TreeState, handle: ListHandle) -> AnyView {
-    let count = memo(move |_| tree.rows.with(TreeRows::len));
+    let count = Memo::new(move |_| tree.rows.with(TreeRows::len));
     let slice = move |range| tree.rows.read().rows(range).iter().map(Row::key).collect();
 
     let kind = ListKind {
@@ -399,7 +400,7 @@ fn row_list(tree: TreeState, handle: ListHandle) -> AnyView {
     };
 
     let stream = expect_context::<Stream>();
-    let is_busy = memo(move |_| {
+    let is_busy = Memo::new(move |_| {
         // Reading the clock repeats this check once a second.
         stream.clock.present();
         stream.is_busy()

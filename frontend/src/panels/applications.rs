@@ -5,7 +5,6 @@ use zooscope_protocol::stream::view::{Application, ApplicationList};
 
 use crate::components::{Icon, dynamic, icon, level_class, level_mark, level_of, text_of};
 use crate::format::{UNKNOWN, format_number, format_rate, or_unknown, split_address, visible_name};
-use crate::memo::memo;
 use crate::panels::list::Row;
 use crate::state::ClusterState;
 use crate::text;
@@ -31,7 +30,7 @@ impl LargestApplications {
 /// Renders the icon of an application: its initials if it is known, and otherwise a folder.
 pub(crate) fn application_tile(application: Row<Application>) -> AnyView {
     let largest = use_context::<LargestApplications>();
-    let identity = memo(move |_| {
+    let identity = Memo::new(move |_| {
         let application = application.read();
         let application = application.as_ref()?;
         Some((application.key.clone(), application.name.clone()))
@@ -92,7 +91,7 @@ pub(crate) fn application_name(application: Row<Application>) -> AnyView {
 }
 
 pub(crate) fn leader(application: Row<Application>) -> AnyView {
-    let name = memo(move |_| {
+    let name = Memo::new(move |_| {
         Some(text::process_name(
             application.read().as_ref()?.leader.as_ref()?,
         ))
@@ -126,19 +125,19 @@ pub(crate) fn change_rate(application: &Application) -> String {
 
 pub(crate) fn problem_count(application: Row<Application>) -> AnyView {
     let has_evidence = expect_context::<ClusterState>().has_evidence;
-    let problems = memo(move |_| {
+    let problems = Memo::new(move |_| {
         let application = application.read();
         let application = application.as_ref()?;
         Some((level_of(application.severity?), application.problems))
     });
 
-    let is_partial = memo(move |_| {
+    let is_partial = Memo::new(move |_| {
         let application = application.read();
         application
             .as_ref()
             .is_some_and(|application| application.usage.is_partial)
     });
-    let is_leader_unchecked = memo(move |_| {
+    let is_leader_unchecked = Memo::new(move |_| {
         let application = application.read();
         application
             .as_ref()

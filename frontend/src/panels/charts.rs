@@ -16,7 +16,6 @@ use crate::components::{
     ChartMark, Plot, Quantity, Trend, dynamic, prose, trend_chart, trend_shapes,
 };
 use crate::format::{format_number, or_unknown};
-use crate::memo::memo;
 use crate::panels::heat::waiter_trend;
 use crate::router::Router;
 use crate::state::{Fetch, Rewind, use_fetch};
@@ -39,7 +38,7 @@ pub(crate) fn ensemble_mark(mark: &EnsembleMark) -> ChartMark {
 
 pub(crate) fn zoomed(range: Signal<TimeRange>) -> Memo<TimeRange> {
     let rewind = expect_context::<Rewind>();
-    memo(move |_| rewind.zoom.get().unwrap_or_else(|| range.get()))
+    Memo::new(move |_| rewind.zoom.get().unwrap_or_else(|| range.get()))
 }
 
 /// Renders the note below a chart. It says why the chart is missing or outdated, or else how to use
@@ -88,9 +87,9 @@ fn use_queue_history(path: String, range: Memo<TimeRange>) -> Fetch<(TimeRange, 
 /// they are loaded.
 fn depth_trend(path: String) -> Signal<Trend> {
     let rewind = expect_context::<Rewind>();
-    let history = use_queue_history(path, memo(move |_| rewind.axis()));
+    let history = use_queue_history(path, Memo::new(move |_| rewind.axis()));
 
-    let trend = memo(move |_| {
+    let trend = Memo::new(move |_| {
         let loaded = history.last_value(|(range, history)| {
             (
                 *range,
@@ -121,7 +120,7 @@ pub(crate) fn depth_strip(path: String) -> AnyView {
     let plot = Plot {
         testid: "depth-row",
         label,
-        range: memo(move |_| trend.read().range),
+        range: Memo::new(move |_| trend.read().range),
         key_steps: Signal::stored(ROW_KEY_STEPS),
         describe: Arc::new(value),
         open: Callback::new(move |at| rewind.open(at)),

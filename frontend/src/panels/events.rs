@@ -17,7 +17,6 @@ use crate::components::{
     loading_state, no_matches, rows_box, section, when,
 };
 use crate::format::format_number;
-use crate::memo::memo;
 use crate::panels::list::{Table, column_titles, grid};
 use crate::router::{EVENT_FILTER, Page, Router};
 use crate::state::{ClusterState, Stream, ViewHandle, capabilities, use_view, views};
@@ -78,11 +77,12 @@ impl EventList {
         });
         let handle = ListHandle::new();
         let is_paused = RwSignal::new(false);
-        let is_held =
-            memo(move |_| is_paused.get() || handle.is_paused() || handle.range.read().start > 0);
+        let is_held = Memo::new(move |_| {
+            is_paused.get() || handle.is_paused() || handle.range.read().start > 0
+        });
 
         let stream = expect_context::<Stream>();
-        let shown = memo(move |before: Option<&Option<ShownContent>>| {
+        let shown = Memo::new(move |before: Option<&Option<ShownContent>>| {
             let source = view.source();
             let before = before.and_then(Option::as_ref);
             let before = before.filter(|before| before.source == source);
@@ -111,7 +111,7 @@ impl EventList {
             })
         });
 
-        let keys = memo(move |_| {
+        let keys = Memo::new(move |_| {
             let keys = |journal: &Journal| journal.events.iter().rev().map(row_key).collect();
             read_shown(shown, keys).unwrap_or_default()
         });
@@ -186,7 +186,7 @@ impl EventList {
     }
 
     fn new_events_button(self) -> AnyView {
-        let count = memo(move |_| self.new_count().unwrap_or(0));
+        let count = Memo::new(move |_| self.new_count().unwrap_or(0));
         let label = move || text::many(count.get(), "new event", "new events");
 
         let button = move || {
@@ -222,11 +222,11 @@ fn read_shown<T>(shown: Memo<Option<ShownContent>>, read: impl FnOnce(&Journal) 
 /// Renders the full list of events with its controls. It fills the height of a flex column.
 pub(crate) fn watch_events(top: ZnodePath) -> AnyView {
     let router = expect_context::<Router>();
-    let query = memo(move |_| router.query(EVENT_FILTER).trim().to_owned());
+    let query = Memo::new(move |_| router.query(EVENT_FILTER).trim().to_owned());
     let list = EventList::follow(top, MAX_ROWS, query.into());
 
-    let is_loaded = memo(move |_| list.is_loaded());
-    let is_empty = memo(move |_| list.is_empty());
+    let is_loaded = Memo::new(move |_| list.is_loaded());
+    let is_empty = Memo::new(move |_| list.is_empty());
     let absence = move || {
         if !is_loaded.get() {
             Some(loading_state(*list.view, 8))
@@ -239,7 +239,7 @@ pub(crate) fn watch_events(top: ZnodePath) -> AnyView {
         }
     };
 
-    let skipped = memo(move |_| read_shown(list.shown, skipped_note).flatten());
+    let skipped = Memo::new(move |_| read_shown(list.shown, skipped_note).flatten());
 
     view! {
         <div class="event-tools">
@@ -265,7 +265,7 @@ pub(crate) fn recent_events(top: ZnodePath, limit: u32) -> AnyView {
 
     let content = move || {
         let list = EventList::follow(top.clone(), limit, Signal::stored(String::new()));
-        let count = memo(move |_| list.keys.read().len());
+        let count = Memo::new(move |_| list.keys.read().len());
         let has_none = move || list.is_loaded() && list.is_empty();
 
         let page = Page::Tree(Some(top.to_string()));
@@ -287,7 +287,7 @@ pub(crate) fn recent_events(top: ZnodePath, limit: u32) -> AnyView {
 
 fn blind_spot_note() -> AnyView {
     let info = expect_context::<ClusterState>().info;
-    let note = memo(move |_| info.read().as_ref().and_then(text::missing_events));
+    let note = Memo::new(move |_| info.read().as_ref().and_then(text::missing_events));
 
     dynamic(move || {
         let note = footnote(note.get()?);

@@ -13,7 +13,6 @@ use crate::components::{
     Icon, dynamic, harm_level, icon_button, keyed_rows, latest, track_drag, when,
 };
 use crate::format::{Level, identity_name, short_session};
-use crate::memo::memo;
 use crate::router::Router;
 use crate::text;
 use crate::wait_graph::{
@@ -58,19 +57,20 @@ struct GraphView {
 
 impl GraphView {
     fn new(waits: Memo<WaitGraph>, selected: Memo<Option<String>>, is_cycle: bool) -> Self {
-        let selected = memo(move |_| selected.read().as_ref()?.parse::<SessionId>().ok());
+        let selected = Memo::new(move |_| selected.read().as_ref()?.parse::<SessionId>().ok());
         let expanded = RwSignal::new(BTreeSet::new());
-        let diagram = memo(move |_| build_diagram(&waits.read(), &expanded.read(), selected.get()));
-        let grid = memo(move |before: Option<&Layout>| {
+        let diagram =
+            Memo::new(move |_| build_diagram(&waits.read(), &expanded.read(), selected.get()));
+        let grid = Memo::new(move |before: Option<&Layout>| {
             diagram.with(|diagram| compute_layout(diagram, before))
         });
         let is_outline = follow_narrow_window();
-        let layout = memo(move |_| match is_outline.get() {
+        let layout = Memo::new(move |_| match is_outline.get() {
             true => outline(&grid.read()),
             false => grid.get(),
         });
 
-        let highlighted = memo(move |_| {
+        let highlighted = Memo::new(move |_| {
             let key = Node::Session(selected.get()?);
             let diagram = diagram.read();
             let is_shown = diagram.nodes.contains(&key);
@@ -199,7 +199,7 @@ fn follow_narrow_window() -> Memo<bool> {
     let listener = window_event_listener(leptos::ev::resize, move |_| width.set(read_width()));
     on_cleanup(move || listener.remove());
 
-    memo(move |_| width.get().is_some_and(|width| width < OUTLINE_WIDTH))
+    Memo::new(move |_| width.get().is_some_and(|width| width < OUTLINE_WIDTH))
 }
 
 /// Renders the wait-for graph. Selecting a session adds it to the URL.
@@ -334,15 +334,15 @@ fn node_view(graph: GraphView, key: Node) -> AnyView {
     let info = latest(move || graph.wait_node(session));
 
     let is = move |test: fn(&WaitNode) -> bool| info.read().as_ref().is_some_and(test);
-    let is_dimmed = memo(move |_| {
+    let is_dimmed = Memo::new(move |_| {
         let highlighted = graph.highlighted.read();
         highlighted
             .as_ref()
             .is_some_and(|nodes| !nodes.contains(&*key.read_value()))
     });
 
-    let is_chosen = memo(move |_| session.is_some() && graph.selected.get() == session);
-    let is_current = memo(move |_| graph.tab_stop().as_ref() == Some(&*key.read_value()));
+    let is_chosen = Memo::new(move |_| session.is_some() && graph.selected.get() == session);
+    let is_current = Memo::new(move |_| graph.tab_stop().as_ref() == Some(&*key.read_value()));
 
     let element = NodeRef::<leptos::svg::G>::new();
     follow_focus(graph, key, element);
@@ -370,7 +370,7 @@ fn node_view(graph: GraphView, key: Node) -> AnyView {
         }
     };
 
-    let holds = memo(move |_| is(|node| !node.holds.is_empty()));
+    let holds = Memo::new(move |_| is(|node| !node.holds.is_empty()));
 
     view! {
         <g
@@ -536,7 +536,7 @@ fn edge_view(graph: GraphView, edge: Edge) -> AnyView {
     });
     let line = move || line.get().unwrap_or_default();
 
-    let is_dimmed = memo(move |_| {
+    let is_dimmed = Memo::new(move |_| {
         let highlighted = graph.highlighted.read();
         let edge = edge.read_value();
         highlighted
@@ -545,7 +545,7 @@ fn edge_view(graph: GraphView, edge: Edge) -> AnyView {
     });
 
     // An edge to a group takes its level from the session that the group waits for.
-    let level = memo(move |_| {
+    let level = Memo::new(move |_| {
         let waits = graph.waits.read();
         let is_end = |node: &&WaitNode| [from, to].contains(&Some(node.session));
         let levels = waits.sessions.iter().filter(is_end).map(node_level);

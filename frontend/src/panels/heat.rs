@@ -15,7 +15,6 @@ use crate::components::{
     Plot, Quantity, Tile, Trend, dynamic, gap_legend, legend_entry, problem_level, time_shapes,
 };
 use crate::format::{Level, UNKNOWN, format_average, format_rate, or_unknown};
-use crate::memo::memo;
 use crate::router::Router;
 use crate::state::{OpenProblems, Rewind, Toasts};
 use crate::timeline::{
@@ -47,7 +46,7 @@ pub(crate) fn map_trend(
 ) -> Signal<Trend> {
     let rewind = expect_context::<Rewind>();
 
-    let trend = memo(move |_| Trend {
+    let trend = Memo::new(move |_| Trend {
         quantity,
         range: rewind.axis(),
         steps: rewind.with_map(&steps).flatten().unwrap_or_default(),
@@ -109,7 +108,7 @@ pub(crate) fn heat_strip(name: String) -> AnyView {
 
     let problems = expect_context::<OpenProblems>();
     let lock = name.clone();
-    let band = memo(move |_| problem_band(problems, &lock, rewind.axis()));
+    let band = Memo::new(move |_| problem_band(problems, &lock, rewind.axis()));
 
     let trend = waiter_trend(Some(name.clone()));
     let value = move |at: Timestamp| {
@@ -120,7 +119,7 @@ pub(crate) fn heat_strip(name: String) -> AnyView {
     let plot = Plot {
         testid: "map-row",
         label: format!("Waiters of {name}"),
-        range: memo(move |_| rewind.axis()),
+        range: Memo::new(move |_| rewind.axis()),
         key_steps: Signal::derive(move || trend.read().steps.0.len().saturating_sub(1)),
         describe: Arc::new(value),
         open: Callback::new(move |at| open_busiest(rewind, router, toasts, &name, at)),
@@ -196,7 +195,7 @@ pub(crate) fn rate_tile(live: Signal<Option<f64>>) -> Tile {
         (!map.acquisitions.is_empty()).then(|| acquisition_rates(map, &map.acquisitions))
     });
 
-    let rate = memo(move |_| {
+    let rate = Memo::new(move |_| {
         let of_trend = || recorded.read().steps.value_at(rewind.moment()?);
         live.get()
             .or_else(|| rewind.recorded_rate())

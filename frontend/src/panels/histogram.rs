@@ -5,7 +5,6 @@ use zooscope_protocol::history::Percentiles;
 
 use crate::components::{dynamic, level_class, percent, time_shapes};
 use crate::format::{Level, format_latency};
-use crate::memo::memo;
 use crate::text;
 use crate::timeline::{CHART_WIDTH, HistogramScale};
 
@@ -59,20 +58,20 @@ pub(crate) fn marked_histogram(
     label: impl Fn() -> &'static str + Send + 'static,
     level: impl Fn() -> Level + Send + 'static,
 ) -> AnyView {
-    let longest = memo(move |_| present.read().iter().copied().max());
-    let scale = memo(move |_| HistogramScale::new(&counts.read(), longest.get().unwrap_or(0)));
+    let longest = Memo::new(move |_| present.read().iter().copied().max());
+    let scale = Memo::new(move |_| HistogramScale::new(&counts.read(), longest.get().unwrap_or(0)));
 
     // `bars` and `marks` must be memos. An effect misses the change of a memo if it first reads an
     // unchanged memo that is derived from it.
-    let bars = memo(move |_| vec![("buckets", scale.get().bars(&counts.read()))]);
-    let marks = memo(move |_| {
+    let bars = Memo::new(move |_| vec![("buckets", scale.get().bars(&counts.read()))]);
+    let marks = Memo::new(move |_| {
         let line = |millis: &u64| format!("M{:.1} 20V2", scale.get().position(*millis));
         vec![(
             "present",
             present.read().iter().map(line).collect::<String>(),
         )]
     });
-    let caption_at = memo(move |_| Some(scale.get().position(longest.get()?)));
+    let caption_at = Memo::new(move |_| Some(scale.get().position(longest.get()?)));
 
     let caption = move || {
         let at = caption_at.get()?.clamp(130.0, CHART_WIDTH - 130.0);

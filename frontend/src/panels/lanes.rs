@@ -24,7 +24,6 @@ use crate::components::{
     local_time, prose, rows_box, slice_rows, virtual_rows, when,
 };
 use crate::format::format_number;
-use crate::memo::memo;
 use crate::state::Rewind;
 use crate::text;
 use crate::timeline::{
@@ -65,7 +64,7 @@ pub(crate) fn lock_lanes_in(path: String, range: Signal<TimeRange>, story: Story
 
 pub(crate) fn lanes_panel(state: LockState, path: &ZnodePath, options: LanesOptions) -> AnyView {
     let lanes = use_lanes(state);
-    let axis = Axis::new(state.recording, memo(move |_| state.blocked_since()));
+    let axis = Axis::new(state.recording, Memo::new(move |_| state.blocked_since()));
     let selected = RwSignal::new(None::<LaneKey>);
 
     let story = options.story;
@@ -75,7 +74,7 @@ pub(crate) fn lanes_panel(state: LockState, path: &ZnodePath, options: LanesOpti
         None => state.recording.timeline.last_value(release_marks),
     });
 
-    let is_by_name = memo(move |before: Option<&bool>| match &*state.lock.read() {
+    let is_by_name = Memo::new(move |before: Option<&bool>| match &*state.lock.read() {
         _ if state.clock.moment.get().is_some() || !state.ends_at_line() => false,
         Some(lock) => is_line_fleeting(lock, lanes.read().len(), state.now()),
         None => before.copied().unwrap_or_default(),
@@ -84,7 +83,7 @@ pub(crate) fn lanes_panel(state: LockState, path: &ZnodePath, options: LanesOpti
     // The lanes keep their order while they have the pointer or the focus.
     let is_pointed = RwSignal::new(false);
     let has_focus = RwSignal::new(false);
-    let keys = memo(move |before: Option<&Vec<LaneKey>>| {
+    let keys = Memo::new(move |before: Option<&Vec<LaneKey>>| {
         let mut keys: Vec<LaneKey> = lanes.read().iter().map(|lane| lane.key.clone()).collect();
         if is_by_name.get() {
             keys.sort_unstable();
@@ -98,12 +97,12 @@ pub(crate) fn lanes_panel(state: LockState, path: &ZnodePath, options: LanesOpti
             None => keys,
         }
     });
-    let count = memo(move |_| keys.read().len());
+    let count = Memo::new(move |_| keys.read().len());
 
     let row = move |key: LaneKey, index: Signal<usize>| {
-        let above = memo(move |_| keys.read().get(index.get().checked_sub(1)?).cloned());
+        let above = Memo::new(move |_| keys.read().get(index.get().checked_sub(1)?).cloned());
         let own_key = key.clone();
-        let own_blockers = memo(move |_| {
+        let own_blockers = Memo::new(move |_| {
             let own = blockers
                 .get()
                 .into_iter()
@@ -174,7 +173,7 @@ fn use_blockers(
     lanes: Memo<Vec<Lane>>,
     lock: ZnodePath,
 ) -> Memo<Vec<(LaneKey, Blocker)>> {
-    memo(move |_| {
+    Memo::new(move |_| {
         let mut blockers = story.map(|story| story.blockers.get()).unwrap_or_default();
         blockers.retain(|blocker| blocker.lock == lock);
 
@@ -191,9 +190,9 @@ fn use_blockers(
 }
 
 pub(crate) fn use_lanes(state: LockState) -> Memo<Vec<Lane>> {
-    let ends_at_line = memo(move |_| state.ends_at_line());
+    let ends_at_line = Memo::new(move |_| state.ends_at_line());
 
-    memo(move |_| {
+    Memo::new(move |_| {
         let line = state.line.read();
         let lock = state.lock.read();
         let sources = LaneSources {
@@ -215,7 +214,7 @@ pub(crate) fn use_lanes(state: LockState) -> Memo<Vec<Lane>> {
 }
 
 fn panel_head(state: LockState, lanes: Memo<Vec<Lane>>, has_span_control: bool) -> AnyView {
-    let entries = memo(move |_| {
+    let entries = Memo::new(move |_| {
         let words = state.words();
         let blame = state.blame.read();
         let lanes = lanes.read();
@@ -284,7 +283,7 @@ fn onset_button(state: LockState) -> AnyView {
     const SPAN_MS: i64 = 40_000;
 
     let rewind = expect_context::<Rewind>();
-    let onset = memo(move |_| {
+    let onset = Memo::new(move |_| {
         let since = state.blocked_since()?;
         let now = state.now();
         (now.0 - since.0 > 2 * SPAN_MS).then(|| TimeRange::around(since, SPAN_MS, now))
@@ -335,7 +334,7 @@ fn chart_head(state: LockState, axis: Axis, is_by_name: Memo<bool>, path: &Znode
         Some(at) => describe(at),
         None => "One lane per client".to_owned(),
     };
-    let ends_at_line = memo(move |_| state.ends_at_line());
+    let ends_at_line = Memo::new(move |_| state.ends_at_line());
     let line_title = move || {
         if ends_at_line.get() && !is_by_name.get() {
             state.words().line
@@ -380,7 +379,7 @@ fn release_marks(timeline: &LockTimeline) -> Vec<ChartMark> {
 
 /// Renders the notes that say what the lanes do not show.
 fn notes(state: LockState) -> AnyView {
-    let sentences = memo(move |_| {
+    let sentences = Memo::new(move |_| {
         let lock = state.lock.read();
         let unknown_waiters = lock.as_ref().filter(|lock| !lock.waiters_are_known());
         let timeline = state.recording.timeline;

@@ -13,7 +13,6 @@ use crate::components::{
     latest, loading_state, no_matches, slice_rows, virtual_rows,
 };
 use crate::format::format_number;
-use crate::memo::memo;
 use crate::router::{Page, Router, UrlOption};
 use crate::state::views::{TypedView, ViewContent};
 use crate::state::{ClusterState, ViewHandle, use_view};
@@ -148,7 +147,7 @@ pub(crate) fn use_list<V: TypedView>(
 ) -> ListData<V::Content> {
     let router = expect_context::<Router>();
     let limit = RwSignal::new(FIRST_ROWS);
-    let query = memo(move |_| router.query("q").trim().to_owned());
+    let query = Memo::new(move |_| router.query("q").trim().to_owned());
     let view = use_view(move || view(query.get(), limit.get()));
     ListData { view, limit, query }
 }
@@ -168,8 +167,8 @@ pub(crate) fn list_page<C: ViewContent, T: Clone + PartialEq + Send + Sync + 'st
 ) -> AnyView {
     let router = expect_context::<Router>();
     let ListData { view, limit, query } = data;
-    let keys = memo(move |_| view.read(list.keys).unwrap_or_default());
-    let total = memo(move |_| view.read(list.total));
+    let keys = Memo::new(move |_| view.read(list.keys).unwrap_or_default());
+    let total = Memo::new(move |_| view.read(list.total));
 
     let handle = ListHandle::new();
     let ordered = handle.stable_order(keys, move || view.source());
@@ -179,7 +178,7 @@ pub(crate) fn list_page<C: ViewContent, T: Clone + PartialEq + Send + Sync + 'st
     };
     load_more_rows(limit, handle, count);
 
-    let selected = memo(move |_| {
+    let selected = Memo::new(move |_| {
         let route = router.route()?;
         let (_, key) = route.page.parameter()?;
         Some(key.to_owned())
@@ -187,7 +186,7 @@ pub(crate) fn list_page<C: ViewContent, T: Clone + PartialEq + Send + Sync + 'st
 
     let row = move |key, index| list_row(list, view, selected, key, index);
 
-    let state = memo(move |_| {
+    let state = Memo::new(move |_| {
         let row_count = total.get().unwrap_or(0) as usize;
         ListState::of(*view, row_count).filtered_if(!query.read().is_empty())
     });
@@ -256,7 +255,7 @@ fn list_row<C: ViewContent, T: Clone + PartialEq + Send + Sync + 'static>(
         _ => (Some(key.clone()), None),
     };
 
-    let is_selected = memo(move |_| selected.read().as_ref() == Some(&key));
+    let is_selected = Memo::new(move |_| selected.read().as_ref() == Some(&key));
     let class = move || {
         let class = row.read().as_ref().map_or("", list.row_class);
         if is_selected.get() {
@@ -377,7 +376,7 @@ pub(crate) fn grid<K: Clone + Eq + Hash + Send + Sync + 'static>(
     keys: Memo<impl AsRef<[K]> + Send + Sync + 'static>,
     row: impl Fn(K, Signal<usize>) -> AnyView + Clone + Send + Sync + 'static,
 ) -> AnyView {
-    let count = memo(move |_| keys.with(|keys| keys.as_ref().len()));
+    let count = Memo::new(move |_| keys.with(|keys| keys.as_ref().len()));
     let slice = move |range| keys.with(|keys| slice_rows(keys.as_ref(), range));
     let kind = ListKind {
         role: "grid",
@@ -473,7 +472,7 @@ pub(crate) fn sortable_title<T: Copy + PartialEq + Send + Sync + 'static>(
 ) -> AnyView {
     let router = expect_context::<Router>();
     let option = sorts.iter().find(|option| option.value == sort);
-    let is_chosen = memo(move |_| router.option("sort", sorts) == sort);
+    let is_chosen = Memo::new(move |_| router.option("sort", sorts) == sort);
 
     let choose = move |_| {
         let next = option.filter(|_| !is_chosen.get_untracked());

@@ -12,7 +12,6 @@ use zooscope_protocol::{Timestamp, ZnodePath};
 use crate::api;
 use crate::browser::{scoped_timeout, sleep};
 use crate::lists::Ranking;
-use crate::memo::memo;
 use crate::router::{Router, SPAN};
 use crate::state::{
     ClusterState, Fetch, Rewind, Stream, browser_time_ms, shows_files, use_fetch,
@@ -92,7 +91,7 @@ impl Profile {
         let router = expect_context::<Router>();
         let fetch = load(choice);
 
-        let is_loaded = memo(move |_| {
+        let is_loaded = Memo::new(move |_| {
             let is_own = fetch.last_value(|loaded| loaded.key.cluster == router.cluster());
             is_own == Some(true) && fetch.last_error().is_none()
         });
@@ -100,9 +99,9 @@ impl Profile {
         let is_late = RwSignal::new(false);
         scoped_timeout(move || _ = is_late.try_set(true), MAX_FIRST_WAIT);
         let is_awaited =
-            memo(move |_| !is_late.get() && !is_loaded.get() && fetch.last_error().is_none());
+            Memo::new(move |_| !is_late.get() && !is_loaded.get() && fetch.last_error().is_none());
 
-        let key = memo(move |_| fetch.last_value(|loaded| loaded.key.clone()));
+        let key = Memo::new(move |_| fetch.last_value(|loaded| loaded.key.clone()));
         Self {
             fetch,
             is_loaded,
@@ -149,7 +148,7 @@ impl Profile {
     ) -> Memo<Ranking> {
         let last_choice = StoredValue::new(None);
 
-        memo(move |before: Option<&Ranking>| {
+        Memo::new(move |before: Option<&Ranking>| {
             let choice = Some(self.choice_number.get());
             let is_same = last_choice.get_value() == choice;
             last_choice.set_value(choice);
@@ -172,7 +171,7 @@ fn load(choice: impl Fn() -> Option<ProfileChoice> + Send + Sync + 'static) -> F
     // Loading waits for the cluster's status. Only the status tells whether "the present" is the
     // end of a data directory's files.
     let info = expect_context::<ClusterState>().info;
-    let key = memo(move |_| {
+    let key = Memo::new(move |_| {
         let choice = choice().filter(|_| info.read().is_some() || clock.files().is_some())?;
         let span = match choice.period {
             Period::Page => (router.query(SPAN), rewind.zoom.get(), clock.moment.get()),

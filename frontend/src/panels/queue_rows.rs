@@ -15,7 +15,6 @@ use crate::components::{
 };
 use crate::format::{Level, format_number, or_unknown};
 use crate::lists::QueueGroup;
-use crate::memo::memo;
 use crate::panels::cells::oldest_item_age;
 use crate::panels::charts::depth_strip;
 use crate::panels::list::{
@@ -97,7 +96,7 @@ pub(crate) fn queue_table<K: Clone + Eq + Hash + Send + Sync + 'static>(
         lines: Lines::WithDetail,
         head: head.into_any(),
     };
-    let count = memo(move |_| keys.with(Vec::len));
+    let count = Memo::new(move |_| keys.with(Vec::len));
     rows_box(
         "locks-box queues-box",
         count,
@@ -138,14 +137,14 @@ pub(crate) fn queue_row(
     let router = expect_context::<Router>();
     let problems = expect_context::<OpenProblems>();
 
-    let level = memo(move |_| {
+    let level = Memo::new(move |_| {
         let queue = queue.read();
         queue
             .as_ref()
             .map_or(Level::Ok, |queue| worst_level(&queue.findings))
     });
     let scope = FindingScope::Queue(path.clone());
-    let problem = memo(move |_| {
+    let problem = Memo::new(move |_| {
         let has_problem = level.get() >= Level::Warn;
         has_problem.then(|| problems.find(|problem| problem.finding.about == scope))?
     });
@@ -197,13 +196,13 @@ fn queue_name(
 }
 
 fn state(QueueRow { queue, problem, .. }: QueueRow) -> AnyView {
-    let label = memo(move |_| {
+    let label = Memo::new(move |_| {
         Some(text::queue_row_state(
             queue.read().as_ref()?,
             problem.read().as_ref(),
         ))
     });
-    let detail = memo(move |_| {
+    let detail = Memo::new(move |_| {
         Some(text::queue_row_detail(
             queue.read().as_ref()?,
             problem.read().as_ref(),
@@ -253,13 +252,13 @@ fn trend(QueueRow { path, problem, .. }: QueueRow) -> AnyView {
 /// Renders how long the oldest item has waited. Items that are not due yet don't count as waiting.
 fn oldest(QueueRow { queue, .. }: QueueRow) -> AnyView {
     let is_due = |queue: &Queue| queue.state != Some(QueueState::Scheduled);
-    oldest_item_age(memo(move |_| queue.get().filter(is_due)))
+    oldest_item_age(Memo::new(move |_| queue.get().filter(is_due)))
 }
 
 /// Renders the rate at which items leave. The figure is dimmed while the queue is stalled, because
 /// the rate is an average that hides stopped consumers.
 fn out_rate(queue: Row<Queue>) -> AnyView {
-    let is_stalled = memo(move |_| {
+    let is_stalled = Memo::new(move |_| {
         let queue = queue.read();
         queue
             .as_ref()

@@ -17,7 +17,6 @@ use crate::components::{
     ChartMark, Plot, dynamic, gap_legend, legend_entry, local_time, prose, time_shapes, when,
 };
 use crate::format::{Level, format_number};
-use crate::memo::memo;
 use crate::panels::lanes::{Axis, Story, marks_row, range_control};
 use crate::state::Rewind;
 use crate::text;
@@ -45,7 +44,10 @@ pub(crate) fn timeline_panel(
     story: Option<Story>,
     dead_letters: Option<SampledQueue>,
 ) -> AnyView {
-    let axis = Axis::new(picture.recording, memo(move |_| picture.blocked_since()));
+    let axis = Axis::new(
+        picture.recording,
+        Memo::new(move |_| picture.blocked_since()),
+    );
     let lanes = use_consumers(picture);
     let own_marks = story.map_or_else(|| action_marks(picture, dead_letters), |story| story.marks);
     let marks = marks_row(picture.recording, move || Some(own_marks.get()));
@@ -94,13 +96,13 @@ pub(crate) fn timeline_panel(
 fn action_marks(picture: QueuePicture, dead_letters: Option<SampledQueue>) -> Memo<Vec<ChartMark>> {
     let recording = picture.recording;
     let dead_waits = dead_letters.map(|queue| {
-        let was_seen = memo(move |before| {
+        let was_seen = Memo::new(move |before| {
             before == Some(&true) || picture.has_item_history.get() && queue.queue.read().is_some()
         });
         state::load_waits(queue, recording, was_seen)
     });
 
-    memo(move |_| {
+    Memo::new(move |_| {
         let mut removals = dead_waits
             .and_then(|waits| waits.last_value(|waits| waits.removals.clone()))
             .unwrap_or_default();
@@ -208,7 +210,7 @@ fn dot_title() -> AnyView {
 fn item_dots(picture: QueuePicture, head: AnyView) -> AnyView {
     let waits = picture.waits;
     let range = picture.recording.range;
-    let scale = memo(move |_| {
+    let scale = Memo::new(move |_| {
         waits
             .last_value(|waits| WaitScale::new(&waits.dots))
             .unwrap_or_else(|| WaitScale::new(&[]))
@@ -249,7 +251,7 @@ fn notes(picture: QueuePicture) -> AnyView {
         ..
     } = picture;
 
-    let note = memo(move |_| {
+    let note = Memo::new(move |_| {
         let has_dots = !picture.has_claims.get();
         let left_out = recording.timeline.last_value(|timeline| timeline.left_out);
         let error = recording

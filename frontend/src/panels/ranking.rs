@@ -9,7 +9,6 @@ use zooscope_protocol::{Lock, LockFamily, Timestamp, View, ZnodePath};
 use crate::components::dynamic;
 use crate::format::{escape_invisible, or_unknown};
 use crate::lists::{LockLine, Ranking};
-use crate::memo::memo;
 use crate::panels::profile::Profile;
 use crate::state::{Clock, ClusterState, ViewHandle, use_view, views};
 use crate::text;
@@ -141,7 +140,8 @@ pub(crate) fn share_of(profile: Profile, path: &ZnodePath, shows_waiters: bool) 
 /// Renders a percentage with a bar. The bar takes its colour from the CSS variable `--series` of
 /// its row.
 pub(crate) fn share_bar(share: impl Fn() -> Option<f64> + Send + Sync + 'static) -> AnyView {
-    let percent = memo(move |_| share().map(|share| (text::share(share), (share * 100.0).round())));
+    let percent =
+        Memo::new(move |_| share().map(|share| (text::share(share), (share * 100.0).round())));
     let width = move || format!("{}%", percent.get().map_or(0.0, |it| it.1));
     let is_none = move || percent.read().as_ref().is_none_or(|it| it.0 == "0%");
 

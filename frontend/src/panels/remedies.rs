@@ -12,7 +12,6 @@ use crate::components::{
     keyed_rows, latest, path_suffix, prose, remedy_button, stop_command, when,
 };
 use crate::format::{member_name, short_session};
-use crate::memo::memo;
 use crate::router::{Page, Router};
 use crate::text;
 
@@ -82,7 +81,7 @@ fn select<T: Default + PartialEq + Send + Sync + 'static>(
     line: Line,
     part: impl Fn(&LockDetail) -> T + Send + Sync + 'static,
 ) -> Memo<T> {
-    memo(move |_| line.read().as_ref().map(&part).unwrap_or_default())
+    Memo::new(move |_| line.read().as_ref().map(&part).unwrap_or_default())
 }
 
 fn remedies_of<'a>(detail: &'a LockDetail, holder: &ZnodePath) -> Option<&'a [Remedy]> {
@@ -131,7 +130,7 @@ fn holder_remedies(
         Vec::from_iter(text::remedy_order(can_ask).into_iter().filter(is_advised))
     };
     let rows = keyed_rows(kinds, move |kind, _| {
-        remedy_row(&lock, kind, memo(move |_| remedy_of(kind)), member)
+        remedy_row(&lock, kind, Memo::new(move |_| remedy_of(kind)), member)
     });
 
     let path = path.to_string();
@@ -160,11 +159,11 @@ fn remedy_row(
     remedy: Memo<Option<Remedy>>,
     member: Memo<Option<Member>>,
 ) -> AnyView {
-    let offered = memo(move |_| remedy.read().as_ref().is_some_and(|remedy| remedy.offered));
-    let line = memo(move |_| remedy.read().as_ref().map(text::remedy_line));
+    let offered = Memo::new(move |_| remedy.read().as_ref().is_some_and(|remedy| remedy.offered));
+    let line = Memo::new(move |_| remedy.read().as_ref().map(text::remedy_line));
     let advice = move || remedy.read().as_ref().map(text::remedy_advice);
 
-    let expires = memo(move |_| remedy.read().as_ref()?.expires);
+    let expires = Memo::new(move |_| remedy.read().as_ref()?.expires);
     let expiry = move || {
         let time_left = countdown(expires.get()?);
         Some(
@@ -172,7 +171,7 @@ fn remedy_row(
         )
     };
     let client = (kind == RemedyKind::Stop).then(|| client_link(remedy, member));
-    let whitelist = memo(move |_| remedy.read().as_ref()?.whitelist.clone());
+    let whitelist = Memo::new(move |_| remedy.read().as_ref()?.whitelist.clone());
     let setting = move || Some(config_line(ADDRESSES_NEED_WHITELIST, &whitelist.get()?));
 
     let lock = lock.clone();
@@ -207,7 +206,7 @@ fn remedy_row(
 /// else that would end with the session.
 fn client_link(remedy: Memo<Option<Remedy>>, member: Memo<Option<Member>>) -> AnyView {
     let router = expect_context::<Router>();
-    let client = memo(move |_| {
+    let client = Memo::new(move |_| {
         let session = member.read().as_ref()?.session?;
         let remedy = remedy.get().filter(|remedy| remedy.offered)?;
         Some((session, remedy.client))
@@ -279,7 +278,7 @@ fn fix_row(line: Line, lock: &ZnodePath, remedy: Remedy) -> AnyView {
         )
     });
 
-    let remedy = memo(move |_| Some(remedy.clone()));
+    let remedy = Memo::new(move |_| Some(remedy.clone()));
 
     view! {
         <div class="remedy fix" class:refused=!offered data-testid="fix" data-offered=offered.to_string()>

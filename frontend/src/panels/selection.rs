@@ -15,7 +15,6 @@ use crate::api::{self, DownloadedFile};
 use crate::browser::{closest_target, has_modifier, set_focus};
 use crate::components::{dynamic, guarded_button, menu_choice, when};
 use crate::format::{Level, format_number, visible_name};
-use crate::memo::memo;
 use crate::router::Router;
 use crate::state::{ClusterState, JobSource, Review, Reviews, Stream, Toasts};
 
@@ -214,7 +213,7 @@ impl ZnodeSelection {
     pub(crate) fn check_box(self, path: String, rows: impl SelectableRows + 'static) -> AnyView {
         let label = format!("Select {}", visible_name(&path));
         let path = StoredValue::new(path);
-        let is_selected = memo(move |_| self.contains(&path.read_value()));
+        let is_selected = Memo::new(move |_| self.contains(&path.read_value()));
 
         let press = move |event: web_sys::MouseEvent| {
             event.stop_propagation();
@@ -268,7 +267,7 @@ impl ZnodeSelection {
 
     /// The context menu of a selected row.
     pub(crate) fn menu_choices(self, close: impl Fn() + Copy + Send + Sync + 'static) -> AnyView {
-        let cannot_delete = memo(move |_| self.deletion_disabled_reason(&self.paths.read()));
+        let cannot_delete = Memo::new(move |_| self.deletion_disabled_reason(&self.paths.read()));
         let run = move |action: fn(Self, Vec<ZnodePath>)| {
             move || {
                 close();
@@ -277,7 +276,7 @@ impl ZnodeSelection {
         };
 
         view! {
-            {menu_choice("menu-export-selection", "Export selection", memo(|_| None), run(Self::export))}
+            {menu_choice("menu-export-selection", "Export selection", Memo::new(|_| None), run(Self::export))}
             <div class="destructive live-only">
                 {menu_choice("menu-delete-selection", "Delete selection…", cannot_delete, run(Self::delete))}
             </div>

@@ -6,7 +6,6 @@ use zooscope_protocol::api::request::NodeRequest;
 
 use crate::components::{CopyButton, dynamic, live_data_text, segmented_control, when};
 use crate::format::{Charset, DataFormat, ZnodeData};
-use crate::memo::memo;
 
 /// The most text that is shown, in bytes. More would slow down the page.
 const MAX_TEXT_BYTES: usize = 16 * 1024 * 1024;
@@ -56,10 +55,10 @@ impl ViewState {
 
     fn new(stored: Signal<ZnodeData>) -> Self {
         let charset = RwSignal::new(Charset::Utf8);
-        let stored = memo(move |_| stored.get());
+        let stored = Memo::new(move |_| stored.get());
         let as_stored = RwSignal::new(false);
 
-        let data = memo(move |_| {
+        let data = Memo::new(move |_| {
             let data = stored.get();
             let data = if as_stored.get() {
                 data
@@ -70,8 +69,8 @@ impl ViewState {
         });
 
         let selected_format = RwSignal::new(None::<DataFormat>);
-        let formats = memo(move |_| data.with(ZnodeData::formats));
-        let format = memo(move |_| {
+        let formats = Memo::new(move |_| data.with(ZnodeData::formats));
+        let format = Memo::new(move |_| {
             let formats = formats.read();
             let selected = selected_format
                 .get()
@@ -82,7 +81,7 @@ impl ViewState {
         });
 
         let max_text_bytes = RwSignal::new(NodeRequest::DEFAULT_BYTES);
-        let rendered = memo(move |_| {
+        let rendered = Memo::new(move |_| {
             let max = max_text_bytes.get();
             let mut text = data.with(|data| data.render(format.get(), max));
             let is_truncated = text.len() > max;
@@ -157,7 +156,7 @@ impl ViewState {
 /// beginning.
 pub(crate) fn data_view(stored: Signal<ZnodeData>, load_rest: Option<Callback<()>>) -> AnyView {
     let state = ViewState::new(stored);
-    let is_empty = memo(move |_| state.is_empty());
+    let is_empty = Memo::new(move |_| state.is_empty());
 
     let format_control = move || {
         let options = state

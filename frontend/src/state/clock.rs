@@ -7,7 +7,6 @@ use std::time::Duration;
 use leptos::prelude::*;
 use zooscope_protocol::{Capabilities, Timestamp};
 
-use crate::memo::memo;
 use crate::router::Router;
 use crate::timeline::TimeRange;
 
@@ -30,7 +29,7 @@ pub(crate) struct Clock {
 impl Clock {
     pub(crate) fn start(router: Router, capabilities: RwSignal<Capabilities>) -> Self {
         let files = RwSignal::new(None::<TimeRange>);
-        let tree_moment = memo(move |_| {
+        let tree_moment = Memo::new(move |_| {
             let moment = router.route()?.moment_with_past_tree()?;
             if !capabilities.get().past_tree {
                 return None;
@@ -38,7 +37,7 @@ impl Clock {
 
             Some(moment)
         });
-        let moment = memo(move |_| tree_moment.get().or(router.route()?.moment()));
+        let moment = Memo::new(move |_| tree_moment.get().or(router.route()?.moment()));
 
         let clock = Self {
             present: RwSignal::new(browser_time_ms()),

@@ -7,7 +7,6 @@ use zooscope_protocol::fact::gap::KeptHolds;
 use zooscope_protocol::{ClusterInfo, ClusterStatus, Permission};
 
 use crate::connection_status::ConnectionStatus;
-use crate::memo::memo;
 use crate::state::stream::{ClusterUnavailable, use_recorded_status};
 use crate::state::{ConnectionState, CurrentUser, Permissions, Rewind, Stream, use_view, views};
 use crate::text;
@@ -40,19 +39,19 @@ impl ClusterState {
         name: Signal<String>,
     ) -> Self {
         let view = use_view(|| views::Status);
-        let info = memo(move |_| view.read(ClusterInfo::clone));
+        let info = Memo::new(move |_| view.read(ClusterInfo::clone));
         follow_source(stream, info);
 
         let recorded = use_recorded_status();
-        let kept = recorded.select(|info: &ClusterInfo| info.thinned);
-        let status = memo(move |_| {
+        let kept = recorded.select(|info| info.thinned);
+        let status = Memo::new(move |_| {
             connection_status(stream, rewind, &name.get(), info.get().as_ref(), kept.get())
         });
 
-        let allows_drafts = memo(move |_| allows_drafts(stream, user, status.get()));
-        let disabled_reason = memo(move |_| disabled_reason(stream, user, status.get()));
+        let allows_drafts = Memo::new(move |_| allows_drafts(stream, user, status.get()));
+        let disabled_reason = Memo::new(move |_| disabled_reason(stream, user, status.get()));
 
-        let unavailable = memo(move |_| {
+        let unavailable = Memo::new(move |_| {
             let has_tree = matches!(
                 info.read().as_ref().map(|info| info.status),
                 Some(ClusterStatus::Live | ClusterStatus::Stale | ClusterStatus::ReadOnly)
@@ -60,7 +59,7 @@ impl ClusterState {
             !has_tree && rewind.moment().is_none()
         });
 
-        let has_evidence = memo(move |_| {
+        let has_evidence = Memo::new(move |_| {
             matches!(
                 status.get(),
                 ConnectionStatus::Live(_)
@@ -71,7 +70,7 @@ impl ClusterState {
             )
         });
 
-        let lacks_subtrees = memo(move |_| {
+        let lacks_subtrees = Memo::new(move |_| {
             let lacks = |info: &ClusterInfo| info.has_left_out_subtrees;
             let known = recorded.read(lacks).or_else(|| view.read(lacks));
             known.unwrap_or_default()

@@ -8,7 +8,6 @@ use leptos::prelude::*;
 use zooscope_protocol::Node;
 
 use crate::format::Draft;
-use crate::memo::memo;
 use crate::router::Router;
 use crate::state::CurrentUser;
 
@@ -78,7 +77,7 @@ impl Drafts {
             }
         });
 
-        let subject = memo(move |_| user.with(|session| session.subject.clone()));
+        let subject = Memo::new(move |_| user.with(|session| session.subject.clone()));
         Effect::new(move || {
             subject.with(|_| ());
             drafts.clear();

@@ -12,7 +12,6 @@ use zooscope_protocol::api::request::Request;
 
 use crate::api::{self, ApiError};
 use crate::browser::scoped_interval;
-use crate::memo::memo;
 use crate::router::Router;
 use crate::state::Stream;
 
@@ -95,8 +94,8 @@ where
     T: Send + Sync + 'static,
     F: Future<Output = Result<T, ApiError>> + 'static,
 {
-    let key = memo(move |_| key());
-    let key_number = memo(move |before: Option<&u32>| {
+    let key = Memo::new(move |_| key());
+    let key_number = Memo::new(move |before: Option<&u32>| {
         key.with(|_| ());
         before.map_or(0, |number| number.wrapping_add(1))
     });

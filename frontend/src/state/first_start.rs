@@ -5,7 +5,6 @@ use zooscope_protocol::api::cluster_settings::{ClusterList, ClusterOrigin};
 use zooscope_protocol::api::request::ClusterSettingsRequest;
 
 use crate::api;
-use crate::memo::memo;
 use crate::router::Router;
 use crate::state::{ClusterState, CurrentUser, use_fetch};
 
@@ -24,7 +23,7 @@ pub(crate) fn follow_setup(
     cluster: ClusterState,
     user: CurrentUser,
 ) -> Memo<Setup> {
-    let is_possible = memo(move |_| {
+    let is_possible = Memo::new(move |_| {
         let is_unreachable = cluster.info.read().as_ref()?.is_unreachable();
         user.session()?;
         Some(is_unreachable && user.is_administrator())
@@ -42,7 +41,7 @@ pub(crate) fn follow_setup(
                 .any(|known| known.origin == ClusterOrigin::Default && known.settings.name == name)
     };
 
-    memo(move |_| match is_possible.get() {
+    Memo::new(move |_| match is_possible.get() {
         None => Setup::Unknown,
         Some(false) => Setup::Done,
         Some(true) => match list.last_value(shows_default_address) {

@@ -3,7 +3,6 @@
 use leptos::prelude::*;
 use zooscope_protocol::action::operation::{Operation, OperationState};
 
-use crate::memo::memo;
 use crate::state::{Clock, CurrentUser, ViewHandle, use_view, views};
 
 /// The requests for approval and the jobs of all clusters. All methods read signals.
@@ -20,7 +19,7 @@ impl Operations {
     pub(crate) fn follow(user: CurrentUser, clock: Clock) -> Self {
         let view = use_view(|| views::Operations { id: None });
 
-        let all = memo(move |_| {
+        let all = Memo::new(move |_| {
             let mut all = view.read(Vec::<Operation>::clone)?;
             let now = clock.present();
 

@@ -13,7 +13,6 @@ use zooscope_protocol::history::{
 use zooscope_protocol::{Timestamp, ZnodePath};
 
 use crate::api::ApiError;
-use crate::memo::memo;
 use crate::router::{MOMENT, Page, Router, SPAN, UrlOption, ZOOM};
 use crate::state::fetch::is_loading;
 use crate::state::{Clock, Fetch, Toasts, use_fetch};
@@ -156,7 +155,7 @@ fn recent_time(clock: Clock, start: StoredValue<Option<Timestamp>>) -> Memo<Time
     /// The tolerance for the page's clock, which does not tick at exact intervals.
     const TOLERANCE_MS: i64 = 200;
 
-    memo(move |before: Option<&Timestamp>| {
+    Memo::new(move |before: Option<&Timestamp>| {
         let now = clock.present();
         let Some(before) = before.copied().filter(|_| clock.files().is_none()) else {
             return now;
@@ -203,14 +202,14 @@ pub(crate) struct Rewind {
 
 impl Rewind {
     pub(crate) fn follow(router: Router, clock: Clock, toasts: Toasts) -> Self {
-        let span = memo(move |_| router.option(SPAN, &CHART_SPANS));
-        let by = memo(move |_| router.option("by", &CONTENTION_ROWS));
+        let span = Memo::new(move |_| router.option(SPAN, &CHART_SPANS));
+        let by = Memo::new(move |_| router.option("by", &CONTENTION_ROWS));
 
         let start = StoredValue::new(None);
         let recent = recent_time(clock, start);
 
-        let zoom = memo(move |_| TimeRange::from_url(&router.query(ZOOM)));
-        let range = memo(move |before: Option<&TimeRange>| {
+        let zoom = Memo::new(move |_| TimeRange::from_url(&router.query(ZOOM)));
+        let range = Memo::new(move |before: Option<&TimeRange>| {
             let moment = clock.moment.get();
             let now = recent.get().max(moment.unwrap_or_default());
 
@@ -218,7 +217,7 @@ impl Rewind {
             zoom.get().unwrap_or_else(following)
         });
 
-        let request = memo(move |_| {
+        let request = Memo::new(move |_| {
             let route = router.route()?;
             let has_charts = matches!(
                 route.page,
@@ -248,7 +247,7 @@ impl Rewind {
         let chart = use_fetch(move || request.get(), Chart::load);
         Effect::new(move || start.set_value(chart.last_value(|chart| chart.start).flatten()));
 
-        let has_map = memo(move |_| {
+        let has_map = Memo::new(move |_| {
             let rows = |request: &ChartRequest| (request.cluster.clone(), request.by);
             let wanted = request.read().as_ref().map(rows);
             let loaded = chart.last_value(|chart| rows(&chart.request));
@@ -265,7 +264,9 @@ impl Rewind {
             zoom,
             pointed: RwSignal::new(None),
             by,
-            most_waiters: memo(move |_| chart.last_value(Chart::most_waiters).unwrap_or_default()),
+            most_waiters: Memo::new(move |_| {
+                chart.last_value(Chart::most_waiters).unwrap_or_default()
+            }),
             chart,
             has_map,
         }

@@ -9,7 +9,6 @@ use zooscope_protocol::{Timestamp, ZnodePath};
 use crate::browser::storage;
 use crate::format::Level;
 use crate::lists::{MAX_BOOKMARKS, PathHistory, TooManyBookmarks, Visit};
-use crate::memo::memo;
 use crate::router::{Page, Router, console_url};
 use crate::state::{CurrentUser, Toasts, browser_time_ms};
 
@@ -28,7 +27,7 @@ pub(crate) struct SavedPaths {
 impl SavedPaths {
     pub(crate) fn follow(router: Router, user: CurrentUser, toasts: Toasts) -> Self {
         // The key includes the user, because a path may be hidden from the next user who signs in.
-        let storage_key = memo(move |_| {
+        let storage_key = Memo::new(move |_| {
             let subject = user.with(|session| session.subject.clone())?;
             let scope = serde_json::json!([console_url("/"), subject, router.cluster()]);
             Some(format!("zooscope.paths.{scope}"))
@@ -37,7 +36,7 @@ impl SavedPaths {
         let unstored = RwSignal::new(HashMap::new());
         let _ = window_event_listener_untyped("storage", move |_| unstored.notify());
 
-        let history = memo(move |_| {
+        let history = Memo::new(move |_| {
             let history = storage_key.get().map(|key| load(&key, &unstored.read()));
             history.unwrap_or_default()
         });

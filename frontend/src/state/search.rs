@@ -11,7 +11,6 @@ use zooscope_protocol::{RefusalCode, Timestamp, ZnodePath};
 
 use crate::api::{self, ApiError};
 use crate::browser::sleep;
-use crate::memo::memo;
 use crate::router::Router;
 use crate::state::{Fetch, Load, Stream, capabilities, use_fetch};
 
@@ -111,7 +110,7 @@ impl ZnodeSearch {
     /// Searches the cluster of the page, and pauses after `limit` matches.
     pub(crate) fn follow(text: impl Fn() -> String + Send + Sync + 'static, limit: usize) -> Self {
         let router = expect_context::<Router>();
-        let query = memo(move |_| Query {
+        let query = Memo::new(move |_| Query {
             cluster: router.cluster(),
             text: text(),
         });

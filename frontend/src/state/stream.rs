@@ -30,8 +30,7 @@ use zooscope_protocol::{
 
 use crate::api;
 use crate::connection_status::reconnect_delay_ms;
-use crate::memo::memo;
-use crate::router::{Router, console_url};
+use crate::router::Router;
 use crate::state::views::{TypedView, ViewContent};
 use crate::state::{Clock, browser_time_ms};
 use crate::text;
@@ -687,7 +686,7 @@ pub(crate) fn use_cluster_view<V: TypedView>(
     view: impl Fn() -> Option<(String, V)> + Send + Sync + 'static,
 ) -> ViewHandle<V::Content> {
     let stream = expect_context::<Stream>();
-    let wanted = memo(move |_| {
+    let wanted = Memo::new(move |_| {
         let (cluster, view) = view()?;
         let view = view.into_view()?;
         let at = shown_moment(stream, &view);
@@ -699,10 +698,10 @@ pub(crate) fn use_cluster_view<V: TypedView>(
 
 /// Subscribes to the cluster's recorded status at the shown moment. The handle has no content while
 /// the page shows the present or a data directory.
-pub(super) fn use_recorded_status() -> ViewHandle<Box<ClusterInfo>> {
+pub(super) fn use_recorded_status() -> ViewHandle<ClusterInfo> {
     let router = expect_context::<Router>();
     let stream = expect_context::<Stream>();
-    let wanted = memo(move |_| {
+    let wanted = Memo::new(move |_| {
         let moment = stream.clock.moment.get()?;
         let cluster = router.route()?.cluster;
         let is_recorded = stream.clock.files().is_none();
@@ -838,7 +837,7 @@ impl<C: ViewContent> ViewHandle<C> {
         self,
         part: impl Fn(&C) -> T + Send + Sync + 'static,
     ) -> Memo<T> {
-        memo(move |_| self.read(&part).unwrap_or_default())
+        Memo::new(move |_| self.read(&part).unwrap_or_default())
     }
 }
 

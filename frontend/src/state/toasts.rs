@@ -9,7 +9,6 @@ use wasm_bindgen_futures::spawn_local;
 use crate::api::ApiError;
 use crate::browser::find_element;
 use crate::format::Level;
-use crate::memo::memo;
 use crate::router::{Page, Route, Router};
 
 const MAX_TOASTS: usize = 4;
@@ -104,7 +103,7 @@ impl Toasts {
     /// disappear at once, because an action may itself open another page.
     pub(crate) fn follow(router: Router) -> Self {
         let toasts = Self::default();
-        let page = memo(move |_| router.route().map(|route| (route.cluster, route.page)));
+        let page = Memo::new(move |_| router.route().map(|route| (route.cluster, route.page)));
 
         Effect::new(move || {
             page.with(|_| ());

@@ -7,7 +7,6 @@ use zooscope_protocol::api::UserBody;
 use zooscope_protocol::api::request::CurrentUserRequest;
 
 use crate::api;
-use crate::memo::memo;
 use crate::state::{Clock, ConnectionState, Stream, browser_time_ms, use_fetch};
 
 #[derive(Clone, Copy)]
@@ -30,7 +29,7 @@ impl CurrentUser {
             clock: stream.clock,
         };
 
-        let connected = memo(move |_| stream.connection.get() == ConnectionState::Open);
+        let connected = Memo::new(move |_| stream.connection.get() == ConnectionState::Open);
         let session = use_fetch(
             move || {
                 let version = stream.permissions_version.get();

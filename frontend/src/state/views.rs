@@ -10,7 +10,7 @@ pub(crate) struct MatchingOverview {
 }
 
 impl TypedView for MatchingOverview {
-    type Content = Box<view::Overview>;
+    type Content = view::Overview;
 
     /// Without a query, this is the same view that the sidebar uses, which the server has already
     /// computed.

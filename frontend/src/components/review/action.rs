@@ -14,7 +14,6 @@ use super::{Content, Dialog, closing_footer};
 use crate::browser::{find_element, set_focus};
 use crate::components::{button, dynamic, level_mark, result_panel, team_note, when};
 use crate::format::Level;
-use crate::memo::memo;
 use crate::router::{Page, Route};
 use crate::state::{ActionReview, Review, Stage, ViewHandle};
 use crate::text;
@@ -71,7 +70,7 @@ fn plan_view(
     target: ViewHandle<LockDetail>,
 ) -> AnyView {
     let stage = dialog.stage;
-    let plan = memo(move |_| dialog.shown_plan.read().as_ref()?.plan.to_action());
+    let plan = Memo::new(move |_| dialog.shown_plan.read().as_ref()?.plan.to_action());
 
     let affected = match review.read_value().action {
         Action::Release(_) => {

@@ -6,7 +6,6 @@ use zooscope_protocol::action::operation::{Operation, OperationState};
 use super::form::ConfirmFields;
 use crate::components::{CopyButton, countdown, level_class, level_mark, prose};
 use crate::format::Level;
-use crate::memo::memo;
 use crate::router::{Page, Route};
 use crate::state::{Operations, Stage};
 use crate::text;
@@ -20,7 +19,7 @@ pub(super) fn matching_approval(
 ) -> Memo<Option<Operation>> {
     let operations = expect_context::<Operations>();
 
-    let own_requests = memo(move |_| {
+    let own_requests = Memo::new(move |_| {
         let stage = stage.read();
         let digest = stage.plan().map(|body| body.plan.digest.as_str());
 
@@ -45,7 +44,7 @@ pub(super) fn matching_approval(
         }
     });
 
-    memo(move |_| {
+    Memo::new(move |_| {
         let reason = fields.reason.get();
         let ticket = fields.ticket.get();
 

@@ -12,7 +12,6 @@ use super::input::InputState;
 use crate::components::{
     Icon, button, dynamic, focus_field_on_mount, form_footer, icon, is_reason_missing, when,
 };
-use crate::memo::memo;
 use crate::state::{ActionReview, ClusterState, Review, Stage};
 use crate::text;
 
@@ -139,7 +138,7 @@ impl Dialog {
 }
 
 pub(super) fn confirm_form(dialog: Dialog) -> AnyView {
-    let is_revoke = memo(move |_| dialog.choice.chosen.get() == Some(RemedyKind::Revoke));
+    let is_revoke = Memo::new(move |_| dialog.choice.chosen.get() == Some(RemedyKind::Revoke));
 
     dynamic(move || {
         let is_revoke = is_revoke.get();
@@ -169,7 +168,7 @@ fn revoke_footer(dialog: Dialog, review: ActionReview) -> AnyView {
 
 fn execution_form(dialog: Dialog) -> AnyView {
     let cluster = expect_context::<ClusterState>();
-    let disabled_reason = memo(move |_| dialog.disabled_reason(cluster));
+    let disabled_reason = Memo::new(move |_| dialog.disabled_reason(cluster));
 
     let submit = move |event: web_sys::SubmitEvent| {
         event.prevent_default();
@@ -180,7 +179,8 @@ fn execution_form(dialog: Dialog) -> AnyView {
         }
     };
 
-    let confirmation = memo(move |_| dialog.shown_plan.read().as_ref()?.confirmation().cloned());
+    let confirmation =
+        Memo::new(move |_| dialog.shown_plan.read().as_ref()?.confirmation().cloned());
     let confirmation = move || Some(confirmation_field(dialog, confirmation.get()?));
 
     // The stage is tracked because the action of a requeue changes with the state of its item.
@@ -251,7 +251,7 @@ fn reason_and_ticket(dialog: Dialog) -> AnyView {
         )
     };
 
-    let ticket_pattern = memo(move |_| {
+    let ticket_pattern = Memo::new(move |_| {
         let plan = dialog.shown_plan.read();
         let patterns = &plan.as_ref()?.requirements.tickets;
         (!patterns.is_empty()).then(|| patterns.join(" and "))

@@ -10,7 +10,6 @@ use super::Dialog;
 use super::plan_view::is_folded;
 use crate::components::{Icon, duration, dynamic, icon, latest, level_class, lock_level, prose};
 use crate::format::{Level, identity_name, member_name};
-use crate::memo::memo;
 use crate::state::{ActionReview, Stage, ViewHandle};
 
 /// A plan names at most this many next holders.
@@ -39,7 +38,7 @@ pub(super) fn handover(
 
 fn holder(dialog: Dialog, seen: ExpectedZnode, target: ViewHandle<LockDetail>) -> AnyView {
     let czxid = seen.czxid;
-    let is_gone = memo(move |_| matches!(*dialog.stage.read(), Stage::Gone(_)));
+    let is_gone = Memo::new(move |_| matches!(*dialog.stage.read(), Stage::Gone(_)));
 
     let current = target.select(move |detail: &LockDetail| {
         let mut holders = detail.holders.iter();

@@ -18,7 +18,6 @@ use crate::components::{
     risk_summary, sentences, skeleton, warning_list, when,
 };
 use crate::format::{Level, format_number, visible_name};
-use crate::memo::memo;
 use crate::router::{Page, Route};
 use crate::state::{
     ConnectionState, Review, Stage, Stream, ToastLink, Toasts, ViewHandle, transfer_links,
@@ -36,7 +35,7 @@ pub(super) fn content(dialog: Dialog) -> Content {
         untrack(|| job_plan(dialog.review.read_value().cluster(), &plan.digest, plan))
     };
 
-    let started = memo(move |_| match &*dialog.stage.read() {
+    let started = Memo::new(move |_| match &*dialog.stage.read() {
         Stage::Started(id) => Some(id.clone()),
         _ => None,
     });
@@ -176,15 +175,15 @@ fn progress_view(dialog: Dialog, cluster: String, id: String) -> AnyView {
     });
 
     let job = view.select(|jobs: &Vec<Operation>| jobs.first().cloned());
-    let progress = memo(move |_| job.read().as_ref()?.progress.clone());
-    let state = memo(move |_| progress.read().as_ref().map(|progress| progress.state));
+    let progress = Memo::new(move |_| job.read().as_ref()?.progress.clone());
+    let state = Memo::new(move |_| progress.read().as_ref().map(|progress| progress.state));
 
     let footer = move || {
         let state = state.get();
         untrack(|| footer(dialog, job.get(), state))
     };
 
-    let rows = memo(move |_| progress.read().as_ref().map(|job| job.results.clone()));
+    let rows = Memo::new(move |_| progress.read().as_ref().map(|job| job.results.clone()));
     let results = move || Some(result_list(&cluster, rows.read().as_ref()?));
 
     let footnote = move || {
@@ -219,7 +218,7 @@ pub(crate) fn job_figures(progress: Memo<Option<JobProgress>>) -> AnyView {
         view! { <div class="figure"><dt>{name}</dt><dd class="num" data-testid=testid>{value}</dd></div> }
     };
 
-    let state = memo(move |_| progress.read().as_ref().map(text::job_state));
+    let state = Memo::new(move |_| progress.read().as_ref().map(text::job_state));
     let has_excluded = move || count_of(|job| job.excluded) > 0;
     let count = move || count_of(|job| job.count).to_string();
     let processed = move || f64::from(count_of(|job| job.count.saturating_sub(job.left)));

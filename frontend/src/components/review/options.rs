@@ -13,7 +13,6 @@ use crate::components::{
     stop_command, when,
 };
 use crate::format::Level;
-use crate::memo::memo;
 use crate::state::{ActionReview, ViewHandle};
 use crate::text;
 
@@ -114,8 +113,8 @@ pub(super) fn release_options(
 }
 
 fn option_row(options: Options, kind: RemedyKind) -> AnyView {
-    let is_available = memo(move |_| options.is_available(kind));
-    let remedy = memo(move |_| options.remedy(kind));
+    let is_available = Memo::new(move |_| options.is_available(kind));
+    let remedy = Memo::new(move |_| options.remedy(kind));
 
     let line = move || match kind {
         RemedyKind::Release => options.plan.read().as_ref().map(risk).into_any(),

@@ -12,7 +12,6 @@ use crate::components::{
     plan_changes, prose, risk_summary, sentences, steps_and_checks, warning_list, znode_table,
 };
 use crate::format::{Level, visible_name};
-use crate::memo::memo;
 use crate::state::{ActionReview, Stage};
 use crate::text;
 
@@ -170,7 +169,7 @@ fn other_znodes(stage: RwSignal<Stage>, review: StoredValue<ActionReview>) -> Dy
     };
 
     // The list is redrawn only if its znodes change, so that a long list keeps its scroll position.
-    let others = memo(move |_| match &*stage.read() {
+    let others = Memo::new(move |_| match &*stage.read() {
         Stage::Changed(old, Ok(new)) => Some((identities(old)?, identities(new))),
         other => Some((identities(other.plan()?)?, None)),
     });

@@ -21,7 +21,6 @@ use crate::components::{
     latest, modal, prose, risk_summary, skeleton, when,
 };
 use crate::format::{Charset, format_number, member_name, visible_name};
-use crate::memo::memo;
 use crate::router::{Page, Route};
 use crate::state::{ActionReview, Review, Stage, ViewHandle, use_cluster_view, use_request, views};
 use crate::{api, text};
@@ -66,7 +65,7 @@ pub(super) fn requeue_dialog(
     let requeue = Requeue::new(dialog, review, start);
     requeue.follow_stage();
 
-    let result = memo(move |_| match &*dialog.stage.read() {
+    let result = Memo::new(move |_| match &*dialog.stage.read() {
         Stage::Finished(result) => Some(result.clone()),
         _ => None,
     });
@@ -123,7 +122,7 @@ impl Requeue {
             place: RwSignal::new(place),
             queue,
             consumer,
-            is_gone: memo(move |_| target.node.read(Option::is_none) == Some(true)),
+            is_gone: Memo::new(move |_| target.node.read(Option::is_none) == Some(true)),
             corrections: StoredValue::new(MAX_CORRECTIONS),
             reviewed_claim: StoredValue::new(None),
             is_interrupted: RwSignal::new(false),
@@ -171,7 +170,8 @@ impl Requeue {
                 .filter(|_| self.place.get() == RequeuePlace::Front)
                 .map(|item| item.czxid)
         });
-        let claim = memo(move |_| self.consumer.read().as_ref().map(|consumer| consumer.czxid));
+        let claim =
+            Memo::new(move |_| self.consumer.read().as_ref().map(|consumer| consumer.czxid));
         let replan = throttled(move || self.dialog.plan());
         Effect::new(move || {
             first.get();
@@ -249,11 +249,11 @@ impl Requeue {
 
     fn review(self) -> AnyView {
         let dialog = self.dialog;
-        let plan = memo(move |_| dialog.shown_plan.read().as_ref()?.plan.to_action());
+        let plan = Memo::new(move |_| dialog.shown_plan.read().as_ref()?.plan.to_action());
 
         // The last plan stays on the screen while the plan for another place is loading.
         let last_plan = latest(move || plan.get());
-        let preview = memo(move |_| {
+        let preview = Memo::new(move |_| {
             last_plan
                 .read()
                 .as_ref()?
@@ -266,14 +266,14 @@ impl Requeue {
         let is_loading =
             move || last_plan.read().is_none() && matches!(*dialog.stage.read(), Stage::Planning);
 
-        let is_refused = memo(move |_| matches!(*dialog.stage.read(), Stage::Refused(_)));
+        let is_refused = Memo::new(move |_| matches!(*dialog.stage.read(), Stage::Refused(_)));
 
         let remedy = self.stop_remedy();
         let is_kazoo = self.queue.select(|detail: &QueueDetail| {
             let mut names = detail.queue.iter().flat_map(|queue| &queue.recipe.0);
             names.any(|name| name.starts_with("kazoo."))
         });
-        let advises_restart = memo(move |_| {
+        let advises_restart = Memo::new(move |_| {
             self.state.get() == ItemState::Taken { force: true } && remedy.read().is_some()
         });
 
@@ -371,7 +371,7 @@ impl Requeue {
                 limit: Some(1),
             })
         });
-        let record = memo(move |_| left.last_value(|left| left.items.first().cloned())?);
+        let record = Memo::new(move |_| left.last_value(|left| left.items.first().cloned())?);
         left.refresh_every(Duration::from_secs(2), move || record.read().is_none());
 
         let sentence = move || {

@@ -8,7 +8,6 @@ use zooscope_protocol::{Action, Node};
 
 use crate::browser::{scoped_interval, throttled};
 use crate::components::change_count;
-use crate::memo::memo;
 use crate::state::{
     ActionReview, ClusterState, Stage, ViewHandle, expected_member, use_cluster_view, views,
 };
@@ -97,7 +96,7 @@ pub(super) fn replan_on_change(
 
     // Plan again after a connection loss.
     let cluster = expect_context::<ClusterState>();
-    let is_connected = memo(move |_| cluster.disabled_reason.with(Option::is_none));
+    let is_connected = Memo::new(move |_| cluster.disabled_reason.with(Option::is_none));
 
     let changes = change_count(move || {
         target.lock.track();

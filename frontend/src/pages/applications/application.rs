@@ -13,7 +13,6 @@ use crate::components::{
 use crate::format::{
     Level, UNKNOWN, format_number, format_size, member_name, split_address, visible_name,
 };
-use crate::memo::memo;
 use crate::panels::applications::{application_tile, process_label};
 use crate::panels::cells::{depth_trend, holder_names, oldest_item_age, time_held, waiter_text};
 use crate::panels::list::{Row, detail_head};
@@ -118,8 +117,8 @@ pub(crate) fn application_page(key: String) -> AnyView {
     let detail = view.select(|detail: &Option<Box<ApplicationDetail>>| detail.as_deref().cloned());
     let state = DetailState::follow(*view, detail);
 
-    let application = memo(move |_| Some(detail.read().as_ref()?.application.clone()));
-    let root = memo(move |_| Some(application.read().as_ref()?.root.clone()));
+    let application = Memo::new(move |_| Some(detail.read().as_ref()?.application.clone()));
+    let root = Memo::new(move |_| Some(application.read().as_ref()?.root.clone()));
 
     let body = move || match (state.get(), root.get()) {
         (DetailState::Found, Some(root)) => untrack(|| contents(detail, &root)),
@@ -159,7 +158,7 @@ pub(crate) fn application_page(key: String) -> AnyView {
 
     // Only a known application shows its root here. Any other subtree already has its root as the
     // title.
-    let known_root = memo(move |_| {
+    let known_root = Memo::new(move |_| {
         let application = application.read();
         let known = application
             .as_ref()
@@ -181,7 +180,8 @@ pub(crate) fn application_page(key: String) -> AnyView {
 }
 
 fn contents(detail: Detail, root: &ZnodePath) -> AnyView {
-    let protection = memo(move |_| Some(detail.read().as_ref()?.protection.as_ref()?.to_string()));
+    let protection =
+        Memo::new(move |_| Some(detail.read().as_ref()?.protection.as_ref()?.to_string()));
     let protection_note = |reason: String| {
         view! {
             <div class="aside section application-note" data-testid="protection">
@@ -191,7 +191,7 @@ fn contents(detail: Detail, root: &ZnodePath) -> AnyView {
         }
     };
 
-    let mode = memo(move |_| Some(detail.read().as_ref()?.mode_text()?.to_owned()));
+    let mode = Memo::new(move |_| Some(detail.read().as_ref()?.mode_text()?.to_owned()));
     let mode_note = |text: String| {
         view! { <p class="aside section" data-testid="mode">{prose(&text)}</p> }
     };
@@ -213,13 +213,13 @@ fn contents(detail: Detail, root: &ZnodePath) -> AnyView {
 /// the number of members.
 fn status(detail: Detail) -> AnyView {
     let has_evidence = expect_context::<ClusterState>().has_evidence;
-    let problems = memo(move |_| Some(detail.read().as_ref()?.problems.clone()));
-    let summary = memo(move |_| {
+    let problems = Memo::new(move |_| Some(detail.read().as_ref()?.problems.clone()));
+    let summary = Memo::new(move |_| {
         Some(text::application_summary(
             &detail.read().as_ref()?.application,
         ))
     });
-    let is_leader_unchecked = memo(move |_| {
+    let is_leader_unchecked = Memo::new(move |_| {
         let detail = detail.read();
         detail
             .as_ref()
@@ -261,8 +261,8 @@ fn status(detail: Detail) -> AnyView {
 
 fn members(detail: Detail) -> AnyView {
     let router = expect_context::<Router>();
-    let members = memo(move |_| Some(detail.read().as_ref()?.members.clone()));
-    let total = memo(move |_| {
+    let members = Memo::new(move |_| Some(detail.read().as_ref()?.members.clone()));
+    let total = Memo::new(move |_| {
         detail
             .read()
             .as_ref()
@@ -347,12 +347,12 @@ fn part<T: Clone + PartialEq + Send + Sync>(
     detail: Detail,
     root: &ZnodePath,
 ) -> AnyView {
-    let keys = memo(move |_| {
+    let keys = Memo::new(move |_| {
         let detail = detail.read();
         let rows = detail.as_ref().map(part.rows).unwrap_or_default();
         rows.iter().map(part.key).collect::<Vec<_>>()
     });
-    let total = memo(move |_| detail.read().as_ref().map_or(0, part.total));
+    let total = Memo::new(move |_| detail.read().as_ref().map_or(0, part.total));
 
     let root = StoredValue::new(root.clone());
     let row = move |key: String, _| {
@@ -363,7 +363,7 @@ fn part<T: Clone + PartialEq + Send + Sync>(
             rows.find(|row| (part.key)(row) == key).cloned()
         });
 
-        let level = memo(move |_| row.read().as_ref().map_or(Level::Ok, part.level));
+        let level = Memo::new(move |_| row.read().as_ref().map_or(Level::Ok, part.level));
         let label = (part.label)(row, &root.read_value());
         table_row(page, level, label, part.headings, (part.cells)(row))
     };

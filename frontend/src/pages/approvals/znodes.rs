@@ -9,7 +9,6 @@ use super::Card;
 use crate::browser::throttled;
 use crate::components::{Dynamic, change_count, dynamic, identity_table, level_class, level_mark};
 use crate::format::Level;
-use crate::memo::memo;
 use crate::state::{expected_node, use_cluster_view, views};
 use crate::text;
 
@@ -25,7 +24,7 @@ pub(super) fn current_znodes(card: Card, znodes: &[ExpectedZnode]) -> AnyView {
     let tables = compared.map(|znode| comparison(cluster.clone(), znode, check_plan));
 
     let has_stats = znodes.iter().all(ExpectedZnode::has_stat);
-    let has_changed = memo(move |_| card.has_changed());
+    let has_changed = Memo::new(move |_| card.has_changed());
     let summary = move || {
         let (level, text) = if has_changed.get() {
             (Level::Warn, text::CHANGED_SINCE_REQUEST)
@@ -62,8 +61,9 @@ fn comparison(
         use_cluster_view(move || Some((cluster.clone(), views::Node { path: path.clone() })));
 
     // `stat` is `Some(None)` if the znode was deleted.
-    let stat =
-        memo(move |_| view.read(|node: &Option<Box<Node>>| node.as_ref().map(|node| node.stat)));
+    let stat = Memo::new(move |_| {
+        view.read(|node: &Option<Box<Node>>| node.as_ref().map(|node| node.stat))
+    });
     let now = view.select(|node: &Option<Box<Node>>| node.as_deref().map(expected_node));
 
     // The first content that arrives also counts as a change, because the znode may have changed

@@ -14,7 +14,6 @@ use crate::components::{
 use crate::format::{
     Level, escape_invisible, format_number, or_unknown, split_address, visible_name,
 };
-use crate::memo::memo;
 use crate::router::{Router, UrlOption};
 use crate::state::{Load, use_fetch};
 
@@ -76,7 +75,7 @@ pub(super) fn client_panels() -> AnyView {
 
     // These parts have buttons, so they use memos. A redraw for each new figure would drop the
     // focus.
-    let rest = memo(move |_| {
+    let rest = Memo::new(move |_| {
         clients.value(|clients| (clients.total as usize).saturating_sub(clients.hosts.len()))
     });
     let more = move || {
@@ -84,7 +83,7 @@ pub(super) fn client_panels() -> AnyView {
             .filter(|rest| *rest > 0)
             .map(|rest| show_more(rest, shows_all, !shows_all.get()))
     };
-    let whitelist = memo(move |_| clients.value(ClientHosts::whitelist)?);
+    let whitelist = Memo::new(move |_| clients.value(ClientHosts::whitelist)?);
     let setting = move || {
         whitelist
             .get()

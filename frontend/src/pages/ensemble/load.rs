@@ -9,7 +9,6 @@ use crate::components::{
     ChartData, Panel, Series, Unit, chart, dynamic, legend_entry, option_control, short_time,
 };
 use crate::format::format_duration_seconds;
-use crate::memo::memo;
 use crate::panels::charts::{chart_note, ensemble_mark, use_history, zoomed};
 use crate::panels::ensemble::health::{Health, ServerKey, series_class};
 use crate::router::{Router, UrlOption};
@@ -58,18 +57,18 @@ pub(super) fn load_panel(health: Health) -> AnyView {
             to: Some(to),
         })
     });
-    let range = memo(move |_| {
+    let range = Memo::new(move |_| {
         history
             .last_value(|(range, _)| *range)
             .unwrap_or_else(|| wanted.get())
     });
-    let servers = memo(move |_| {
+    let servers = Memo::new(move |_| {
         let members = health.keys();
         let all = history.last_value(|(_, history)| with_former_servers(members.clone(), history));
         all.unwrap_or(members)
     });
 
-    let data = memo(move |_| {
+    let data = Memo::new(move |_| {
         let data = |(range, history): &(TimeRange, LoadHistory)| ChartData {
             panels: panels(history, router.option(GROUP, &GROUPS), &servers.read()),
             gaps: gaps(history, *range),

@@ -11,7 +11,6 @@ use zooscope_protocol::{Role, SessionId};
 use crate::browser::set_focus;
 use crate::components::{dynamic, guarded_button, path_text, prose, short_time, when};
 use crate::format::{UNKNOWN, format_number, identity_name, or_unknown};
-use crate::memo::memo;
 use crate::router::{PANEL, Page, Router, WATCHES_PANEL};
 use crate::state::{CurrentUser, Fetch};
 
@@ -25,8 +24,8 @@ pub(super) fn watches_panel(
     clients: Fetch<ClientHosts>,
     requested: RwSignal<Option<WatchLimit>>,
 ) -> AnyView {
-    let count = memo(move |_| clients.last_value(|clients| clients.watches.clone())?);
-    let is_counting = memo(move |_| {
+    let count = Memo::new(move |_| clients.last_value(|clients| clients.watches.clone())?);
+    let is_counting = Memo::new(move |_| {
         requested.get().is_some()
             || clients.value(|clients| clients.is_counting_watches) == Some(true)
     });
@@ -92,7 +91,7 @@ fn force_offer(start: impl Fn(WatchLimit) + 'static) -> AnyView {
 fn focus_if_linked(clients: Fetch<ClientHosts>) -> NodeRef<leptos::html::Section> {
     let router = expect_context::<Router>();
     let panel = NodeRef::<leptos::html::Section>::new();
-    let is_due = memo(move |_| {
+    let is_due = Memo::new(move |_| {
         let is_loaded = clients.last_value(|_| ()).is_some() || clients.last_error().is_some();
         is_loaded && router.query(PANEL) == WATCHES_PANEL
     });

@@ -16,7 +16,6 @@ use crate::components::{
     local_seconds, path_text, prose, segmented_control, skeleton,
 };
 use crate::format::escape_invisible;
-use crate::memo::memo;
 use crate::pages::history::audit_entry::{audit_entry_page, outcome_badge};
 use crate::panels::list::{
     Column, PRELOAD_ROWS, Table, cells, column_titles, grid, row_attributes, split_page,
@@ -181,25 +180,25 @@ fn follow_log(
         older.value(|page| log.write().append_older(page));
     });
 
-    memo(move |_| Some(newest.error().or(older.error())?.message()))
+    Memo::new(move |_| Some(newest.error().or(older.error())?.message()))
 }
 
 #[component]
 pub(crate) fn Audit() -> impl IntoView {
     let router = expect_context::<Router>();
-    let selected = memo(move |_| match router.route()?.page {
+    let selected = Memo::new(move |_| match router.route()?.page {
         Page::Audit(id) => id,
         _ => None,
     });
-    let filters = memo(move |_| query_filters(router));
+    let filters = Memo::new(move |_| query_filters(router));
     let log = RwSignal::new(AuditLog::default());
 
-    let keys = memo(move |_| log.read().sequence_numbers());
+    let keys = Memo::new(move |_| log.read().sequence_numbers());
 
     let handle = ListHandle::new();
     let ordered = handle.stable_order(keys, move || log.read().filters.clone());
-    let count = memo(move |_| ordered.read().keys.len());
-    let is_near_end = memo(move |_| handle.range.get().end + PRELOAD_ROWS > count.get());
+    let count = Memo::new(move |_| ordered.read().keys.len());
+    let is_near_end = Memo::new(move |_| handle.range.get().end + PRELOAD_ROWS > count.get());
     let error = follow_log(log, filters, is_near_end);
 
     let server = expect_context::<Stream>().server.get_untracked();
@@ -214,7 +213,7 @@ pub(crate) fn Audit() -> impl IntoView {
     let row = move |seq: u64, index: Signal<usize>| entry_row(log, seq, index, selected);
 
     // The list is redrawn only when its state changes, not for each new entry.
-    let content = memo(move |_| log.read().content(error.get()));
+    let content = Memo::new(move |_| log.read().content(error.get()));
     let list = move || match content.get() {
         Content::Loading => skeleton(12),
         Content::Failed(reason) => error_state("Could not load the audit log", reason),
@@ -452,7 +451,7 @@ fn entry_row(
     let entry = Arc::new(entry);
     let id = StoredValue::new(entry.audit_id.clone());
     let open = move || router.open_beside(Page::Audit(Some(id.get_value())));
-    let is_chosen = memo(move |_| *selected.read() == Some(id.get_value()));
+    let is_chosen = Memo::new(move |_| *selected.read() == Some(id.get_value()));
 
     view! {
         <div

@@ -15,7 +15,6 @@ use crate::components::{
     icon, local_and_utc, local_time, path_links, plan_details, prose, section, skeleton, when,
 };
 use crate::format::{ZnodeData, escape_invisible, format_size};
-use crate::memo::memo;
 use crate::panels::access_list::access_list;
 use crate::panels::list::detail_head;
 use crate::panels::znode_data::data_view;
@@ -41,7 +40,7 @@ pub(crate) fn audit_entry_page(id: String) -> AnyView {
     };
 
     // Redraw only if something has changed.
-    let current = memo(move |_| action.value(AuditAction::clone).ok_or(action.error()));
+    let current = Memo::new(move |_| action.value(AuditAction::clone).ok_or(action.error()));
     let body = move || match current.get() {
         Ok(action) => entry_body(&action).into_any(),
         Err(Some(error)) => error_state("Could not load the audit entry", error.message()),

@@ -14,7 +14,6 @@ use crate::components::{
 };
 use crate::format::{escape_invisible, format_duration};
 use crate::lists::{ACTION_VERBS, HistoryEntry, HistoryKey};
-use crate::memo::memo;
 use crate::pages::history::audit_entry::outcome_badge;
 use crate::panels::problem::headline::{headline, headline_detail, names_path};
 use crate::panels::problem::parts::{
@@ -26,9 +25,9 @@ use crate::text;
 
 pub(super) fn days(history: HistoryMemo) -> AnyView {
     let clock = expect_context::<Stream>().clock;
-    let today = memo(move |_| (!shows_files()).then(|| local_day(clock.present())));
+    let today = Memo::new(move |_| (!shows_files()).then(|| local_day(clock.present())));
 
-    let keys: Memo<Vec<(String, HistoryKey)>> = memo(move |_| {
+    let keys: Memo<Vec<(String, HistoryKey)>> = Memo::new(move |_| {
         let history = history.get();
         let entries = history.iter().flat_map(|history| &history.entries);
         entries
@@ -63,7 +62,7 @@ fn local_day(at: Timestamp) -> String {
 }
 
 fn row(history: HistoryMemo, key: HistoryKey) -> AnyView {
-    let entry = memo(move |_| {
+    let entry = Memo::new(move |_| {
         let history = history.get()?;
         history
             .entries
@@ -80,7 +79,7 @@ fn row(history: HistoryMemo, key: HistoryKey) -> AnyView {
     let (kind, cells) = match entry.get_untracked() {
         None => return ().into_any(),
         Some(HistoryEntry::Incident(first)) => {
-            let problem = memo(move |_| match entry.get()? {
+            let problem = Memo::new(move |_| match entry.get()? {
                 HistoryEntry::Incident(problem) => Some(*problem),
                 _ => None,
             });

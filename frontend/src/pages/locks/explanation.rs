@@ -5,7 +5,6 @@ use zooscope_protocol::history::contention::WaitExplanation;
 
 use crate::components::dynamic;
 use crate::format::escape_invisible;
-use crate::memo::memo;
 use crate::panels::profile::Profile;
 use crate::router::{Page, Router};
 use crate::state::browser_time_ms;
@@ -29,7 +28,7 @@ impl SlowStory {
     /// Returns a memo with the explanation of the profile's lock or family. It is `None` unless
     /// that lock or family is slow.
     pub(super) fn follow(profile: Profile) -> Memo<Option<Self>> {
-        memo(move |before: Option<&Option<Self>>| {
+        Memo::new(move |before: Option<&Option<Self>>| {
             let before = before.and_then(Option::as_ref);
             let (explanation, waiting) =
                 profile.with(|it| Some((it.explanation.clone()?, it.figures.waiting)))?;
@@ -96,7 +95,7 @@ impl SlowStory {
 
 pub(super) fn slow_answer(story: Memo<Option<SlowStory>>) -> AnyView {
     let router = expect_context::<Router>();
-    let other_page = memo(move |_| story.read().as_ref()?.other_page());
+    let other_page = Memo::new(move |_| story.read().as_ref()?.other_page());
     let link = move || {
         let (page, label) = other_page.get()?;
         Some(view! { <a class="link" href=router.live_href(page)>{label}</a> })

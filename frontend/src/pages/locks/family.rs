@@ -14,7 +14,6 @@ use crate::components::{
     DetailState, FilterField, Icon, absence_state, dynamic, error_state, footnote, icon,
     loading_state, option_control, settings_button, span_control, text_of, when,
 };
-use crate::memo::memo;
 use crate::panels::list::{Row, use_list};
 use crate::panels::profile::{Profile, ProfileChoice};
 use crate::router::{Page, Router};
@@ -28,7 +27,7 @@ pub(crate) fn family_page(pattern: String) -> AnyView {
         Err(error) => return error_state("This pattern is not a path", error.to_string()),
     };
 
-    let sort = memo(move |_| router.option("sort", &SORTS));
+    let sort = Memo::new(move |_| router.option("sort", &SORTS));
     let data = use_list(move |query, limit| views::Family {
         pattern: path.get_value(),
         query,
@@ -55,7 +54,7 @@ pub(crate) fn family_page(pattern: String) -> AnyView {
     let state = DetailState::follow(*data.view, family);
     let cluster = expect_context::<ClusterState>();
     let has_past = move || profile.with(|it| it.figures.acquisitions) > Some(0);
-    let state = memo(move |_| match state.get() {
+    let state = Memo::new(move |_| match state.get() {
         _ if profile.is_awaited.get() => DetailState::Loading,
         DetailState::Missing if has_past() || cluster.thinned().is_some() => DetailState::Found,
         state => state,

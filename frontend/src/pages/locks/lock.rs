@@ -19,7 +19,6 @@ use crate::components::{
     detection_note, dynamic, error_state, footnote, guess_buttons, limit_note, loading_state,
     protection_note, section, setting_button, team_note, unless_lock_left_out, when,
 };
-use crate::memo::memo;
 use crate::pages::locks::explanation::SlowStory;
 use crate::pages::locks::summed_durations::{family_durations, profile_durations};
 use crate::panels::cells::watcher_row;
@@ -59,7 +58,7 @@ impl Slowness {
     fn follow(state: LockState, path: ZnodePath) -> Self {
         let router = expect_context::<Router>();
         let rewind = expect_context::<Rewind>();
-        let span = memo(move |_| router.option(LOCK_SPAN, &LOCK_SPANS));
+        let span = Memo::new(move |_| router.option(LOCK_SPAN, &LOCK_SPANS));
 
         // The profile supplies the explanation of the slowness. It ignores a zoom to a short span,
         // so that the explanation stays while the user looks at single turns.
@@ -79,10 +78,10 @@ impl Slowness {
             })
         });
 
-        let is_stuck = memo(move |_| head::is_stuck(state));
+        let is_stuck = Memo::new(move |_| head::is_stuck(state));
         let any_story = SlowStory::follow(profile);
-        let story = memo(move |_| any_story.get().filter(|_| !is_stuck.get()));
-        let is_wide = memo(move |_| {
+        let story = Memo::new(move |_| any_story.get().filter(|_| !is_stuck.get()));
+        let is_wide = Memo::new(move |_| {
             let has_many_turns = profile.with(|profile| {
                 let is_seen = profile.figures.waiting.is_some() && !profile.may_be_election;
                 Some(is_seen && profile.figures.requests >= Some(MIN_SUMMED_TURNS))
@@ -102,7 +101,7 @@ impl Slowness {
             profile,
             story,
             is_wide,
-            is_awaited: memo(move |_| {
+            is_awaited: Memo::new(move |_| {
                 profile.is_awaited.get() && !is_stuck.get() && state.has_holds()
             }),
         }
@@ -117,7 +116,7 @@ pub(crate) fn lock_page(path: String) -> AnyView {
     let state = LockState::follow(&path, None);
     let own_problem = use_own_problem(FindingScope::Lock(path.clone()));
     let slowness = Slowness::follow(state, path.clone());
-    let detail = memo(move |_| match (&*state.line.read(), &*state.lock.read()) {
+    let detail = Memo::new(move |_| match (&*state.line.read(), &*state.lock.read()) {
         (None, _) => DetailState::Loading,
         _ if slowness.is_awaited.get() => DetailState::Loading,
         (Some(_), None) if slowness.story.read().is_none() => DetailState::Missing,
@@ -179,7 +178,7 @@ fn is_in_picture(finding: &Finding) -> bool {
 /// Renders the reason why the lock may really be another recipe, with buttons to answer. It renders
 /// nothing if the answer would make no difference.
 fn kind_question(state: LockState, path: ZnodePath) -> AnyView {
-    let question = memo(move |_| {
+    let question = Memo::new(move |_| {
         let (lock, blame) = (state.lock.read(), state.blame.read());
         let lock = lock.as_ref().filter(|lock| lock.protection.is_none())?;
 
@@ -220,7 +219,7 @@ fn kind_question(state: LockState, path: ZnodePath) -> AnyView {
 fn warnings(state: LockState, path: &ZnodePath) -> AnyView {
     let lock = state.lock;
 
-    let note = memo(move |_| {
+    let note = Memo::new(move |_| {
         let lock = lock.read();
         let mut findings = lock.as_ref()?.findings.iter();
         findings
@@ -228,8 +227,9 @@ fn warnings(state: LockState, path: &ZnodePath) -> AnyView {
             .note
             .clone()
     });
-    let protection = memo(move |_| Some(lock.read().as_ref()?.protection.as_ref()?.to_string()));
-    let findings = memo(move |_| {
+    let protection =
+        Memo::new(move |_| Some(lock.read().as_ref()?.protection.as_ref()?.to_string()));
+    let findings = Memo::new(move |_| {
         let lock = lock.read();
         let findings = lock.iter().flat_map(|lock| &lock.findings);
         findings
@@ -280,12 +280,12 @@ fn panels(state: LockState, slowness: Slowness, path: &ZnodePath, problem: Probl
     let remedy_path = path.clone();
 
     // In a thinned period, the recording has kept only the longest holds.
-    let is_thinned = memo(move |_| !state.recording.thinned.read().is_empty());
+    let is_thinned = Memo::new(move |_| !state.recording.thinned.read().is_empty());
     let own_path = path.clone();
     let of_family = move || family_durations(own_path.clone(), loaded_range(state));
 
     let unknown_watches =
-        memo(move |_| UnknownWatches::note(&state.line.read().as_ref()?.unknown_watches));
+        Memo::new(move |_| UnknownWatches::note(&state.line.read().as_ref()?.unknown_watches));
     let watches_note =
         |note: String| view! { <p class="quiet footnote" data-testid="unknown-watches">{note}</p> };
 
@@ -308,7 +308,7 @@ fn panels(state: LockState, slowness: Slowness, path: &ZnodePath, problem: Probl
 /// Renders the waiters of a lock that consists of a single znode. They have no lanes, because their
 /// waits cannot be measured.
 fn watchers(state: LockState) -> AnyView {
-    let watchers = memo(move |_| {
+    let watchers = Memo::new(move |_| {
         let line = state.line.read();
         let lock = line.as_ref().and_then(|line| line.lock.as_ref());
         lock.map(|lock| lock.watchers.clone()).unwrap_or_default()
@@ -328,7 +328,7 @@ fn watchers(state: LockState) -> AnyView {
 /// Returns the range of the loaded timeline. Unlike the range of the lanes, it does not move with
 /// each tick of the clock.
 fn loaded_range(state: LockState) -> Memo<TimeRange> {
-    memo(move |_| {
+    Memo::new(move |_| {
         let loaded = |timeline: &LockTimeline| TimeRange::between(timeline.from, timeline.to);
         let loaded = state.recording.timeline.last_value(loaded);
         loaded.unwrap_or_else(|| state.recording.range.get_untracked())
@@ -339,7 +339,7 @@ fn loaded_range(state: LockState) -> Memo<TimeRange> {
 fn background(state: LockState, path: &ZnodePath) -> AnyView {
     let lock = state.lock;
 
-    let explanation = memo(move |_| {
+    let explanation = Memo::new(move |_| {
         Some(
             state
                 .line
@@ -350,7 +350,7 @@ fn background(state: LockState, path: &ZnodePath) -> AnyView {
                 .to_string(),
         )
     });
-    let kind_reason = memo(move |_| {
+    let kind_reason = Memo::new(move |_| {
         let is_asked = |lock: &&Lock| {
             lock.kind_evidence == KindEvidence::Missing && state.blame.read().severity.is_some()
         };
@@ -358,7 +358,7 @@ fn background(state: LockState, path: &ZnodePath) -> AnyView {
     });
 
     view! {
-        {limit_note("A hold", memo(move |_| lock.read().as_ref()?.hold_limit))}
+        {limit_note("A hold", Memo::new(move |_| lock.read().as_ref()?.hold_limit))}
         {events::recent_events(path.clone(), 8)}
         {when(move || lock.read().is_some(), blind_spots)}
         {dynamic(move || kind_reason.get().map(footnote))}

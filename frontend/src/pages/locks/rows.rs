@@ -14,7 +14,6 @@ use crate::components::{
 };
 use crate::format::{Level, UNKNOWN, format_number, or_unknown, recipe_title, visible_name};
 use crate::lists::{LockGroup, LockLine, OTHERS_CLASS};
-use crate::memo::memo;
 use crate::panels::cells::{holder_names, longest_wait, time_held, waiter_text};
 use crate::panels::list::{
     ListData, Row, RowCount, Table, grid, row_attributes, sortable_title, truncated_note, wide_row,
@@ -30,7 +29,7 @@ pub(super) fn table_view(table: LockTable) -> AnyView {
     let ListData { view, query, .. } = table.data;
     let lines = table.follow_lines();
 
-    let state = memo(move |_| match table.profile.is_awaited.get() {
+    let state = Memo::new(move |_| match table.profile.is_awaited.get() {
         true => ListState::Loading,
         false => ListState::of(*view, lines.with(Vec::len)).filtered_if(!query.read().is_empty()),
     });
@@ -79,7 +78,7 @@ fn lock_grid(table: LockTable, lines: Memo<Vec<LockLine>>) -> AnyView {
         lines: Lines::WithChart,
         head: head.into_any(),
     };
-    let count = memo(move |_| lines.with(Vec::len));
+    let count = Memo::new(move |_| lines.with(Vec::len));
     let row = move |line, index| row(table, line, index);
     rows_box("locks-box", count, grid(table.handle, layout, lines, row))
 }
@@ -102,7 +101,7 @@ fn row(table: LockTable, line: LockLine, index: Signal<usize>) -> AnyView {
 /// Returns the CSS class with the colour that a row has in the chart. A hot key has the colour of
 /// its family.
 fn series_class(table: LockTable, path: StoredValue<ZnodePath>) -> Memo<&'static str> {
-    memo(move |_| {
+    Memo::new(move |_| {
         let family = table
             .profile
             .row(&path.read_value())
@@ -125,7 +124,7 @@ fn recorded_cells(
 ) -> AnyView {
     let profile = table.profile;
 
-    let shapes = memo(move |_| {
+    let shapes = Memo::new(move |_| {
         let shapes = profile.with_chart(|chart| {
             let bars = chart
                 .locks
@@ -137,7 +136,7 @@ fn recorded_cells(
         });
         shapes.unwrap_or_default()
     });
-    let averages = memo(move |_| {
+    let averages = Memo::new(move |_| {
         let selected = profile.with_chart(|chart| {
             chart.selected?;
             let bars = chart
@@ -158,7 +157,7 @@ fn recorded_cells(
         let [before, after] = averages.get()?;
         change_mark(before, after)
     };
-    let busy = memo(move |_| profile.row(&path.read_value())?.figures.busy);
+    let busy = Memo::new(move |_| profile.row(&path.read_value())?.figures.busy);
 
     view! {
         <span class="c-share" role="gridcell">{share_bar(move || share_of(profile, &path.read_value(), shows_waiters.get()))}</span>
@@ -183,7 +182,7 @@ fn lock_row(
     let open = move || router.open_page(Page::Lock(path.read_value().to_string()));
 
     let series = series_class(table, path);
-    let class = memo(move |_| {
+    let class = Memo::new(move |_| {
         let lock = lock.read();
         let level = match lock.as_ref().filter(|lock| lock.has_problem()) {
             Some(lock) => level_class(lock_level(lock)),
@@ -199,9 +198,10 @@ fn lock_row(
         format!("row is-{level}{free}{uncontended} {}", series.get())
     });
 
-    let shows_waiters = memo(move |_| lock.read().as_ref().is_some_and(Lock::waiters_are_known));
+    let shows_waiters =
+        Memo::new(move |_| lock.read().as_ref().is_some_and(Lock::waiters_are_known));
     let hint = move || (!shows_waiters.get()).then_some(text::WAITERS_UNKNOWN_HINT);
-    let holder = memo(move |_| lock.read().as_ref()?.holders.first().cloned());
+    let holder = Memo::new(move |_| lock.read().as_ref()?.holders.first().cloned());
     let unknown = move || lock.read().is_none().then_some(UNKNOWN);
 
     view! {
@@ -223,7 +223,7 @@ fn lock_row(
 /// Renders the lock's problem and the main cause of its waiting. If the lock is stuck or no cause
 /// is known, it shows the current hold and wait instead.
 fn lock_cause(table: LockTable, path: StoredValue<ZnodePath>, lock: Row<Lock>) -> AnyView {
-    let problem = memo(move |_| {
+    let problem = Memo::new(move |_| {
         let lock = lock.read();
         let lock = lock.as_ref()?;
         Some((lock.problem_label()?, lock_level(lock), lock.deadlocked))
@@ -240,12 +240,12 @@ fn lock_cause(table: LockTable, path: StoredValue<ZnodePath>, lock: Row<Lock>) -
         )
     };
 
-    let is_stuck = memo(move |_| {
+    let is_stuck = Memo::new(move |_| {
         lock.read()
             .as_ref()
             .is_some_and(|it| it.deadlocked || it.blame.severity.is_some())
     });
-    let cause = memo(move |_| {
+    let cause = Memo::new(move |_| {
         let is_wanted = !is_stuck.get() && !shows_durations(table);
         Cause::of(table.profile, &path.read_value()).filter(|_| is_wanted)
     });
@@ -263,7 +263,7 @@ fn lock_cause(table: LockTable, path: StoredValue<ZnodePath>, lock: Row<Lock>) -
 }
 
 fn lock_name(path: ZnodePath, lock: Row<Lock>, series: Memo<&'static str>) -> AnyView {
-    let level = memo(move |_| lock.read().as_ref().map_or(Level::Ok, lock_level));
+    let level = Memo::new(move |_| lock.read().as_ref().map_or(Level::Ok, lock_level));
     let recipe = text_of(lock, |lock| {
         recipe_title(&lock.recipe, text::lock_kind(lock.kind))
     });
@@ -290,7 +290,7 @@ fn family_row(table: LockTable, pattern: ZnodePath, index: Signal<usize>) -> Any
     let family: Row<LockFamily> = latest(move || table.family(&pattern.read_value()));
 
     let is_open =
-        memo(move |_| table.parts.read().open_family.as_ref() == Some(&pattern.read_value()));
+        Memo::new(move |_| table.parts.read().open_family.as_ref() == Some(&pattern.read_value()));
     let toggle = move || match is_open.get_untracked() {
         true => router.set_query(OPEN_FAMILY, "none"),
         false => router.set_query(OPEN_FAMILY, pattern.read_value().as_str()),
@@ -310,7 +310,7 @@ fn family_row(table: LockTable, pattern: ZnodePath, index: Signal<usize>) -> Any
             .filter(|it| *it > 0)?;
         Some(text::many(count.into(), "lock", "locks"))
     };
-    let shows_waiters = memo(move |_| {
+    let shows_waiters = Memo::new(move |_| {
         family
             .read()
             .as_ref()
@@ -320,7 +320,7 @@ fn family_row(table: LockTable, pattern: ZnodePath, index: Signal<usize>) -> Any
         let count = family.read().as_ref().map(|it| it.waiter_count.into());
         or_unknown(count.filter(|_| shows_waiters.get()).map(format_number))
     };
-    let cause = memo(move |_| Cause::of(table.profile, &pattern.read_value()));
+    let cause = Memo::new(move |_| Cause::of(table.profile, &pattern.read_value()));
 
     // The button has no handler of its own, because the row handles its clicks and its Enter key.
     view! {
@@ -378,7 +378,7 @@ fn other_members_row(table: LockTable, pattern: ZnodePath, index: Signal<usize>)
     let page = StoredValue::new(Page::Family(pattern.to_string()));
     let href = move |key, value| move || router.link(page.get_value()).with(key, value).href();
 
-    let others = memo(move |_| {
+    let others = Memo::new(move |_| {
         let layout = table.layout.read();
         let listed = layout
             .lines
@@ -405,7 +405,7 @@ fn other_members_row(table: LockTable, pattern: ZnodePath, index: Signal<usize>)
 
 fn heading_row(table: LockTable, group: LockGroup, index: Signal<usize>) -> AnyView {
     let router = expect_context::<Router>();
-    let is_open = memo(move |_| table.parts.read().open_groups.contains(&group));
+    let is_open = Memo::new(move |_| table.parts.read().open_groups.contains(&group));
     let toggle = move |_| {
         let next = if is_open.get_untracked() {
             "closed"
@@ -417,7 +417,7 @@ fn heading_row(table: LockTable, group: LockGroup, index: Signal<usize>) -> AnyV
 
     // The other locks cannot always be called idle. If the ranking is cut off or there is no
     // recording, they may have had waiters too.
-    let are_others_idle = memo(move |_| {
+    let are_others_idle = Memo::new(move |_| {
         let is_complete = table
             .profile
             .with(|it| Some(it.other_locks_ms == 0 && it.figures.recorded_ms > 0));
@@ -431,7 +431,7 @@ fn heading_row(table: LockTable, group: LockGroup, index: Signal<usize>) -> AnyV
         LockGroup::Other => "Other locks",
         LockGroup::Elections => "Elections",
     };
-    let size = memo(move |_| {
+    let size = Memo::new(move |_| {
         (group != LockGroup::Ranked).then(|| format_number(table.layout.read().size(group).into()))
     });
 

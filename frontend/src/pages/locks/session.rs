@@ -17,7 +17,6 @@ use crate::components::{
 use crate::format::{
     Level, format_duration_seconds, format_number, identity_name, location_facts, or_unknown,
 };
-use crate::memo::memo;
 use crate::panels::files::{ChangesOf, logged_changes};
 use crate::panels::list::detail_head;
 use crate::panels::problem::headline::session_headline;
@@ -110,7 +109,7 @@ pub(crate) fn session_page(id: String) -> AnyView {
 
 fn release_note(session: Memo<Option<Session>>) -> impl IntoView {
     let router = expect_context::<Router>();
-    let lock = memo(move |_| session.read().as_ref()?.released_from.clone());
+    let lock = Memo::new(move |_| session.read().as_ref()?.released_from.clone());
 
     dynamic(move || {
         let lock = lock.get()?.to_string();
@@ -177,7 +176,7 @@ pub(super) fn session_timeout(session: Memo<Option<Session>>) -> AnyView {
     let clock = expect_context::<Stream>().clock;
     let timeout = move || session.read().as_ref()?.client_info.timeout_ms;
 
-    let expiry = memo(move |_| {
+    let expiry = Memo::new(move |_| {
         let session = session.read();
         let client = &session.as_ref()?.client_info;
         let expires = client.expires?;

@@ -8,7 +8,6 @@ use crate::components::{
     Icon, Lines, absence_state, dynamic, harm_level, highlighted, level_mark, path_text, text_of,
 };
 use crate::format::{UNKNOWN, format_number, identity_name, or_unknown};
-use crate::memo::memo;
 use crate::pages::locks::session::{data_sources, session_page, session_timeout};
 use crate::panels::list::{Column, List, ListHead, Row, list_page, use_list};
 use crate::router::Page;
@@ -43,7 +42,7 @@ impl Marker {
 
 const COLUMNS: &[Column<Row<Session>>] = &[
     Column::untitled("c-sev", "Problem", |session: Row<Session>| {
-        let harm = memo(move |_| Some(session.read().as_ref()?.harm_level));
+        let harm = Memo::new(move |_| Some(session.read().as_ref()?.harm_level));
         dynamic(move || harm.get().map(harm_level).map(level_mark)).into_any()
     }),
     Column::untitled("c-marker", "State", |session| {
@@ -129,7 +128,7 @@ const COLUMNS: &[Column<Row<Session>>] = &[
 #[component]
 pub(crate) fn Sessions() -> impl IntoView {
     let data = use_list(|query, limit| views::Sessions { query, limit });
-    let sources = memo(move |_| {
+    let sources = Memo::new(move |_| {
         let sources = data.view.read(|list: &SessionList| list.sources.clone())?;
         if !data.view.is_ready() {
             return None;
@@ -190,7 +189,7 @@ pub(crate) fn Sessions() -> impl IntoView {
 
 /// Renders the path of the session's first lock, and the number of further locks.
 fn lock_paths(session: Row<Session>, locks: fn(&Session) -> &Vec<ZnodePath>) -> AnyView {
-    let paths = memo(move |_| {
+    let paths = Memo::new(move |_| {
         session
             .read()
             .as_ref()

@@ -10,7 +10,6 @@ use zooscope_protocol::history::contention::TurnFigures;
 use super::waiting::change_of;
 use crate::components::{dynamic, footnote, time_shapes};
 use crate::format::{format_latency, or_unknown};
-use crate::memo::memo;
 use crate::panels::charts::use_history;
 use crate::panels::histogram::{percentile_figures, scale_labels};
 use crate::panels::profile::Profile;
@@ -31,7 +30,7 @@ struct Durations {
 /// Renders the distributions of a profile. If the waiting has changed, it shows the durations since
 /// the change beside the earlier ones.
 pub(super) fn profile_durations(profile: Profile) -> AnyView {
-    let durations = memo(move |_| {
+    let durations = Memo::new(move |_| {
         let times = profile.times()?;
         let (period, now, before) = match change_of(profile) {
             Some(change) => (times.of_change(&change), change.after, Some(change.before)),
@@ -61,7 +60,7 @@ pub(super) fn family_durations(path: ZnodePath, range: Memo<TimeRange>) -> AnyVi
         })
     });
 
-    let durations = memo(move |_| {
+    let durations = Memo::new(move |_| {
         statistics.last_value(|(_, all)| Durations {
             period: text::time_range(
                 TimeRange::between(all.from, all.to),
@@ -78,7 +77,7 @@ pub(super) fn family_durations(path: ZnodePath, range: Memo<TimeRange>) -> AnyVi
         })
     });
 
-    let note = memo(move |_| match statistics.last_error() {
+    let note = Memo::new(move |_| match statistics.last_error() {
         Some(error) => Some(text::plain(&format!(
             "The history is not available. {}",
             error.message()
@@ -109,14 +108,14 @@ fn distribution(
     durations: Memo<Option<Durations>>,
     part: fn(&TurnFigures) -> Recorded,
 ) -> AnyView {
-    let now = memo(move |_| {
+    let now = Memo::new(move |_| {
         durations
             .read()
             .as_ref()
             .map(|it| part(&it.now))
             .unwrap_or_default()
     });
-    let before = memo(move |_| durations.read().as_ref()?.before.as_ref().map(part));
+    let before = Memo::new(move |_| durations.read().as_ref()?.before.as_ref().map(part));
 
     let figure = move |value: fn(&Percentiles) -> u64| {
         or_unknown(now.read().0.map(|all| format_latency(value(&all))))
@@ -126,7 +125,7 @@ fn distribution(
         Some(format!("was {}", format_latency(value(&all))))
     };
 
-    let scale = memo(move |_| {
+    let scale = Memo::new(move |_| {
         let mut counts = now.read().1.clone();
         let earlier = before.get().unwrap_or_default().1;
         counts.resize(counts.len().max(earlier.len()), 0);
@@ -136,7 +135,7 @@ fn distribution(
             .for_each(|(count, other)| *count |= other);
         HistogramScale::new(&counts, 0)
     });
-    let shapes = memo(move |_| {
+    let shapes = Memo::new(move |_| {
         let outline = before
             .read()
             .as_ref()

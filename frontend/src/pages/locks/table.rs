@@ -10,7 +10,6 @@ use crate::components::ListHandle;
 use crate::lists::{
     ListParts, LockGroup, LockLayout, LockLine, Ranking, has_unloaded_rows, is_in_use,
 };
-use crate::memo::memo;
 use crate::panels::list::{ListData, MAX_ROWS, PRELOAD_ROWS};
 use crate::panels::profile::Profile;
 use crate::panels::ranking::{ChosenLocks, in_use_at, lock_weights, ranked_lines};
@@ -35,7 +34,7 @@ pub(super) const SORTS: [UrlOption<LockSort>; 4] = [
 pub(super) enum TableScope {
     /// The table lists all locks. It loads only the first rows of the list, so it takes further
     /// locks that are in use from this subscription to the overview.
-    All(ViewHandle<Box<Overview>>),
+    All(ViewHandle<Overview>),
     /// The table lists the keys of one family.
     Family,
 }
@@ -70,11 +69,11 @@ impl LockTable {
         let handle = ListHandle::with_groups();
         let is_read = Signal::derive(move || handle.is_paused() || rewind.pointed.read().is_some());
         let ranking = profile.ranking(lock_weights, is_read);
-        let ranked = memo(move |_| ranked_lines(&ranking.read(), profile));
+        let ranked = Memo::new(move |_| ranked_lines(&ranking.read(), profile));
         let parts = follow_parts(data, profile, sort, ranked, scope);
 
         let last_source = StoredValue::new(None);
-        let layout = memo(move |before: Option<&LockLayout>| {
+        let layout = Memo::new(move |before: Option<&LockLayout>| {
             let source = Some((data.view.source(), profile.choice_number.get()));
             let is_same = last_source.with_value(|last| *last == source);
             last_source.set_value(source);
@@ -87,7 +86,7 @@ impl LockTable {
             layout.unwrap_or_default()
         });
 
-        let pages = memo(move |_| handle.range.get().end / CHOSEN_PAGE + 1);
+        let pages = Memo::new(move |_| handle.range.get().end / CHOSEN_PAGE + 1);
         let chosen = ChosenLocks::follow(move || {
             let (layout, end) = (layout.read(), pages.get() * CHOSEN_PAGE);
             let lines = layout
@@ -134,8 +133,8 @@ impl LockTable {
     /// Returns the lines of the table in a stable order. More lines are loaded when the user
     /// scrolls near the end.
     pub(super) fn follow_lines(self) -> Memo<Vec<LockLine>> {
-        let lines = memo(move |_| self.layout.read().lines.clone());
-        let opened = memo(move |_| {
+        let lines = Memo::new(move |_| self.layout.read().lines.clone());
+        let opened = Memo::new(move |_| {
             let parts = self.parts.read();
             (parts.open_groups.clone(), parts.open_family.clone())
         });
@@ -145,7 +144,7 @@ impl LockTable {
         };
 
         let ordered = self.handle.stable_order(lines, source);
-        let shown = memo(move |_| ordered.read().keys.clone());
+        let shown = Memo::new(move |_| ordered.read().keys.clone());
         self.load_near_end(shown);
         shown
     }
@@ -209,9 +208,9 @@ fn follow_parts(
     let router = expect_context::<Router>();
     let clock = expect_context::<Stream>().clock;
 
-    let is_ranked = memo(move |_| sort.get() == LockSort::Worst && profile.is_loaded.get());
-    let folds = memo(move |_| is_ranked.get() && data.query.read().is_empty());
-    let in_use = memo(move |_| {
+    let is_ranked = Memo::new(move |_| sort.get() == LockSort::Worst && profile.is_loaded.get());
+    let folds = Memo::new(move |_| is_ranked.get() && data.query.read().is_empty());
+    let in_use = Memo::new(move |_| {
         let TableScope::All(overview) = scope else {
             return Vec::new();
         };
@@ -244,7 +243,7 @@ fn follow_parts(
         paths
     });
 
-    memo(move |_| {
+    Memo::new(move |_| {
         let ranked = match is_ranked.get() {
             true => ranked.get(),
             false => Vec::new(),

@@ -15,7 +15,6 @@ use crate::format::{
     UNKNOWN, escape_invisible, format_average, format_latency, format_number, or_unknown,
 };
 use crate::lists::{OTHERS_CLASS, Ranking};
-use crate::memo::memo;
 use crate::panels::charts::ensemble_mark;
 use crate::panels::profile::Profile;
 use crate::state::Rewind;
@@ -48,7 +47,7 @@ pub(super) fn ranked_layers(
     let holders = ranking_of(|chart| &chart.holders);
     let waiters = ranking_of(|chart| &chart.waiters);
 
-    memo(move |_| {
+    Memo::new(move |_| {
         let layers = profile.with_chart(|chart| {
             let (series, ranking) = match rewind.by.get() {
                 ContentionBy::Lock => (&chart.locks, locks.read()),
@@ -110,12 +109,13 @@ pub(super) fn waiting_chart(
     select: Option<Callback<Option<TimeRange>>>,
 ) -> AnyView {
     let rewind = expect_context::<Rewind>();
-    let range = memo(move |_| {
+    let range = Memo::new(move |_| {
         let axis = profile.with_chart(|chart| Some(bar_axis(chart)));
         axis.unwrap_or_else(|| untrack(|| rewind.chosen_range()))
     });
-    let top = memo(move |_| profile.with_chart(|chart| Some(waiting_top(chart, &chart.total))));
-    let gaps = memo(move |_| {
+    let top =
+        Memo::new(move |_| profile.with_chart(|chart| Some(waiting_top(chart, &chart.total))));
+    let gaps = Memo::new(move |_| {
         let sides = profile.with(|profile| {
             let chart = profile.chart.as_ref()?;
             let mut sides = bar_averages(chart, &chart.total).unknown_sides(range.get());
@@ -124,7 +124,7 @@ pub(super) fn waiting_chart(
         });
         sides.unwrap_or_default()
     });
-    let shapes = memo(move |_| {
+    let shapes = Memo::new(move |_| {
         let shapes =
             profile.with_chart(|chart| Some(stacked_shapes(chart, &layers.read(), top.get()?)));
         shapes.unwrap_or_default()
@@ -158,7 +158,7 @@ pub(super) fn waiting_chart(
     let is_loading = move || !profile.is_loaded.get() && profile.error().is_none();
 
     let content = view! {
-        {mark_labels(range, memo(move |_| marks(profile)).into())}
+        {mark_labels(range, Memo::new(move |_| marks(profile)).into())}
         <div class="chart-area" class:loading=is_loading>
             <span class="chart-scale num">{scale(1.0)} {scale(0.5)} {scale(0.0)}</span>
             {time_shapes(move || gaps.get(), move || shapes.get(), Vec::new)}
@@ -308,7 +308,7 @@ const FIGURES: [Figure; 5] = [
 /// Renders the figures of a lock or family. If its waiting has changed, it shows the figures before
 /// and after the change.
 pub(super) fn comparison(profile: Profile) -> AnyView {
-    let content = memo(move |_| {
+    let content = Memo::new(move |_| {
         let times = profile.times()?;
         Some(match change_of(profile) {
             Some(change) => (times.of_change(&change), Some(change.before), change.after),
@@ -355,7 +355,7 @@ pub(super) fn comparison(profile: Profile) -> AnyView {
 
 /// Renders the notes that say what the chart is missing.
 pub(super) fn waiting_notes(profile: Profile) -> AnyView {
-    let note = memo(move |_| {
+    let note = Memo::new(move |_| {
         profile.error().or_else(|| {
             profile.with(|profile| {
                 let figures = &profile.figures;

@@ -9,7 +9,6 @@ use crate::components::{
     path_text, rows_box, session_cell,
 };
 use crate::format::format_number;
-use crate::memo::memo;
 use crate::pages::locks::session::session_page;
 use crate::panels::deadlocks::deadlock_list;
 use crate::panels::graph;
@@ -21,13 +20,13 @@ use crate::text;
 #[component]
 pub(crate) fn Waits() -> impl IntoView {
     let router = expect_context::<Router>();
-    let selected = memo(move |_| Some(router.query("session")).filter(|id| !id.is_empty()));
+    let selected = Memo::new(move |_| Some(router.query("session")).filter(|id| !id.is_empty()));
     let view = use_view(move || views::Waits);
     let waits = view.select(WaitGraph::clone);
-    let deadlocks = memo(move |_| waits.read().deadlocks.clone());
-    let count = memo(move |_| waits.read().sessions.len());
-    let omitted = memo(move |_| waits.read().left_out);
-    let state = memo(move |_| ListState::of(*view, count.get()));
+    let deadlocks = Memo::new(move |_| waits.read().deadlocks.clone());
+    let count = Memo::new(move |_| waits.read().sessions.len());
+    let omitted = Memo::new(move |_| waits.read().left_out);
+    let state = Memo::new(move |_| ListState::of(*view, count.get()));
 
     let omitted_note = move || {
         let count = omitted.get();
@@ -89,7 +88,7 @@ impl EdgeKey {
 }
 
 fn edge_table(waits: Memo<WaitGraph>) -> impl IntoView {
-    let keys = memo(move |_| {
+    let keys = Memo::new(move |_| {
         waits
             .read()
             .edges
@@ -99,7 +98,7 @@ fn edge_table(waits: Memo<WaitGraph>) -> impl IntoView {
     });
     let handle = ListHandle::new();
     let ordered = handle.stable_order(keys, || ());
-    let count = memo(move |_| ordered.read().keys.len());
+    let count = Memo::new(move |_| ordered.read().keys.len());
     let row = move |key: EdgeKey, index: Signal<usize>| edge_row(waits, key, index);
     let table = Table {
         class: "t-waits",
@@ -147,7 +146,7 @@ fn edge_row(waits: Memo<WaitGraph>, key: EdgeKey, index: Signal<usize>) -> AnyVi
     });
 
     let name = move |session: SessionId| {
-        let identity = memo(move |_| {
+        let identity = Memo::new(move |_| {
             let waits = waits.read();
             let node = waits.sessions.iter().find(|node| node.session == session);
             node.map(graph::node_name)

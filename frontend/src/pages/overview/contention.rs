@@ -11,7 +11,6 @@ use crate::components::{
 };
 use crate::format::{Level, escape_invisible, format_duration_seconds, format_number, or_unknown};
 use crate::lists::{LockLine, contention_lines};
-use crate::memo::memo;
 use crate::panels::cells::{blocked_waiters, holder_names, time_held};
 use crate::panels::heat::{heat_legend, heat_strip};
 use crate::panels::list::Row;
@@ -61,7 +60,7 @@ pub(super) fn contention_section(summary: Memo<Summary>) -> AnyView {
     });
     let is_pointed = RwSignal::new(false);
     let ranking = profile.ranking(lock_weights, is_pointed.into());
-    let ranked = memo(move |_| ranked_lines(&ranking.read(), profile));
+    let ranked = Memo::new(move |_| ranked_lines(&ranking.read(), profile));
     let chosen = ChosenLocks::follow(move || {
         let ranked = ranked.read();
         let first = ranked.iter().take(MAX_ROWS);
@@ -73,7 +72,7 @@ pub(super) fn contention_section(summary: Memo<Summary>) -> AnyView {
         chosen,
     };
 
-    let rows = memo(move |_| {
+    let rows = Memo::new(move |_| {
         let limit = match problems.current(|list| list.open > 0) {
             Some(true) => MAX_ROWS_BELOW_PROBLEMS,
             _ => MAX_ROWS,
@@ -93,7 +92,7 @@ pub(super) fn contention_section(summary: Memo<Summary>) -> AnyView {
         });
         clients.unwrap_or_default()
     });
-    let is_empty = memo(move |_| rows.with(Vec::is_empty));
+    let is_empty = Memo::new(move |_| rows.with(Vec::is_empty));
 
     let empty_text = move || {
         let text = match rewind.by.get() {
@@ -110,8 +109,9 @@ pub(super) fn contention_section(summary: Memo<Summary>) -> AnyView {
     };
 
     // This note says why the time axis is shorter than the chosen span.
-    let start_note = memo(move |_| Some(text::history_start(rewind.start()?, clock.present())));
-    let all_locks = memo(move |_| {
+    let start_note =
+        Memo::new(move |_| Some(text::history_start(rewind.start()?, clock.present())));
+    let all_locks = Memo::new(move |_| {
         let summary = summary.read();
         text::all_of(summary.locks.saturating_sub(summary.elections), "locks")
     });
@@ -197,7 +197,7 @@ fn map_row(sources: Sources, entry: Entry) -> AnyView {
         Entry::Client(name) => (
             name.clone(),
             Page::Sessions,
-            (memo(|_| Level::Ok), total_cell(name)),
+            (Memo::new(|_| Level::Ok), total_cell(name)),
         ),
     };
     let filter = if page == Page::Sessions {
@@ -232,7 +232,7 @@ fn total_cell(name: String) -> AnyView {
 
 /// Renders a lock's share of all waiting. `waiters` is `None` if the number of waiters is unknown.
 fn share_cell(profile: Profile, path: ZnodePath, waiters: Memo<Option<u64>>) -> AnyView {
-    let shows_waiters = memo(move |_| waiters.get().is_some());
+    let shows_waiters = Memo::new(move |_| waiters.get().is_some());
     let share = move || or_unknown(share_of(profile, &path, shows_waiters.get()).map(text::share));
     view! { <td class="right num" data-label="Share" data-testid="share">{share}</td> }.into_any()
 }
@@ -246,21 +246,22 @@ fn lock_cells(sources: Sources, path: ZnodePath) -> (Memo<Level>, AnyView) {
         let listed = summary.top_locks.iter().find(|lock| lock.path == *path);
         listed.cloned().or_else(|| sources.chosen.lock(&path))
     });
-    let level = memo(move |_| lock.read().as_ref().map_or(Level::Ok, lock_level));
+    let level = Memo::new(move |_| lock.read().as_ref().map_or(Level::Ok, lock_level));
 
-    let is_stuck = memo(move |_| {
+    let is_stuck = Memo::new(move |_| {
         lock.read()
             .as_ref()
             .is_some_and(|it| it.deadlocked || it.blame.severity.is_some())
     });
-    let cause =
-        memo(move |_| Cause::of(sources.profile, &path.read_value()).filter(|_| !is_stuck.get()));
+    let cause = Memo::new(move |_| {
+        Cause::of(sources.profile, &path.read_value()).filter(|_| !is_stuck.get())
+    });
     let has_hold =
         move || cause.read().is_none() && lock.read().as_ref().is_some_and(|it| !it.is_free());
     let hold = move || view! { <span class="cause quiet">"held for " {time_held(lock)}</span> };
 
     let holders = move || or_unknown(lock.read().as_ref().map(holder_names));
-    let waiters = memo(move |_| {
+    let waiters = Memo::new(move |_| {
         let lock = lock.read();
         let known = lock.as_ref().filter(|lock| lock.waiters_are_known());
         known.map(blocked_waiters)
@@ -294,12 +295,12 @@ fn family_cells(sources: Sources, pattern: ZnodePath) -> (Memo<Level>, AnyView) 
                 .map(|it| format!("{} held", format_number(it.held.into()))),
         )
     };
-    let waiters = memo(move |_| {
+    let waiters = Memo::new(move |_| {
         let family = family.read();
         let known = family.as_ref().filter(|family| family.waiters_are_known);
         known.map(|family| u64::from(family.waiter_count))
     });
-    let level = memo(move |_| {
+    let level = Memo::new(move |_| {
         let family = family.read();
         family
             .as_ref()
@@ -308,7 +309,7 @@ fn family_cells(sources: Sources, pattern: ZnodePath) -> (Memo<Level>, AnyView) 
 
     let cells = view! {
         {share_cell(sources.profile, pattern.get_value(), waiters)}
-        <td class="o-cause">{cause_text(memo(move |_| Cause::of(sources.profile, &pattern.read_value())))}</td>
+        <td class="o-cause">{cause_text(Memo::new(move |_| Cause::of(sources.profile, &pattern.read_value())))}</td>
         <td class="o-who soft num" data-label="Locks">{held}</td>
         {waiter_cell(waiters)}
     };

@@ -7,7 +7,6 @@ use zooscope_protocol::cluster::ensemble::{Ensemble, LoadHistory, Metric};
 
 use crate::components::{Quantity, Tile, Trend, lock_level, tiles};
 use crate::format::{Level, format_average, format_number, or_unknown};
-use crate::memo::memo;
 use crate::panels::charts::use_history;
 use crate::panels::heat::{map_trend, rate_tile, waiter_trend};
 use crate::state::{ClusterState, Rewind, Stream, capabilities, use_view, views};
@@ -23,7 +22,7 @@ pub(super) fn key_figures(summary: Memo<Summary>) -> AnyView {
     let has_evidence = expect_context::<ClusterState>().has_evidence;
 
     let known = move |read: fn(&Summary) -> Option<String>| {
-        memo(move |_| has_evidence.get().then(|| read(&summary.read()))?)
+        Memo::new(move |_| has_evidence.get().then(|| read(&summary.read()))?)
     };
     let figure = move |read| {
         let value = known(read);
@@ -34,7 +33,7 @@ pub(super) fn key_figures(summary: Memo<Summary>) -> AnyView {
         Signal::derive(move || value.get().unwrap_or_default())
     };
 
-    let level = memo(move |_| {
+    let level = Memo::new(move |_| {
         let summary = summary.read();
         let is_blocked = has_evidence.get() && summary.blocked > 0;
         let worst = summary.top_locks.iter().map(lock_level).max();
@@ -94,9 +93,9 @@ pub(super) fn key_figures(summary: Memo<Summary>) -> AnyView {
 fn latency_tile() -> Tile {
     let rewind = expect_context::<Rewind>();
     let clock = expect_context::<Stream>().clock;
-    let ensemble = use_view(|| views::Ensemble).select(|ensemble| Ensemble::clone(ensemble));
+    let ensemble = use_view(|| views::Ensemble).select(Ensemble::clone);
 
-    let latency_us = memo(move |_| {
+    let latency_us = Memo::new(move |_| {
         let ensemble = ensemble.read();
         let age_ms = ensemble.at?.millis_until(Timestamp(clock.now()));
         let slowest = ensemble
@@ -107,13 +106,13 @@ fn latency_tile() -> Tile {
         slowest.filter(|_| age_ms <= MAX_LATENCY_AGE_MS)
     });
 
-    let history = use_history(memo(move |_| rewind.axis()), |range| {
+    let history = use_history(Memo::new(move |_| rewind.axis()), |range| {
         Some(LoadHistoryRequest {
             from: Some(range.from),
             to: Some(range.to),
         })
     });
-    let trend = memo(move |_| {
+    let trend = Memo::new(move |_| {
         let loaded = history.last_value(|(range, history)| (*range, highest_latency(history)));
         let (range, steps) = loaded.unwrap_or_else(|| (rewind.axis(), Steps::default()));
         Trend {

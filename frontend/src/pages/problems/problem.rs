@@ -30,7 +30,6 @@ use crate::components::{
     watches_link, when,
 };
 use crate::format::{Level, UNKNOWN, format_preview, location_facts};
-use crate::memo::memo;
 use crate::panels::events::action_line;
 use crate::panels::problem::headline::recap_or_headline;
 use crate::panels::problem::parts::{
@@ -58,12 +57,12 @@ pub(super) fn problem_page(key: String) -> AnyView {
         redirect_to_subject(problem)
     };
 
-    let error = memo(move |_| {
+    let error = Memo::new(move |_| {
         let is_missing = view.read(Option::is_none) == Some(true);
         view.refusal()
             .or_else(|| is_missing.then(|| text::NO_SUCH_PROBLEM.to_owned()))
     });
-    let is_loaded = memo(move |_| problem.read().is_some());
+    let is_loaded = Memo::new(move |_| problem.read().is_some());
 
     let body = move || match error.get() {
         Some(error) => error_state("Could not load this problem", error),
@@ -244,7 +243,7 @@ fn released_holders(problem: ProblemMemo) -> AnyView {
     let router = expect_context::<Router>();
     let open_problems = expect_context::<OpenProblems>();
 
-    let follow_up: ProblemMemo = memo(move |_| {
+    let follow_up: ProblemMemo = Memo::new(move |_| {
         let problem = problem.read();
         let locks = problem.as_ref()?.finding.locks();
 
@@ -416,7 +415,7 @@ fn symptoms_panel(problem: ProblemMemo) -> AnyView {
 
 /// Renders the earlier incidents of the problem, before the one that the page describes.
 fn incidents_panel(problem: ProblemMemo, detail: Fetch<ProblemDetail>) -> AnyView {
-    let is_recorded = memo(move |_| {
+    let is_recorded = Memo::new(move |_| {
         problem
             .read()
             .as_ref()

@@ -23,7 +23,6 @@ use crate::components::{
     tab_bar, team_note, unless_left_out, when,
 };
 use crate::format::format_number;
-use crate::memo::memo;
 use crate::pages::queues::queue::add_item::{put_button, put_dialog};
 use crate::pages::queues::queue::context::QueueContext;
 use crate::pages::queues::queue::menu::item_menu;
@@ -70,7 +69,7 @@ pub(crate) fn queue_page(path: String) -> AnyView {
     let sampled = context.sampled;
     let picture = QueuePicture::follow(sampled, None);
 
-    let detail = memo(move |_| match *context.queue.read() {
+    let detail = Memo::new(move |_| match *context.queue.read() {
         _ if sampled.is_loading() => DetailState::Loading,
         None => DetailState::Missing,
         Some(_) => DetailState::Found,
@@ -116,7 +115,7 @@ impl Panels {
             .filter(|_| !context.is_dead_letter_queue());
         let dead_letters = path.map(QueueContext::follow);
 
-        let tab = memo(move |_| {
+        let tab = Memo::new(move |_| {
             // The recording has only the items that have left the queue.
             let is_recording = clock.moment.get().is_some() && clock.files().is_none();
             match router.option("tab", &TABS) {
@@ -125,7 +124,8 @@ impl Panels {
                 tab => tab,
             }
         });
-        let open_item = memo(move |_| Some(router.query("item")).filter(|item| !item.is_empty()));
+        let open_item =
+            Memo::new(move |_| Some(router.query("item")).filter(|item| !item.is_empty()));
 
         Self {
             picture,
@@ -234,7 +234,7 @@ impl Panels {
         let tab_id = move || format!("tab-{}", TABS[tab.get() as usize].in_url);
 
         // For dead letters, the consumer column shows their age instead.
-        let is_unclaimed = memo(move |_| {
+        let is_unclaimed = Memo::new(move |_| {
             is_consumed && tab.get() != Tab::DeadLetters && !picture.has_claims.get()
         });
 

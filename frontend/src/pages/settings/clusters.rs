@@ -13,7 +13,6 @@ use zooscope_protocol::api::cluster_settings::{
 };
 use zooscope_protocol::api::command;
 use zooscope_protocol::api::request::ClusterSettingsRequest;
-use zooscope_protocol::cluster::memory::AcceptedPatterns;
 use zooscope_protocol::{ClusterInfo, ClusterStatus};
 
 use self::form::cluster_form;
@@ -23,7 +22,6 @@ use crate::components::{
     form_footer, guarded_button, icon, level_mark, prose, skeleton, when, wrapping_code,
 };
 use crate::format::Level;
-use crate::memo::memo;
 use crate::router::{CLUSTERS_PANEL, Page, Route};
 use crate::state::{ClusterState, CurrentUser, Fetch, Toasts, use_fetch};
 use crate::text;
@@ -88,8 +86,8 @@ impl Clusters {
 pub(super) fn clusters_panel() -> AnyView {
     let user = expect_context::<CurrentUser>();
     let clusters = Clusters::follow();
-    let list = memo(move |_| clusters.list.last_value(ClusterList::clone));
-    let names = memo(move |_| {
+    let list = Memo::new(move |_| clusters.list.last_value(ClusterList::clone));
+    let names = Memo::new(move |_| {
         clusters.summaries.last_value(|all| {
             all.iter()
                 .map(|cluster| cluster.name.clone())
@@ -101,7 +99,7 @@ pub(super) fn clusters_panel() -> AnyView {
         let link = view! { <a class="strong" href=Route::new(&name, Page::Overview).href()>{name.clone()}</a> };
         view! { <li class="cluster-row">{link} {dynamic(move || state_pill(clusters.summary(&name)))}</li> }
     };
-    let is_administrator = memo(move |_| user.is_administrator());
+    let is_administrator = Memo::new(move |_| user.is_administrator());
     let rows = move || match is_administrator.get() {
         true => list
             .get()
@@ -143,7 +141,7 @@ pub(super) fn first_start_page() -> AnyView {
     let info = expect_context::<ClusterState>().info;
 
     // This error says why the default address does not work.
-    let error = memo(move |_| Some(info.get()?.error?.to_string()));
+    let error = Memo::new(move |_| Some(info.get()?.error?.to_string()));
     let note = move || {
         Some(
             view! { <p class="cluster-note" data-testid="default-cluster">{level_mark(Level::Warn)} <span>{prose(&error.get()?)}</span></p> },
@@ -207,7 +205,7 @@ fn row(cluster: &ListedCluster, can_edit: bool, clusters: Clusters) -> AnyView {
     let is_used = unused.is_none();
     let href = is_used.then(|| Route::new(name, Page::Overview).href());
 
-    let summary = memo(move |_| {
+    let summary = Memo::new(move |_| {
         if !is_used {
             return None;
         }

@@ -18,7 +18,6 @@ use crate::components::{
     form_footer, icon, prose, select_field, skeleton, when,
 };
 use crate::format::Level;
-use crate::memo::memo;
 use crate::router::Router;
 use crate::state::{CurrentUser, Fetch, ToastAction, Toasts, use_request};
 use crate::{api, text};
@@ -117,7 +116,7 @@ pub(super) fn setting_form(
         draft,
         facts,
         replaced: RwSignal::new(edited),
-        may_declare: memo(move |_| {
+        may_declare: Memo::new(move |_| {
             facts
                 .last_value(|facts| facts.may_declare)
                 .unwrap_or_else(|| user.is_administrator())
@@ -260,7 +259,7 @@ fn fields(form: Form) -> AnyView {
 }
 
 fn family_link(form: Form) -> AnyView {
-    let family = memo(move |_| {
+    let family = Memo::new(move |_| {
         let family = form.facts.value(|facts| facts.activity.family.clone())??;
         form.replaced.read().is_none().then(|| family.to_string())
     });
@@ -288,7 +287,7 @@ fn limit_field(form: Form, limit: Limit) -> AnyView {
             .last_value(|facts| facts.activity.seen(limit))??;
         Some(text::highest_seen(seen)?.1)
     };
-    let proposal = memo(move |_| {
+    let proposal = Memo::new(move |_| {
         form.proposal(limit)
             .filter(|_| field.read().is_empty())
             .unwrap_or_default()
@@ -312,7 +311,7 @@ fn limit_field(form: Form, limit: Limit) -> AnyView {
 /// Renders why saving would be refused or have no effect. Otherwise it says what the setting would
 /// have changed in the past.
 fn consequence(form: Form) -> AnyView {
-    let sentence = memo(move |_| {
+    let sentence = Memo::new(move |_| {
         form.refusal().or_else(|| {
             let setting = form.setting().ok()?;
             let overridden = |other: &Declaration| {

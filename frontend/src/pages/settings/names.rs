@@ -14,7 +14,6 @@ use crate::components::{
     select_field, when,
 };
 use crate::format::{Level, UNKNOWN, member_name, recipe_summary};
-use crate::memo::memo;
 use crate::router::{Page, Router};
 use crate::state::{Fetch, Load, use_fetch};
 use crate::{api, text};
@@ -68,7 +67,7 @@ const RUNBOOK: TextInput = TextInput {
 };
 
 pub(super) fn name_fields(draft: Draft) -> AnyView {
-    let kind = memo(move |_| draft.kind.get());
+    let kind = Memo::new(move |_| draft.kind.get());
     let members = move || match kind.get() {
         Some(DeclaredKind::Plain) => None,
         Some(DeclaredKind::PriorityQueue) => Some(input(

@@ -15,7 +15,6 @@ use crate::components::{
     Icon, SettingStart, dynamic, guarded_button, icon, keyed_rows, latest, level_class, level_of,
     path_text, prose, text_of, when,
 };
-use crate::memo::memo;
 use crate::router::{Page, Router};
 use crate::state::{ClusterState, CurrentUser, Fetch, Permissions, Toasts};
 use crate::{api, text};
@@ -98,7 +97,7 @@ pub(super) fn paths_panel(settings: Fetch<Settings>) -> AnyView {
             })
             .unwrap_or_default()
     };
-    let mutes = memo(move |_| {
+    let mutes = Memo::new(move |_| {
         settings
             .last_value(|all| all.mutes.clone())
             .unwrap_or_default()
@@ -130,10 +129,10 @@ fn setting_row(name: String, paths: Paths) -> AnyView {
                 .cloned()
         })?
     });
-    let setting = memo(move |_| Some(listed.get()?.setting));
+    let setting = Memo::new(move |_| Some(listed.get()?.setting));
     let path = text_of(setting, |setting| setting.path.clone());
 
-    let kind = memo(move |_| {
+    let kind = Memo::new(move |_| {
         listed
             .get()
             .and_then(|listed| listed.setting.kind.or(listed.now.kind))
@@ -148,7 +147,7 @@ fn setting_row(name: String, paths: Paths) -> AnyView {
         false => listed.read().as_ref().map(text::setting_activity),
     };
 
-    let saved_by = memo(move |_| listed.get()?.author);
+    let saved_by = Memo::new(move |_| listed.get()?.author);
     let (author, (tools, form)) = match listed
         .get_untracked()
         .is_some_and(|listed| listed.is_configured)
@@ -236,7 +235,7 @@ fn mute_row(mute: ListedMute, settings: Fetch<Settings>) -> AnyView {
 
 fn defaults_row(settings: Fetch<Settings>) -> AnyView {
     let is_shown = RwSignal::new(false);
-    let defaults = memo(move |_| {
+    let defaults = Memo::new(move |_| {
         settings
             .last_value(|all| all.defaults)
             .filter(|_| is_shown.get())

@@ -12,13 +12,12 @@ use crate::components::{
     Icon, dynamic, guarded_button, icon, keyed_rows, level_mark, prose, text_of,
 };
 use crate::format::Level;
-use crate::memo::memo;
 use crate::router::{Page, Router};
 use crate::state::{CurrentUser, Fetch, Toasts};
 use crate::{api, text};
 
 pub(super) fn receivers_panel(settings: Fetch<Settings>) -> AnyView {
-    let count = memo(move |_| {
+    let count = Memo::new(move |_| {
         settings
             .last_value(|settings| settings.receivers.len())
             .unwrap_or(0)
@@ -29,8 +28,9 @@ pub(super) fn receivers_panel(settings: Fetch<Settings>) -> AnyView {
         _ => headings(&["Receiver", "Gets", "Delivery"]),
     }
     };
-    let heartbeat = memo(move |_| settings.last_value(|settings| settings.heartbeat.clone())?);
-    let group = memo(move |_| settings.last_value(|settings| settings.group.clone())?);
+    let heartbeat =
+        Memo::new(move |_| settings.last_value(|settings| settings.heartbeat.clone())?);
+    let group = Memo::new(move |_| settings.last_value(|settings| settings.group.clone())?);
 
     view! {
         <section class="panel receivers" aria-label="Alerts">
@@ -52,7 +52,7 @@ pub(super) fn undelivered_pill(settings: Fetch<Settings>) -> AnyView {
             .map(|receiver| u64::from(receiver.undelivered))
             .sum::<u64>()
     };
-    let count = memo(move |_| settings.last_value(total).filter(|count| *count > 0));
+    let count = Memo::new(move |_| settings.last_value(total).filter(|count| *count > 0));
 
     dynamic(move || {
         let label = text::many(count.get()?, "alert was not delivered", "alerts were not delivered");
@@ -62,8 +62,9 @@ pub(super) fn undelivered_pill(settings: Fetch<Settings>) -> AnyView {
 }
 
 fn row(number: usize, settings: Fetch<Settings>) -> AnyView {
-    let receiver =
-        memo(move |_| settings.last_value(|settings| settings.receivers.get(number).cloned())?);
+    let receiver = Memo::new(move |_| {
+        settings.last_value(|settings| settings.receivers.get(number).cloned())?
+    });
     let part = move |render: fn(&ListedReceiver) -> AnyView| {
         dynamic(move || receiver.get().as_ref().map(render)).into_any()
     };

@@ -16,7 +16,6 @@ use crate::components::{
     form_footer, guarded_button, section, skeleton,
 };
 use crate::format::visible_name;
-use crate::memo::memo;
 use crate::pages::tree::transfer::{
     SelectOption, TransferDraft, cluster_options, file_field, parse_path, select_field,
     transfer_dialog,
@@ -34,7 +33,7 @@ const FILE: &str = "";
 pub(crate) fn Compare() -> impl IntoView {
     let router = expect_context::<Router>();
     let reviews = expect_context::<Reviews>();
-    let trees = memo(move |_| compared_trees(&router.route()?));
+    let trees = Memo::new(move |_| compared_trees(&router.route()?));
 
     let comparison = use_request(move || Some(compare_request(trees.get()?, router)));
 
@@ -139,7 +138,7 @@ impl CompareFields {
     /// input alone.
     fn follow_url(self, router: Router) {
         let parameters = self.by_parameter();
-        let in_url = memo(move |_| {
+        let in_url = Memo::new(move |_| {
             (
                 router.cluster(),
                 parameters.map(|(key, _)| router.query(key)),
@@ -172,7 +171,7 @@ fn compare_form(comparison: Fetch<Comparison>) -> AnyView {
 
     fields.follow_url(router);
 
-    let is_file = memo(move |_| *from.read() == FILE);
+    let is_file = Memo::new(move |_| *from.read() == FILE);
     let missing = move || match is_file.get() {
         true if upload.read().is_empty() => Some("Choose a file.".to_owned()),
         true => parse_path(&target.read()).err(),

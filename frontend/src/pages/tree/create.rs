@@ -12,7 +12,6 @@ use crate::components::{
 };
 use crate::format::{Language, parse_duration};
 use crate::lists::join_path;
-use crate::memo::memo;
 use crate::router::Router;
 use crate::state::Review;
 
@@ -44,7 +43,7 @@ pub(super) fn create_dialog(dialogs: TreeDialogs, parent: String) -> AnyView {
     });
 
     let selected = parent.clone();
-    let subject = memo(
+    let subject = Memo::new(
         move |_| match fields.name.read().trim_start().starts_with('/') {
             true => "/".to_owned(),
             false => selected.clone(),
@@ -56,7 +55,7 @@ pub(super) fn create_dialog(dialogs: TreeDialogs, parent: String) -> AnyView {
         title: "New znode in",
         subject: subject.into(),
         blank,
-        review: memo(move |_| fields.request(&parent).map(&review_of)),
+        review: Memo::new(move |_| fields.request(&parent).map(&review_of)),
         close: Callback::new(move |()| dialogs.set(None)),
     };
     review_form(form, move |submit| fields.view(base, submit))
@@ -84,7 +83,7 @@ impl Fields {
         focus_field_on_mount(field);
 
         let status = EditorStatus::default();
-        let language = memo(move |_| Language::detect(&name.read(), &data.read()));
+        let language = Memo::new(move |_| Language::detect(&name.read(), &data.read()));
         let editor = code_editor(CodeEditor {
             label: "Data",
             testid: "create-data",

@@ -8,7 +8,6 @@ use zooscope_protocol::{Child, LockKind, ZnodePath};
 
 use crate::components::{Icon, icon, level_class, level_mark, problem_level};
 use crate::format::{Level, format_number, format_size, or_unknown, recipe_title};
-use crate::memo::memo;
 use crate::state::OpenProblems;
 use crate::text;
 
@@ -83,7 +82,7 @@ pub(super) struct ProblemCount {
 impl ProblemPaths {
     pub(super) fn follow() -> Memo<Self> {
         let open = expect_context::<OpenProblems>();
-        memo(move |_| open.current(Self::of).unwrap_or_default())
+        Memo::new(move |_| open.current(Self::of).unwrap_or_default())
     }
 
     fn of(list: &ProblemList) -> Self {

@@ -9,7 +9,6 @@ use super::{ORDERS, TreeDialog, TreeDialogs, TreeState, sort_order};
 use crate::browser::{after_dialog_closes, focus_clicked_button};
 use crate::components::{FilterField, Icon, icon, icon_button, menu_choice, popup_menu};
 use crate::format::visible_name;
-use crate::memo::memo;
 use crate::pages::tree::transfer::TransferDraft;
 use crate::router::{Page, Router, UrlOption};
 use crate::state::capabilities;
@@ -104,7 +103,7 @@ pub(super) fn listing_note(directories: OpenDirectories, listing: &Listing) -> O
 pub(super) fn pane_menu(dialogs: TreeDialogs) -> AnyView {
     let router = expect_context::<Router>();
     let close = move || dialogs.set(None);
-    let enabled = memo(|_| None);
+    let enabled = Memo::new(|_| None);
 
     let open = move |page: Page| {
         move || {

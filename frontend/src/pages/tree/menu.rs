@@ -11,7 +11,6 @@ use crate::components::{
     Icon, Point, SettingDialog, SettingStart, card_dialog, dynamic, icon, is_too_long, menu_choice,
     popup_menu_at, too_long_state, write_clipboard,
 };
-use crate::memo::memo;
 use crate::pages::tree::transfer::TransferDraft;
 use crate::router::{Page, Router};
 use crate::state::{
@@ -61,7 +60,7 @@ pub(super) fn menu_dialog(dialogs: TreeDialogs, path: String, pointer: Option<Po
 
     let disabled_reason =
         move |permission: Permission, own_reason: fn(&Node) -> Option<&'static str>| {
-            memo(move |_| {
+            Memo::new(move |_| {
                 let common_reason = cluster.action_disabled_reason(&path.read_value(), permission);
                 let own_reason = || match &*node.read() {
                     Some(node) => own_reason(node),
@@ -80,7 +79,7 @@ pub(super) fn menu_dialog(dialogs: TreeDialogs, path: String, pointer: Option<Po
 
     let cannot_create = disabled_reason(Permission::Create, ephemeral);
     let cannot_delete = disabled_reason(Permission::Delete, |_| None);
-    let has_children = memo(move |_| {
+    let has_children = Memo::new(move |_| {
         node.read()
             .as_ref()
             .is_some_and(|node| node.stat.num_children > 0)
@@ -134,8 +133,8 @@ pub(super) fn menu_dialog(dialogs: TreeDialogs, path: String, pointer: Option<Po
 
     let choices = view! {
         {menu_choice("znode-create", "New child znode…", cannot_create, create)}
-        {menu_choice("znode-copy", "Copy path", memo(|_| None), copy_path)}
-        {menu_choice("znode-export", "Export…", memo(|_| None), export)}
+        {menu_choice("znode-copy", "Copy path", Memo::new(|_| None), copy_path)}
+        {menu_choice("znode-export", "Export…", Memo::new(|_| None), export)}
         {(!shows_files()).then(|| transfer_choices(dialogs, znode, cannot_create, cannot_delete))}
         {(!shows_files()).then(|| setting_choice(dialogs, path.get_value()))}
         <div class="destructive live-only">{dynamic(delete)}</div>
@@ -154,7 +153,8 @@ fn setting_choice(dialogs: TreeDialogs, path: String) -> AnyView {
         dialogs.set(None);
         after_dialog_closes(move || dialog.set(Some(start)));
     };
-    let disabled_reason = memo(move |_| permissions.disabled_reason(&path, Permission::SetLimits));
+    let disabled_reason =
+        Memo::new(move |_| permissions.disabled_reason(&path, Permission::SetLimits));
     menu_choice("znode-setting", "Settings…", disabled_reason, open)
 }
 
@@ -189,8 +189,8 @@ fn transfer_choices(
 
     view! {
         {menu_choice("znode-import", "Import here…", cannot_import, open(ActionKind::Import))}
-        {menu_choice("znode-compare", "Compare subtree", memo(|_| None), compare)}
-        {menu_choice("znode-copy-to", "Copy…", memo(|_| None), open(ActionKind::Copy))}
+        {menu_choice("znode-compare", "Compare subtree", Memo::new(|_| None), compare)}
+        {menu_choice("znode-copy-to", "Copy…", Memo::new(|_| None), open(ActionKind::Copy))}
         {menu_choice("znode-move", "Move or rename…", cannot_move, open(ActionKind::Move))}
     }
     .into_any()

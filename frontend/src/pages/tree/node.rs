@@ -25,7 +25,6 @@ use crate::components::{
 use crate::format::{
     UNKNOWN, escape_invisible, format_number, format_size, or_unknown, recipe_summary,
 };
-use crate::memo::memo;
 use crate::pages::tree::compare::compare_button;
 use crate::pages::tree::node::editor::{Editor, editor_facts, editor_pane};
 use crate::pages::tree::node::tabs::{Tab, tab_list, tab_panel};
@@ -93,7 +92,7 @@ pub(crate) fn node_panel(
         editor: Editor::new(&parsed, newest_data(node, fetched), load_rest),
         path: StoredValue::new(parsed),
         node,
-        stat: memo(move |_| node.read().as_ref().map(|node| node.stat)),
+        stat: Memo::new(move |_| node.read().as_ref().map(|node| node.stat)),
         fetched,
         is_deleted: Signal::derive(move || state.get() == DetailState::Missing),
         is_watched: RwSignal::new(false),
@@ -105,7 +104,7 @@ pub(crate) fn node_panel(
 
     // A draft stays on the page after its znode was deleted. The events stay too, because many
     // locks delete and recreate their directory.
-    let shown = memo(
+    let shown = Memo::new(
         move |_| match znode.editor.is_edited() || znode.is_watched.get() {
             true => DetailState::Found,
             false => state.get(),
@@ -133,7 +132,7 @@ pub(crate) fn node_panel(
 
 /// The znode from the stream, or the fetched one if its data is too large for the stream.
 fn newest_data(streamed: Memo<Option<Node>>, fetched: FetchedNode) -> Memo<Option<Node>> {
-    memo(move |_| {
+    Memo::new(move |_| {
         let streamed = streamed.read();
         let streamed = streamed.as_ref()?;
 
@@ -164,17 +163,17 @@ fn znode_tabs(znode: OpenZnode, children_table: fn(ZnodePath) -> AnyView) -> Any
     let router = expect_context::<Router>();
     let OpenZnode { editor, stat, .. } = znode;
 
-    let left_out = memo(move |_| znode.node.read().as_ref()?.left_out.clone());
-    let is_left_out = memo(move |_| left_out.read().is_some());
+    let left_out = Memo::new(move |_| znode.node.read().as_ref()?.left_out.clone());
+    let is_left_out = Memo::new(move |_| left_out.read().is_some());
 
     // The first tab is chosen only once, so that the open tab never changes by itself.
     let first = first_tab(znode);
-    let open = memo(move |_| Tab::in_url(router).unwrap_or(first));
+    let open = Memo::new(move |_| Tab::in_url(router).unwrap_or(first));
     Effect::new(move || znode.is_watched.set(open.get() == Tab::Events));
 
-    let is_edited = memo(move |_| editor.is_edited());
-    let has_stat = memo(move |_| stat.get().is_some_and(|stat| stat.is_known()));
-    let child_count = memo(move |_| child_count(znode.node.read().as_ref()?));
+    let is_edited = Memo::new(move |_| editor.is_edited());
+    let has_stat = Memo::new(move |_| stat.get().is_some_and(|stat| stat.is_known()));
+    let child_count = Memo::new(move |_| child_count(znode.node.read().as_ref()?));
     let badge = move |tab| match tab {
         Tab::Data => is_edited.get().then(|| {
             view! { <span class="unsaved-dot" role="img" aria-label="unsaved"></span> }.into_any()
@@ -336,7 +335,7 @@ fn fetch_node(node: Memo<Option<Node>>, max_bytes: RwSignal<usize>) -> FetchedNo
     let at = expect_context::<Stream>().clock.tree_moment;
 
     // These fields change with the data or the ACL, but not with the children.
-    let version = memo(move |_| {
+    let version = Memo::new(move |_| {
         let stat = node.read().as_ref()?.stat;
         Some((stat.czxid, stat.mzxid, stat.aversion))
     });

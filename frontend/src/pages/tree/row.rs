@@ -14,7 +14,6 @@ use crate::browser::{has_modifier, shows_panes_side_by_side};
 use crate::components::{Icon, Point, dynamic, icon, is_too_long, latest, name_text, when};
 use crate::format::{readable_name, visible_name};
 use crate::lists::{Absence, ancestors, parent_path};
-use crate::memo::memo;
 use crate::router::{Page, Router};
 use crate::state::{Drafts, Stream, shows_files};
 
@@ -46,9 +45,10 @@ impl TreeRow {
                 .as_ref()
                 .is_some_and(|child| child.left_out.is_some())
         };
-        let is_open = memo(move |_| tree.directories.is_open(&path.read_value()) && !is_left_out());
+        let is_open =
+            Memo::new(move |_| tree.directories.is_open(&path.read_value()) && !is_left_out());
 
-        let has_children = memo(move |_| {
+        let has_children = Memo::new(move |_| {
             let is_parent =
                 |child: &Child| can_open && child.num_children > 0 && child.left_out.is_none();
             is_open.get() || child.read().as_ref().is_some_and(is_parent)
@@ -60,7 +60,7 @@ impl TreeRow {
             path,
             is_open,
             has_children,
-            absence: memo(move |_| tree.rows.read().absence(&path.read_value())),
+            absence: Memo::new(move |_| tree.rows.read().absence(&path.read_value())),
         }
     }
 
@@ -209,7 +209,7 @@ pub(super) fn tree_row(tree: TreeState, key: String, index: Signal<usize>) -> An
         _ => readable_name(key.rsplit('/').next().unwrap_or_default()),
     };
 
-    let position = memo(move |_| {
+    let position = Memo::new(move |_| {
         let position = tree.rows.read().get(index.get()).map(|row| Position {
             number: row.index + 1,
             siblings: row.siblings,
@@ -224,9 +224,9 @@ pub(super) fn tree_row(tree: TreeState, key: String, index: Signal<usize>) -> An
         has_children,
         ..
     } = row;
-    let is_chosen = memo(move |_| tree.selected.read().as_ref() == Some(&*path.read_value()));
+    let is_chosen = Memo::new(move |_| tree.selected.read().as_ref() == Some(&*path.read_value()));
     let age_ms = follow_age(row, child);
-    let is_fresh = memo(move |_| age_ms.get().is_some_and(|age| age < FRESH_MS));
+    let is_fresh = Memo::new(move |_| age_ms.get().is_some_and(|age| age < FRESH_MS));
 
     let is_match = move || {
         let filtered = tree.filtered.read();
@@ -290,7 +290,7 @@ fn follow_age(row: TreeRow, child: Memo<Option<Child>>) -> Memo<Option<u64>> {
     let clock = expect_context::<Stream>().clock;
     let is_live = !untrack(shows_files);
 
-    memo(move |_| {
+    Memo::new(move |_| {
         if !is_live || row.absence.get().is_some() {
             return None;
         }
@@ -323,12 +323,12 @@ fn content(
     let drafts = expect_context::<Drafts>();
     let znode = ZnodePath::parse(&path.read_value()).ok();
 
-    let symbol = memo(move |_| match &*child.read() {
+    let symbol = Memo::new(move |_| match &*child.read() {
         Some(child) => Symbol::of(child),
         None if row.is_root() => Symbol::Folder,
         None => Symbol::File,
     });
-    let fact = memo(move |_| {
+    let fact = Memo::new(move |_| {
         if drafts.has(&path.read_value()) {
             return Some(Fact::unsaved());
         }

@@ -8,7 +8,6 @@ use super::TreeState;
 use crate::components::{Icon, dynamic, icon, is_too_long, keyed_rows, when};
 use crate::format::visible_name;
 use crate::lists::Visit;
-use crate::memo::memo;
 use crate::router::{Page, Router};
 use crate::state::{SavedPaths, Stream, browser_time_ms};
 use crate::text;
@@ -21,7 +20,7 @@ pub(super) fn record_visits(tree: TreeState) {
     let saved = expect_context::<SavedPaths>();
     let cluster = untrack(|| router.cluster());
 
-    let visited = memo(move |_| {
+    let visited = Memo::new(move |_| {
         let path = tree.selected.get()?;
         let exists = router.cluster() == cluster && tree.directories.child(&path).is_some();
         (exists && saved.is_ready() && !is_too_long(&path)).then_some(path)
@@ -46,12 +45,12 @@ pub(super) fn record_visits(tree: TreeState) {
 
 pub(super) fn saved_paths(tree: TreeState) -> AnyView {
     let saved = expect_context::<SavedPaths>();
-    let bookmarks = memo(move |_| saved.bookmarks());
+    let bookmarks = Memo::new(move |_| saved.bookmarks());
     let bookmark = move |path: ZnodePath, _| path_row(tree, &path, None);
 
     // The list is frozen while the pointer is over it, so that its entries don't move.
     let is_pointed_at = RwSignal::new(false);
-    let recent = memo(move |before: Option<&Vec<Visit>>| match before {
+    let recent = Memo::new(move |before: Option<&Vec<Visit>>| match before {
         Some(before) if is_pointed_at.get() && !before.is_empty() => before.clone(),
         _ => {
             is_pointed_at.track();
@@ -107,7 +106,7 @@ fn path_row(tree: TreeState, path: &ZnodePath, visited_at: Option<Timestamp>) ->
     let (directory, name) = (directory.to_owned(), name.to_owned());
 
     let age = visited_at.map(|at| {
-        let age = memo(move |_| {
+        let age = Memo::new(move |_| {
             clock.present();
             text::visit_age(browser_time_ms().saturating_sub(at.0))
         });

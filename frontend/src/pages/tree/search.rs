@@ -11,7 +11,6 @@ use crate::components::{
     dynamic, focus_next_row, path_text, prose, skeleton, slice_rows, virtual_rows, when,
 };
 use crate::format::format_size;
-use crate::memo::memo;
 use crate::panels::files::deletions::found_deletions;
 use crate::panels::list::{Column, cells, column_titles, row_attributes};
 use crate::panels::selection::{SelectableRows, ZnodeSelection};
@@ -93,12 +92,12 @@ pub(crate) fn Search() -> impl IntoView {
     let search = ZnodeSearch::follow(move || router.query("q"), PAGE_SIZE);
     let found = search.found;
     let handle = ListHandle::new();
-    let count = memo(move |_| found.with(|found| found.items.len()));
+    let count = Memo::new(move |_| found.with(|found| found.items.len()));
 
     // The selection is cleared when the query changes, because the new results might hide selected
     // rows.
     let selection = ZnodeSelection::new();
-    let query = memo(move |_| router.query("q"));
+    let query = Memo::new(move |_| router.query("q"));
     Effect::new(move || {
         query.with(|_| ());
         selection.clear();
@@ -110,7 +109,7 @@ pub(crate) fn Search() -> impl IntoView {
         }
     });
 
-    let state = memo(move |_| match count.get() {
+    let state = Memo::new(move |_| match count.get() {
         0 if search.is_running() => State::Searching,
         0 if found.with(|found| found.searched == 0) => State::NoQuery,
         0 => State::NoMatch,
@@ -151,7 +150,7 @@ pub(crate) fn Search() -> impl IntoView {
         )
     };
 
-    let not_searched = memo(move |_| found.with(text::not_searched));
+    let not_searched = Memo::new(move |_| found.with(text::not_searched));
     let left_out_note = move || {
         let note = prose(&not_searched.get()?);
         Some(
@@ -162,7 +161,7 @@ pub(crate) fn Search() -> impl IntoView {
     let continue_button =
         move || button("search-on", "Search the rest", move || search.load_more());
 
-    let truncated = memo(move |_| found.with(|found| found.truncated));
+    let truncated = Memo::new(move |_| found.with(|found| found.truncated));
     // The button stays while the search starts again, so that it keeps the focus.
     let has_large_znodes = move || search.all_data.get() || truncated.get() > 0;
 

@@ -11,7 +11,6 @@ use crate::components::{
 };
 use crate::format::{UNKNOWN, format_preview, format_size, or_unknown, readable_name};
 use crate::lists::join_path;
-use crate::memo::memo;
 use crate::panels::list::{
     Column, FIRST_ROWS, Row, RowCount, Table, cells, column_titles, grid, load_more_rows,
     row_attributes, truncated_note,
@@ -22,7 +21,7 @@ use crate::text;
 
 const COLUMNS: &[Column<Row<Child>>] = &[
     Column::new("c-name fill mono", "Name", |child| {
-        let name = memo(move |_| Some(readable_name(&child.read().as_ref()?.name)));
+        let name = Memo::new(move |_| Some(readable_name(&child.read().as_ref()?.name)));
         dynamic(move || name.get().map(|name| name_text(&name))).into_any()
     }),
     Column::new("c-value fill mono soft", "Value", |child| {
@@ -100,7 +99,7 @@ pub(crate) fn children_table(parent: ZnodePath) -> AnyView {
         view.select(move |list: &ChildList| list.stat.is_some_and(|stat| stat.num_children > 0));
     let handle = ListHandle::new();
     let ordered = handle.stable_order(names, move || view.source());
-    let count = memo(move |_| ordered.read().keys.len());
+    let count = Memo::new(move |_| ordered.read().keys.len());
     load_more_rows(limit, handle, move || RowCount {
         loaded: names.with(Vec::len),
         total: total.get(),

@@ -10,7 +10,6 @@ use zooscope_protocol::{Action, ActionKind, Bytes, ZnodePath};
 use crate::api::ApiError;
 use crate::components::{InputLabels, PathField, Submission, dynamic, input_dialog, when};
 use crate::lists::join_path;
-use crate::memo::memo;
 use crate::router::{Page, Route, Router};
 use crate::state::{Reviews, Stream};
 use crate::{api, text};
@@ -92,7 +91,7 @@ pub(crate) fn transfer_dialog(draft: TransferDraft, close: impl Fn() + Copy + 's
     let cluster = RwSignal::new(router.cluster());
     let options = TransferOptions::default();
 
-    let request = memo(move |_| {
+    let request = Memo::new(move |_| {
         let from = from.get().ok_or("Choose a file.")?;
         let to = parse_path(&to.read())?;
 

@@ -27,7 +27,7 @@ pub(crate) const UNKNOWN_HEALTH: &str = "ZooKeeper's health is unknown.";
 #[derive(Clone, Copy)]
 pub(crate) struct Health {
     stream: Stream,
-    view: ViewHandle<Box<Ensemble>>,
+    view: ViewHandle<Ensemble>,
 }
 
 /// The label and the colour of a server, which are the same on its card and in the charts.
@@ -54,14 +54,14 @@ impl Health {
         }
     }
 
-    pub(crate) fn view(self) -> ViewHandle<Box<Ensemble>> {
+    pub(crate) fn view(self) -> ViewHandle<Ensemble> {
         self.view
     }
 
     /// Reads the newest sample, or returns `None` if it is too old. Reactive.
     pub(crate) fn with<T>(self, read: impl FnOnce(&Ensemble) -> T) -> Option<T> {
         let now = Timestamp(self.stream.clock.now());
-        self.view.read_current(|ensemble: &Ensemble| {
+        self.view.read_current(|ensemble| {
             let is_recent = ensemble.at?.millis_until(now) <= MAX_AGE_MS;
             is_recent.then(|| read(ensemble))
         })?

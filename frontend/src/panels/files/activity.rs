@@ -14,7 +14,6 @@ use crate::components::{
     skeleton, sparkline,
 };
 use crate::format::{format_duration, format_number, format_size};
-use crate::memo::memo;
 use crate::router::{Page, Router};
 use crate::state::{ClusterState, Load, Rewind, use_request};
 use crate::timeline::{Steps, TimeRange, gap_sides};
@@ -115,8 +114,8 @@ fn changes_panel(activity: &FilesActivity) -> AnyView {
         ..ChartData::default()
     };
 
-    let range = memo(move |_| rewind.zoom.get().unwrap_or(whole));
-    let with_gaps = memo(move |_| {
+    let range = Memo::new(move |_| rewind.zoom.get().unwrap_or(whole));
+    let with_gaps = Memo::new(move |_| {
         let mut gaps = rewind.gaps();
         gaps.retain(|gap| gap.cause.code() == GapCauseCode::FilesNotExact);
 

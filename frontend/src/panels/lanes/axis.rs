@@ -6,7 +6,6 @@ use leptos::prelude::*;
 use zooscope_protocol::Timestamp;
 
 use crate::components::{dynamic, measured_width, percent, short_time, time_shapes};
-use crate::memo::memo;
 use crate::panels::lanes::recording::Recording;
 use crate::state::{Rewind, shows_files, utc_offset_minutes};
 use crate::timeline::{CHART_WIDTH, TimeRange, unloaded_shape};
@@ -29,7 +28,7 @@ impl Axis {
         let element = NodeRef::<Div>::new();
         let width = measured_width(element);
 
-        let ticks = memo(move |_| {
+        let ticks = Memo::new(move |_| {
             let range = recording.range.get();
             let count = (width.get() / TICK_DISTANCE) as i64 + 1;
             range.ticks(count, utc_offset_minutes(range.to))

@@ -11,7 +11,6 @@ use zooscope_protocol::{Timestamp, ZnodePath};
 use crate::api::{self, ApiError};
 use crate::browser::{scoped_timeout, sleep};
 use crate::components::{dynamic, option_control, reset_zoom_button};
-use crate::memo::memo;
 use crate::router::{LOCK_SPAN, Router, UrlOption};
 use crate::state::views::ViewContent;
 use crate::state::{
@@ -81,8 +80,8 @@ impl Recording {
         let clock = expect_context::<Stream>().clock;
 
         let period = use_request(|| Some(RecordedPeriodRequest {}));
-        let recorded_since = memo(move |_| period.last_value(|period| period.since)?);
-        let has_recording = memo(move |_| period.last_value(|period| period.since.is_some()));
+        let recorded_since = Memo::new(move |_| period.last_value(|period| period.since)?);
+        let has_recording = Memo::new(move |_| period.last_value(|period| period.since.is_some()));
         // A console that has just started has recorded nothing yet.
         period.refresh_every(Duration::from_secs(2), move || {
             recorded_since.get().is_none()
@@ -91,10 +90,10 @@ impl Recording {
         let acted_at = RwSignal::new(None);
         let auto = move |since, now| auto(since, acted_at.get(), now);
         let range = follow_range(auto, recorded_since, given);
-        let is_wanted = memo(move |_| has_past.get() && recorded_since.get().is_some());
+        let is_wanted = Memo::new(move |_| has_past.get() && recorded_since.get().is_some());
         let timeline = load_timeline(path.clone(), range, is_wanted);
 
-        let is_loading = memo(move |_| match has_recording.get() {
+        let is_loading = Memo::new(move |_| match has_recording.get() {
             None => period.last_error().is_none(),
             Some(_) => {
                 is_wanted.get()
@@ -103,7 +102,7 @@ impl Recording {
             }
         });
 
-        let thinned = memo(move |_| {
+        let thinned = Memo::new(move |_| {
             let range = range.get();
             let periods = timeline.last_value(|timeline| timeline.thinned.clone());
             let periods = periods.filter(|_| timeline.last_error().is_none());
@@ -154,7 +153,7 @@ impl Recording {
 /// Renders the control that chooses the time span, or resets the zoom.
 pub(crate) fn range_control(has_spans: bool) -> AnyView {
     let rewind = expect_context::<Rewind>();
-    let is_zoomed = memo(move |_| rewind.zoom.read().is_some());
+    let is_zoomed = Memo::new(move |_| rewind.zoom.read().is_some());
 
     let control = move || match is_zoomed.get() {
         // While the page shows the past, the time bar has this button.
@@ -181,7 +180,7 @@ where
 
     // The view changes with every frame. This memo keeps those changes from waking the effect while
     // it waits.
-    let is_ready = memo(move |_| view.is_ready());
+    let is_ready = Memo::new(move |_| view.is_ready());
 
     Effect::new(move || {
         due.track();
@@ -219,7 +218,7 @@ fn follow_range(
     let rewind = expect_context::<Rewind>();
     let clock = expect_context::<Stream>().clock;
 
-    memo(move |_| {
+    Memo::new(move |_| {
         let now = Timestamp(clock.now());
         if let Some(zoom) = rewind.zoom.get().filter(|zoom| zoom.from < now) {
             return TimeRange::between(zoom.from, zoom.to.min(now));

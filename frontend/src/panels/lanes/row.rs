@@ -12,7 +12,6 @@ use crate::components::{
     level_of, locked_chip, name_text, path_suffix, percent, release_member, time_shapes, when,
 };
 use crate::format::{Level, UNKNOWN, format_number};
-use crate::memo::memo;
 use crate::panels::lanes::state::LockState;
 use crate::router::{Page, Router};
 use crate::text;
@@ -69,10 +68,10 @@ pub(super) struct LaneRow {
 
 impl LaneRow {
     pub(super) fn new(state: LockState, lanes: Memo<Vec<Lane>>, key: LaneKey) -> Self {
-        let lane = memo(move |_| lanes.read().iter().find(|lane| lane.key == key).cloned());
-        let place = memo(move |_| lane.read().as_ref()?.place.clone());
+        let lane = Memo::new(move |_| lanes.read().iter().find(|lane| lane.key == key).cloned());
+        let place = Memo::new(move |_| lane.read().as_ref()?.place.clone());
 
-        let role = memo(move |_| {
+        let role = Memo::new(move |_| {
             let blame = state.blame.read();
             match &*place.read() {
                 None => Role::Absent,
@@ -100,7 +99,7 @@ impl LaneRow {
         self,
         part: fn(&Place) -> Option<T>,
     ) -> Memo<Option<T>> {
-        memo(move |_| part(self.place.read().as_ref()?))
+        Memo::new(move |_| part(self.place.read().as_ref()?))
     }
 
     fn is_first(self) -> bool {
@@ -249,15 +248,16 @@ fn present_bar(row: LaneRow, above: Memo<Option<LaneKey>>) -> AnyView {
         state, place, role, ..
     } = row;
     let since = row.select(|place| Some(place.since));
-    let left = memo(move |_| Some(percent(state.recording.range.get().position(since.get()?))));
+    let left =
+        Memo::new(move |_| Some(percent(state.recording.range.get().position(since.get()?))));
 
-    let overdue = memo(move |_| {
+    let overdue = Memo::new(move |_| {
         let is_blocker = matches!(role.get(), Role::Blocker(_)) && row.is_first();
         let lock = state.lock.read();
         text::overdue_hold(lock.as_ref().filter(|_| is_blocker)?, state.now())
     });
 
-    let link = memo(move |_| {
+    let link = Memo::new(move |_| {
         let place = place.read();
         let next_to_awaited = place.as_ref().filter(|_| row.is_linked(above));
         match next_to_awaited.map(|place| place.member.is_watch_reported) {
@@ -303,7 +303,7 @@ fn client_cells(
 
     // A client without a name is already labelled with its address, so the host is not repeated.
     let client = key.0.clone();
-    let host = memo(move |_| {
+    let host = Memo::new(move |_| {
         let lane = lane.read();
         match lane.as_ref()?.address.as_deref() {
             Some(address) if address == client || host_of(address) == client => None,
@@ -311,25 +311,25 @@ fn client_cells(
             None => Some(UNKNOWN.to_owned()),
         }
     });
-    let is_private = memo(move |_| row.is_private());
+    let is_private = Memo::new(move |_| row.is_private());
     let host_cell = move || match is_private.get() {
         true => locked_chip(),
         false => host.get().into_any(),
     };
 
     let own_mode = row.select(|place| text::mode(place.member.mode));
-    let tag = memo(move |_| {
+    let tag = Memo::new(move |_| {
         let is_next = matches!(role.get(), Role::Waiter | Role::BlockedWaiter) && row.is_first();
         let mode = own_mode
             .get()
             .filter(|_| state.kind.get() == LockKind::ReadWrite);
         mode.or(is_next.then_some("next"))
     });
-    let findings = memo(move |_| row.findings());
+    let findings = Memo::new(move |_| row.findings());
     let marks = move || findings.read().first().map(finding_mark);
 
     // A watch needs a label only if no line to the lane above shows it.
-    let watch = memo(move |_| row.watch().filter(|_| !row.is_linked(above)));
+    let watch = Memo::new(move |_| row.watch().filter(|_| !row.is_linked(above)));
     let watch_label = move || {
         let watch = watch.get()?;
         let title = watch.clone();
@@ -337,9 +337,9 @@ fn client_cells(
     };
 
     let own_key = key.clone();
-    let is_selected = memo(move |_| selected.read().as_ref() == Some(&own_key));
+    let is_selected = Memo::new(move |_| selected.read().as_ref() == Some(&own_key));
     let toggle = move |_| selected.set((!is_selected.get_untracked()).then(|| key.clone()));
-    let time_testid = memo(move |_| row.duration_testid());
+    let time_testid = Memo::new(move |_| row.duration_testid());
     let time = move || duration(move || row.elapsed(), move || role.get().level());
 
     view! {
@@ -389,7 +389,7 @@ pub(super) fn client_details(
     } = row;
 
     let client = name.to_owned();
-    let address = memo(move |_| {
+    let address = Memo::new(move |_| {
         lane.read()
             .as_ref()?
             .address
@@ -402,7 +402,7 @@ pub(super) fn client_details(
             view! { <span class="fact mono">{address.clone()} <CopyButton value=address what="address"/></span> },
         )
     };
-    let session = memo(move |_| lane.read().as_ref()?.session);
+    let session = Memo::new(move |_| lane.read().as_ref()?.session);
 
     let znode = row.select(|place| Some(place.member.path.to_string()));
     let znode_link = move || {
@@ -411,9 +411,9 @@ pub(super) fn client_details(
         Some(view! { <a class="link" href=href title=path>"Open znode"</a> })
     };
 
-    let watch = memo(move |_| row.watch());
-    let findings = memo(move |_| row.findings());
-    let member = memo(move |_| Some(place.read().as_ref()?.member.clone()));
+    let watch = Memo::new(move |_| row.watch());
+    let findings = Memo::new(move |_| row.findings());
+    let member = Memo::new(move |_| Some(place.read().as_ref()?.member.clone()));
 
     // Only one of several holders gets a release button here. A sole holder is released with the
     // page's own button.

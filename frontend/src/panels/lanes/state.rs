@@ -7,7 +7,6 @@ use zooscope_protocol::stream::view::LockDetail;
 use zooscope_protocol::tree::lock::Blame;
 use zooscope_protocol::{Lock, LockKind, Timestamp, ZnodePath};
 
-use crate::memo::memo;
 use crate::panels::lanes::recording::{Recording, sample};
 use crate::state::{Clock, Stream, ViewHandle, use_view, views};
 use crate::text::{self, LockWords};
@@ -51,13 +50,13 @@ impl LockState {
             path: subscribed.clone(),
         });
         let line = sample::<LockDetail>(view, clock, |_| false);
-        let lock = memo(move |_| with_first_members(line.read().as_ref()?));
+        let lock = Memo::new(move |_| with_first_members(line.read().as_ref()?));
 
-        let blame = memo(move |_| {
+        let blame = Memo::new(move |_| {
             let blame = lock.read().as_ref().map(|lock| lock.blame.clone());
             blame.unwrap_or_default()
         });
-        let kind = memo(move |before: Option<&LockKind>| {
+        let kind = Memo::new(move |before: Option<&LockKind>| {
             let kind = lock.read().as_ref().map(|lock| lock.kind);
             kind.or(before.copied()).unwrap_or_default()
         });

@@ -5,7 +5,6 @@ use zooscope_protocol::Timestamp;
 use zooscope_protocol::history::problem::Blocker;
 
 use crate::components::{ChartMark, dynamic, mark_labels, percent};
-use crate::memo::memo;
 use crate::panels::charts::ensemble_mark;
 use crate::panels::lanes::recording::Recording;
 use crate::timeline::CHART_WIDTH;
@@ -24,7 +23,7 @@ pub(crate) fn marks_row(
     recording: Recording,
     own: impl Fn() -> Option<Vec<ChartMark>> + Send + Sync + 'static,
 ) -> AnyView {
-    let own = memo(move |_| own().unwrap_or_default());
+    let own = Memo::new(move |_| own().unwrap_or_default());
     Effect::new(move || {
         let newest = own.read().iter().map(|mark| mark.at).max();
         if newest > recording.acted_at.get_untracked() {
@@ -32,7 +31,7 @@ pub(crate) fn marks_row(
         }
     });
 
-    let marks = memo(move |_| {
+    let marks = Memo::new(move |_| {
         let mut marks = own.get();
         recording
             .timeline

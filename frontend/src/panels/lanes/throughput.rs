@@ -6,7 +6,6 @@ use zooscope_protocol::{Lock, LockKind, Timestamp};
 
 use crate::components::{dynamic, percent, time_shapes, when};
 use crate::format::{UNKNOWN, format_average, format_number, format_rate};
-use crate::memo::memo;
 use crate::panels::lanes::state::LockState;
 use crate::state::{ClusterState, Rewind, shows_files};
 use crate::text;
@@ -18,7 +17,7 @@ const RECORDING_DELAY_MS: i64 = 1_000;
 pub(super) fn use_throughput(state: LockState) -> Memo<Throughput> {
     let has_evidence = expect_context::<ClusterState>().has_evidence;
 
-    memo(move |_| {
+    Memo::new(move |_| {
         let throughput = |timeline: &LockTimeline| {
             let is_recent =
                 state.ends_at_line() && state.clock.moment.get().is_none() && !shows_files();
@@ -58,8 +57,8 @@ pub(super) fn use_throughput(state: LockState) -> Memo<Throughput> {
 /// Renders the throughput chart. From the start of the blocker's hold on, the line has the
 /// blocker's colour.
 pub(super) fn throughput_chart(state: LockState, throughput: Memo<Throughput>) -> AnyView {
-    let shapes = memo(move |_| throughput.read().shapes(state.recording.range.get()));
-    let split = memo(move |_| {
+    let shapes = Memo::new(move |_| throughput.read().shapes(state.recording.range.get()));
+    let split = Memo::new(move |_| {
         let since = state.blocked_since();
         since.map_or(CHART_WIDTH, |since| {
             state.recording.range.get().position(since)
@@ -101,7 +100,7 @@ pub(super) fn throughput_chart(state: LockState, throughput: Memo<Throughput>) -
 pub(super) fn line_figures(state: LockState, throughput: Memo<Throughput>) -> AnyView {
     let rewind = expect_context::<Rewind>();
 
-    let rate = memo(move |_| {
+    let rate = Memo::new(move |_| {
         // No rate is shown if the lock may have several holders at once. The count would be too
         // low, because it misses clients that leave before those ahead of them.
         if state.may_be_shared() {
@@ -123,7 +122,8 @@ pub(super) fn line_figures(state: LockState, throughput: Memo<Throughput>) -> An
         live.map(|per_second| per_second * 60.0)
             .or_else(|| throughput.read().last_rate())
     });
-    let has_stopped = memo(move |_| rate.get() == Some(0.0) && state.blocked_since().is_some());
+    let has_stopped =
+        Memo::new(move |_| rate.get() == Some(0.0) && state.blocked_since().is_some());
 
     let unit = move || {
         let before = state
@@ -159,7 +159,7 @@ fn waiter_figure(state: LockState) -> AnyView {
         let known = lock.as_ref().and_then(Lock::known_waiter_count);
         known.map_or(UNKNOWN.to_owned(), |count| format_number(count.into()))
     };
-    let total = memo(move |_| {
+    let total = Memo::new(move |_| {
         let is_more = |lock: &&Lock| lock.blocked_total > lock.waiter_count;
         Some(state.lock.read().as_ref().filter(is_more)?.blocked_total)
     });

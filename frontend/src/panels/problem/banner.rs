@@ -8,7 +8,6 @@ use crate::components::{
     level_name, mute_pill, problem_level, when,
 };
 use crate::format::Level;
-use crate::memo::memo;
 use crate::panels::problem::headline::{headline, headline_detail, names_path};
 use crate::panels::problem::parts::{
     ProblemMemo, main_action, normal_button, page_of, problem_name, problem_part, problem_subject,
@@ -24,7 +23,7 @@ const MAX_NEXT_PROBLEMS: usize = 3;
 pub(crate) fn problem_banner() -> AnyView {
     let router = expect_context::<Router>();
     let problems = expect_context::<OpenProblems>();
-    let worst = memo(move |_| problems.find(|_| true));
+    let worst = Memo::new(move |_| problems.find(|_| true));
 
     let class = move || {
         let level = worst.read().as_ref().map_or(Level::Ok, problem_level);
@@ -80,8 +79,8 @@ fn level_label(level: Level) -> AnyView {
 fn next_problems(problems: OpenProblems) -> AnyView {
     let router = expect_context::<Router>();
 
-    let count = memo(move |_| problems.read(|list| list.open).unwrap_or(0));
-    let keys = memo(move |_| {
+    let count = Memo::new(move |_| problems.read(|list| list.open).unwrap_or(0));
+    let keys = Memo::new(move |_| {
         let keys = |list: &ProblemList| {
             let next = list.items.iter().skip(1).take(MAX_NEXT_PROBLEMS);
             next.map(|problem| problem.key.clone()).collect::<Vec<_>>()

@@ -12,7 +12,6 @@ use crate::components::{
     duration, level_mark, mute_pill, problem_level, prose, when, wrapping_code,
 };
 use crate::format::{Level, TextPart, format_number, split_timestamps};
-use crate::memo::memo;
 use crate::panels::problem::parts::{ProblemMemo, page_of, problem_part};
 use crate::router::Router;
 use crate::state::OpenProblems;
@@ -64,7 +63,7 @@ pub(crate) fn session_headline(session: SessionId) -> AnyView {
             || blocker == Some(session)
                 && problem.finding.code() != FindingCode::ReleasedHolderAlive
     };
-    let problem = memo(move |_| problems.find(is_cause));
+    let problem = Memo::new(move |_| problems.find(is_cause));
     let href = move || Some(router.href(page_of(problem.read().as_ref()?)));
 
     let content = move || {

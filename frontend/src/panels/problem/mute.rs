@@ -9,7 +9,6 @@ use zooscope_protocol::{Permission, ZnodePath};
 
 use crate::components::dynamic;
 use crate::format::Level;
-use crate::memo::memo;
 use crate::panels::problem::parts::ProblemMemo;
 use crate::router::Router;
 use crate::state::{Permissions, ToastAction, Toasts};
@@ -48,7 +47,7 @@ pub(super) fn mute_control(problem: ProblemMemo) -> AnyView {
     let toasts = expect_context::<Toasts>();
     let permissions = expect_context::<Permissions>();
 
-    let disabled_reason = memo(move |_| {
+    let disabled_reason = Memo::new(move |_| {
         let problem = problem.read();
         let problem = problem.as_ref()?;
         let path = problem.finding.about.path().map_or("/", ZnodePath::as_str);
@@ -62,7 +61,7 @@ pub(super) fn mute_control(problem: ProblemMemo) -> AnyView {
             .or(too_new)
     });
 
-    let is_muted = memo(move |_| {
+    let is_muted = Memo::new(move |_| {
         problem
             .read()
             .as_ref()

@@ -16,7 +16,6 @@ use crate::components::{
     guess_buttons, icon, level_pill, name_text, path_text, problem_level, setting_button, text_of,
 };
 use crate::format::{Level, UNKNOWN, format_number, identity_name};
-use crate::memo::memo;
 use crate::panels::selection::left_over_button;
 use crate::router::{Page, Router};
 use crate::state::{ClusterState, OpenProblems, Permissions, Toasts};
@@ -30,7 +29,7 @@ pub(crate) fn problem_part<T: Clone + PartialEq + Send + Sync + 'static>(
     select: fn(&ProblemRow) -> T,
     render: impl Fn(T) -> AnyView + Send + 'static,
 ) -> AnyView {
-    let part = memo(move |_| problem.read().as_ref().map(select));
+    let part = Memo::new(move |_| problem.read().as_ref().map(select));
     dynamic(move || part.get().map(|part| untrack(|| render(part)))).into_any()
 }
 
@@ -64,7 +63,7 @@ pub(crate) fn incident_key(problem: &ProblemRow) -> ProblemKey {
 pub(crate) fn caveat_note() -> AnyView {
     let problems = expect_context::<OpenProblems>();
     let has_evidence = expect_context::<ClusterState>().has_evidence;
-    let sentence = memo(move |_| {
+    let sentence = Memo::new(move |_| {
         let sentence = problems.current(|list| list.caveats.sentence())?;
         sentence.filter(|_| has_evidence.get())
     });
@@ -306,7 +305,7 @@ pub(crate) fn queue_fix(queue: ZnodePath, own_problem: ProblemMemo) -> AnyView {
             .filter(&is_fix)
             .or_else(|| problems.find(&is_fix))
     };
-    fix_actions(memo(move |_| problem()))
+    fix_actions(Memo::new(move |_| problem()))
 }
 
 pub(super) fn report_button(problem: ProblemMemo) -> AnyView {

@@ -5,7 +5,6 @@ use zooscope_protocol::history::problem::{ProblemDetail, ProblemRow, ProblemStep
 use zooscope_protocol::{FindingCode, FindingScope, Timestamp};
 
 use crate::components::ChartMark;
-use crate::memo::memo;
 use crate::panels::charts::{depth_sparkline, waiter_sparkline};
 use crate::panels::lanes::{Story, lock_lanes_in};
 use crate::panels::problem::parts::{ProblemMemo, problem_part};
@@ -49,7 +48,7 @@ pub(crate) fn timeline(problem: ProblemMemo, detail: Fetch<ProblemDetail>) -> An
     let rewind = expect_context::<Rewind>();
     let clock = expect_context::<Stream>().clock;
 
-    let range = memo(move |_| {
+    let range = Memo::new(move |_| {
         // A new step must not wait for the next tick to appear.
         let last_step = detail.last_value(|detail| Some(detail.steps.last()?.at));
         let recent = rewind
@@ -60,11 +59,11 @@ pub(crate) fn timeline(problem: ProblemMemo, detail: Fetch<ProblemDetail>) -> An
         let now = clock.moment.get().unwrap_or(recent);
         range_around(problem.read().as_ref(), rewind.start(), now)
     });
-    let marks = memo(move |_| {
+    let marks = Memo::new(move |_| {
         let marks = detail.last_value(|detail| marks(&detail.steps));
         marks.unwrap_or_default()
     });
-    let blockers = memo(move |_| {
+    let blockers = Memo::new(move |_| {
         let blockers = problem
             .read()
             .as_ref()

@@ -11,7 +11,6 @@ use crate::components::{
     short_time, slice_rows, text_of, time_shapes, virtual_rows, when,
 };
 use crate::format::{Level, format_number, format_rate};
-use crate::memo::memo;
 use crate::panels::lanes::{Story, blocker_bars};
 use crate::panels::queue_timeline::state::QueuePicture;
 use crate::router::{Page, Router};
@@ -47,11 +46,12 @@ pub(super) fn use_consumers(picture: QueuePicture) -> Memo<Vec<ConsumerLane>> {
         true => detail.claims.clone(),
         false => Vec::new(),
     });
-    let stuck_items = memo(move |_| sampled.items_with(FindingCode::TakenLong));
-    let incidents =
-        memo(move |_| rewind.with_incidents(|all| long_claims(all, &sampled.path.get_value())));
+    let stuck_items = Memo::new(move |_| sampled.items_with(FindingCode::TakenLong));
+    let incidents = Memo::new(move |_| {
+        rewind.with_incidents(|all| long_claims(all, &sampled.path.get_value()))
+    });
 
-    memo(move |_| {
+    Memo::new(move |_| {
         let claims = claims.read();
         let stuck_items = stuck_items.read();
         let incidents = incidents.read();
@@ -89,7 +89,7 @@ pub(super) fn consumer_rows(
     story: Option<Story>,
     head: AnyView,
 ) -> AnyView {
-    let keys = memo(move |_| {
+    let keys = Memo::new(move |_| {
         let lanes = lanes.read();
         let mut sorted: Vec<&ConsumerLane> = lanes.iter().collect();
         sorted.sort_by_cached_key(|lane| blockers_of(story, lane).is_empty());
@@ -98,7 +98,7 @@ pub(super) fn consumer_rows(
             .map(|lane| lane.key.clone())
             .collect::<Vec<_>>()
     });
-    let count = memo(move |_| keys.read().len());
+    let count = Memo::new(move |_| keys.read().len());
 
     let kind = ListKind {
         role: "group",
@@ -108,7 +108,7 @@ pub(super) fn consumer_rows(
     };
     let slice = move |range| slice_rows(&keys.read(), range);
     let row = move |key: String, _: Signal<usize>| {
-        let lane = memo(move |_| lanes.read().iter().find(|lane| lane.key == key).cloned());
+        let lane = Memo::new(move |_| lanes.read().iter().find(|lane| lane.key == key).cloned());
         consumer_row(picture, lane, story)
     };
     let rows = virtual_rows(ListHandle::new(), kind, head, count, slice, row);
@@ -128,13 +128,13 @@ fn blockers_of(story: Option<Story>, lane: &ConsumerLane) -> Vec<Blocker> {
 }
 
 fn consumer_row(picture: QueuePicture, lane: LaneMemo, story: Option<Story>) -> AnyView {
-    let blockers = memo(move |_| match &*lane.read() {
+    let blockers = Memo::new(move |_| match &*lane.read() {
         Some(lane) => blockers_of(story, lane),
         None => Vec::new(),
     });
     let range = picture.recording.range;
-    let since = memo(move |_| Some(lane.read().as_ref()?.item.as_ref()?.1));
-    let is_stuck = memo(move |_| lane.read().as_ref().is_some_and(|lane| lane.is_stuck));
+    let since = Memo::new(move |_| Some(lane.read().as_ref()?.item.as_ref()?.1));
+    let is_stuck = Memo::new(move |_| lane.read().as_ref().is_some_and(|lane| lane.is_stuck));
 
     let shapes = move || match &*lane.read() {
         Some(lane) => vec![
@@ -210,7 +210,7 @@ fn consumer_cells(
 ) -> AnyView {
     let router = expect_context::<Router>();
     let name = text_of(lane, |lane| lane.name.clone());
-    let item = memo(move |_| Some(lane.read().as_ref()?.item.as_ref()?.0.clone()));
+    let item = Memo::new(move |_| Some(lane.read().as_ref()?.item.as_ref()?.0.clone()));
 
     let href = move || match item.get() {
         Some(item) => Some(picture.sampled.item_href(router, &item)),

@@ -6,7 +6,6 @@ use zooscope_protocol::{QueueState, Timestamp};
 
 use crate::components::{percent, time_shapes, when};
 use crate::format::{format_duration_seconds, format_elapsed, format_number, or_unknown};
-use crate::memo::memo;
 use crate::panels::queue_timeline::state::QueuePicture;
 use crate::state::Rewind;
 use crate::text::items_per_minute;
@@ -70,7 +69,7 @@ impl Figures {
 /// Renders the chart of the queue's depth. The line is amber from the start of the problem on.
 pub(super) fn depth_chart(picture: QueuePicture) -> AnyView {
     let range = picture.recording.range;
-    let steps = memo(move |_| {
+    let steps = Memo::new(move |_| {
         let steps = |history: &QueueHistory| {
             Steps::of_columns(history.from, history.column_ms, &history.depth)
         };
@@ -79,7 +78,7 @@ pub(super) fn depth_chart(picture: QueuePicture) -> AnyView {
 
     // The scale also covers the live depth. The recording lags behind, and the figure beside the
     // chart must not exceed the scale.
-    let top = memo(move |_| {
+    let top = Memo::new(move |_| {
         let depth = picture
             .sampled
             .queue
@@ -91,11 +90,11 @@ pub(super) fn depth_chart(picture: QueuePicture) -> AnyView {
             .map_or(0.0, f64::from);
         scale_top(steps.read().highest().unwrap_or(0.0).max(depth))
     });
-    let shapes = memo(move |_| {
+    let shapes = Memo::new(move |_| {
         let paths = steps.read().paths(range.get(), top.get());
         vec![("area", paths.area), ("line", paths.line)]
     });
-    let unloaded = memo(move |_| {
+    let unloaded = Memo::new(move |_| {
         let shape = picture.history.last_value(|history| {
             let to =
                 Timestamp(history.from.0 + history.depth.len() as i64 * history.column_ms as i64);
@@ -103,7 +102,7 @@ pub(super) fn depth_chart(picture: QueuePicture) -> AnyView {
         });
         Vec::from_iter(shape)
     });
-    let split = memo(move |_| {
+    let split = Memo::new(move |_| {
         picture
             .blocked_since()
             .map_or(CHART_WIDTH, |at| range.get().position(at))
@@ -130,7 +129,7 @@ pub(super) fn depth_chart(picture: QueuePicture) -> AnyView {
 /// Renders the figures at the cursor, or else those at the right end of the chart.
 pub(super) fn depth_figures(picture: QueuePicture) -> AnyView {
     let rewind = expect_context::<Rewind>();
-    let figures = memo(move |_| match rewind.pointed.get() {
+    let figures = Memo::new(move |_| match rewind.pointed.get() {
         Some(at) => Figures::recorded(picture, at),
         None if picture.recording.reaches_moment() => Figures::present(picture),
         None => Figures::recorded(picture, picture.recording.range.get().to),

@@ -13,7 +13,6 @@ use zooscope_protocol::{FindingCode, Queue, Timestamp, ZnodePath};
 use crate::api;
 use crate::components::worst_level;
 use crate::format::Level;
-use crate::memo::memo;
 use crate::panels::lanes::{Recording, load_range, sample};
 use crate::router::{Page, Router};
 use crate::state::{Fetch, OpenProblems, Stream, ViewHandle, use_view, views};
@@ -59,7 +58,7 @@ impl SampledQueue {
             path: StoredValue::new(path),
             view,
             limit,
-            queue: memo(move |_| detail.read().as_ref()?.queue.as_deref().cloned()),
+            queue: Memo::new(move |_| detail.read().as_ref()?.queue.as_deref().cloned()),
             detail,
         }
     }
@@ -73,7 +72,7 @@ impl SampledQueue {
         self,
         part: impl Fn(&QueueDetail) -> T + Send + Sync + 'static,
     ) -> Memo<T> {
-        memo(move |_| self.inspect(&part).unwrap_or_default())
+        Memo::new(move |_| self.inspect(&part).unwrap_or_default())
     }
 
     /// Whether the queue is still loading. Reactive.
@@ -139,29 +138,29 @@ impl QueuePicture {
         let problems = expect_context::<OpenProblems>();
         let SampledQueue { path, queue, .. } = sampled;
 
-        let problem = memo(move |_| {
+        let problem = Memo::new(move |_| {
             let path = path.get_value();
             problems.find(|problem| problem.finding.about.path() == Some(&path))
         });
-        let level = memo(move |_| {
+        let level = Memo::new(move |_| {
             queue
                 .read()
                 .as_ref()
                 .map_or(Level::Ok, |queue| worst_level(&queue.findings))
         });
-        let stuck_claim = memo(move |_| {
+        let stuck_claim = Memo::new(move |_| {
             let items = sampled.items_with(FindingCode::TakenLong);
             items
                 .iter()
                 .filter_map(|item| sampled.claim(item))
                 .min_by(Claim::order)
         });
-        let began = memo(move |_| match &*stuck_claim.read() {
+        let began = Memo::new(move |_| match &*stuck_claim.read() {
             Some(claim) => Some(claim.consumer.created),
             None => problem.read().as_ref()?.began,
         });
 
-        let has_past = memo(move |before: Option<&bool>| {
+        let has_past = Memo::new(move |before: Option<&bool>| {
             before == Some(&true) || given.is_some() || queue.read().is_some()
         });
         let auto = move |since, acted_at: Option<Timestamp>, now| {
@@ -170,7 +169,7 @@ impl QueuePicture {
                 .unwrap_or_else(|| range_since(began.get(), since, now))
         };
         let recording = Recording::follow(&path.get_value(), given, has_past.into(), auto);
-        let has_claims = memo(move |_| {
+        let has_claims = Memo::new(move |_| {
             queue
                 .read()
                 .as_ref()
@@ -181,7 +180,8 @@ impl QueuePicture {
                     == Some(false)
         });
 
-        let is_recorded = memo(move |_| has_past.get() && recording.recorded_since.get().is_some());
+        let is_recorded =
+            Memo::new(move |_| has_past.get() && recording.recorded_since.get().is_some());
         let history = load_range(
             recording.range,
             is_recorded,
@@ -197,7 +197,7 @@ impl QueuePicture {
         );
 
         let has_item_history =
-            memo(move |_| is_recorded.get() && recording.clock.files().is_none());
+            Memo::new(move |_| is_recorded.get() && recording.clock.files().is_none());
         let waits = load_waits(sampled, recording, has_item_history);
 
         Self {

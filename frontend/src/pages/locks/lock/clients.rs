@@ -8,7 +8,6 @@ use super::head::present_line;
 use crate::components::{dynamic, keyed_rows, latest, percent, text_of, time_shapes, when};
 use crate::format::{escape_invisible, format_latency, or_unknown};
 use crate::lists::{OTHERS_CLASS, Ranking};
-use crate::memo::memo;
 use crate::pages::locks::explanation::SlowStory;
 use crate::pages::locks::waiting::{
     bar_note, change_of, comparison, waiting_chart, waiting_notes, with_others,
@@ -101,14 +100,14 @@ pub(super) fn clients_panel(
     let holders = Holders {
         profile,
         ranking: profile.ranking(weights, is_read),
-        blamed: memo(move |_| story.read().as_ref()?.client().map(str::to_owned)),
-        longest_ms: memo(move |_| {
+        blamed: Memo::new(move |_| story.read().as_ref()?.client().map(str::to_owned)),
+        longest_ms: Memo::new(move |_| {
             let longest = profile
                 .with_chart(|chart| chart.holds.iter().flat_map(|it| &it.millis).max().copied());
             longest.unwrap_or_default()
         }),
     };
-    let layers = memo(move |_| holders.layers().unwrap_or_default());
+    let layers = Memo::new(move |_| holders.layers().unwrap_or_default());
 
     let scale = move || {
         format!(

@@ -8,7 +8,6 @@ use zooscope_protocol::{MemberState, Timestamp};
 
 use crate::components::level_of;
 use crate::format::{Level, format_duration, or_unknown};
-use crate::memo::memo;
 use crate::panels::histogram::{marked_histogram, percentile_figures, percentile_text};
 use crate::panels::lanes::{LockState, use_lanes};
 use crate::state::utc_offset_minutes;
@@ -93,7 +92,7 @@ pub(super) fn distributions(state: LockState) -> AnyView {
 }
 
 fn distribution(state: LockState, quantity: Quantity) -> AnyView {
-    let recorded = memo(move |_| {
+    let recorded = Memo::new(move |_| {
         let recorded = state
             .recording
             .timeline
@@ -133,7 +132,7 @@ fn distribution(state: LockState, quantity: Quantity) -> AnyView {
         <div class=class data-testid=testid>
             <header><h2>{title}</h2> <span class="quiet num">{period}</span></header>
             {percentile_figures(figure, |_| None)}
-            {histogram(state, quantity, memo(move |_| recorded.read().1.clone()))}
+            {histogram(state, quantity, Memo::new(move |_| recorded.read().1.clone()))}
         </div>
     }
     .into_any()
@@ -141,7 +140,7 @@ fn distribution(state: LockState, quantity: Quantity) -> AnyView {
 
 fn histogram(state: LockState, quantity: Quantity, counts: Memo<Vec<u32>>) -> AnyView {
     let lanes = use_lanes(state);
-    let present = memo(move |_| {
+    let present = Memo::new(move |_| {
         let line = state.line.read();
         let line = line.as_ref().filter(|_| state.ends_at_line());
         let starts = line

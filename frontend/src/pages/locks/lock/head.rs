@@ -13,7 +13,6 @@ use crate::components::{
     settings_button, when,
 };
 use crate::format::{Level, format_duration_seconds, format_latency};
-use crate::memo::memo;
 use crate::pages::locks::explanation::{SlowStory, slow_answer};
 use crate::panels::cells::places_beside_name;
 use crate::panels::lanes::{LockState, session_fact};
@@ -73,7 +72,7 @@ pub(super) fn breadcrumb(state: LockState, path: &ZnodePath, own_problem: Proble
     let problems = expect_context::<OpenProblems>();
     let lock = state.lock;
 
-    let recipe = memo(move |_| {
+    let recipe = Memo::new(move |_| {
         let lock = lock.read();
         let lock = lock.as_ref()?;
         Some((
@@ -94,8 +93,8 @@ pub(super) fn breadcrumb(state: LockState, path: &ZnodePath, own_problem: Proble
         let mut findings = problem.symptoms.iter().chain([&problem.finding]);
         findings.any(|finding| finding.locks().contains(&&own_path))
     };
-    let problem = memo(move |_| own_problem.get().or_else(|| problems.find(&is_about_lock)));
-    let problem_href = memo(move |_| {
+    let problem = Memo::new(move |_| own_problem.get().or_else(|| problems.find(&is_about_lock)));
+    let problem_href = Memo::new(move |_| {
         let page = problem
             .read()
             .as_ref()
@@ -103,7 +102,7 @@ pub(super) fn breadcrumb(state: LockState, path: &ZnodePath, own_problem: Proble
         Some(router.href(page))
     });
 
-    let pills = memo(move |_| problem_pills(state));
+    let pills = Memo::new(move |_| problem_pills(state));
     let pill = move |ProblemPill { label, level, .. }| {
         view! {
             <a class=format!("pill {}", level_class(level)) href=move || problem_href.get() data-testid="lock-problem">
@@ -112,7 +111,7 @@ pub(super) fn breadcrumb(state: LockState, path: &ZnodePath, own_problem: Proble
         }
     };
 
-    let family = memo(move |_| Some(lock.read().as_ref()?.family.as_ref()?.to_string()));
+    let family = Memo::new(move |_| Some(lock.read().as_ref()?.family.as_ref()?.to_string()));
     let family_link = move || {
         let pattern = family.get()?;
         let href = router.live_href(Page::Family(pattern.clone()));
@@ -146,8 +145,8 @@ fn present_state(state: LockState) -> AnyView {
     let cluster = expect_context::<ClusterState>();
     let LockState { lock, blame, .. } = state;
 
-    let blocker_level = memo(move |_| blame.read().severity.map_or(Level::Ok, level_of));
-    let parts = memo(move |_| {
+    let blocker_level = Memo::new(move |_| blame.read().severity.map_or(Level::Ok, level_of));
+    let parts = Memo::new(move |_| {
         let parts = lock
             .read()
             .as_ref()
@@ -177,7 +176,7 @@ fn present_state(state: LockState) -> AnyView {
 /// Renders the holder and the number of waiters in small print, for a page whose headline says why
 /// the lock is slow.
 pub(super) fn present_line(state: LockState) -> AnyView {
-    let held = memo(move |_| state.lock.read().as_ref()?.time_held());
+    let held = Memo::new(move |_| state.lock.read().as_ref()?.time_held());
     let hold = move || view! { " · held for " {duration(move || held.get(), || Level::Ok)} };
 
     view! { <span class="num" data-testid="present-line">{present_state(state)} {when(move || held.get().is_some(), hold)}</span> }
@@ -195,8 +194,8 @@ pub(super) fn headline(state: LockState, slowness: Slowness) -> AnyView {
         ..
     } = slowness;
 
-    let is_slow = memo(move |_| story.read().is_some());
-    let level = memo(move |_| {
+    let is_slow = Memo::new(move |_| story.read().is_some());
+    let level = Memo::new(move |_| {
         let levels = problem_pills(state).into_iter().map(|pill| pill.level);
         let has_slowed = story
             .read()
@@ -222,7 +221,7 @@ pub(super) fn headline(state: LockState, slowness: Slowness) -> AnyView {
 
     // The release button is left out in three cases: the members of a group hold nothing, each of
     // several holders has its own button, and a release does not help a slow lock.
-    let holder = memo(move |_| lock.read().as_ref()?.holders.first().cloned());
+    let holder = Memo::new(move |_| lock.read().as_ref()?.holders.first().cloned());
     let has_button = move || {
         let is_single = lock.read().as_ref().is_some_and(|lock| lock.held_by <= 1);
         kind.get() != LockKind::Group && is_single && !(is_slow.get() && is_wide.get())
@@ -265,16 +264,16 @@ fn hold_facts(state: LockState, profile: Profile) -> AnyView {
     let lock = state.lock;
     let is_held = move || state.has_holds();
 
-    let held = memo(move |_| lock.read().as_ref()?.time_held().filter(|_| is_held()));
+    let held = Memo::new(move |_| lock.read().as_ref()?.time_held().filter(|_| is_held()));
     // A past moment shows no usual hold. That figure is not recorded, and today's value would
     // contradict the percentiles of the past.
-    let usual = memo(move |_| {
+    let usual = Memo::new(move |_| {
         let usual = text::usual_hold(lock.read().as_ref()?)
             .filter(|_| state.clock.moment.get().is_none() || shows_files())?;
         let earlier = earlier_hold_ms(profile).map(|it| format!(", was {}", format_latency(it)));
         Some(usual + &earlier.unwrap_or_default())
     });
-    let stated_limit = memo(move |_| {
+    let stated_limit = Memo::new(move |_| {
         let limit = lock.read().as_ref()?.hold_limit?;
         (limit.basis == LimitBasis::Stated).then(|| format_duration_seconds(limit.warn_ms))
     });
@@ -296,21 +295,21 @@ fn hold_facts(state: LockState, profile: Profile) -> AnyView {
         Some(view! { <span>{format!("A hold typically takes {usual}")}</span> })
     };
 
-    let slots = memo(move |_| {
+    let slots = Memo::new(move |_| {
         let has_slots = |lock: &&Lock| is_held() && lock.capacity > Some(1);
         let lock = lock.read();
         let lock = lock.as_ref().filter(has_slots)?;
         Some(text::holders(lock.kind, lock.held_by, lock.capacity))
     });
 
-    let only_holder = memo(move |_| {
+    let only_holder = Memo::new(move |_| {
         let lock = lock.read();
         lock.as_ref()
             .filter(|lock| lock.held_by == 1 && is_held())?
             .first_holder()
             .cloned()
     });
-    let places = memo(move |_| only_holder.read().as_ref().map(places_beside_name));
+    let places = Memo::new(move |_| only_holder.read().as_ref().map(places_beside_name));
     let place = |(index, (label, value)): (usize, (&'static str, String))| {
         view! {
             <span class="fact" data-testid="holder-place">
@@ -322,7 +321,7 @@ fn hold_facts(state: LockState, profile: Profile) -> AnyView {
         let places = places.get().unwrap_or_default();
         places.into_iter().enumerate().map(place).collect_view()
     };
-    let session = memo(move |_| only_holder.read().as_ref()?.session);
+    let session = Memo::new(move |_| only_holder.read().as_ref()?.session);
     let link_subject = move || {
         Some(LinkSubject {
             clients: vec![only_holder.read().as_ref()?.into()],

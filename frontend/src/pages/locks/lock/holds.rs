@@ -10,7 +10,6 @@ use crate::components::{
     Lines, ListHandle, dynamic, footnote, latest, local_time, rows_box, short_time, text_of, when,
 };
 use crate::format::{UNKNOWN, contender_name, escape_invisible, format_duration, format_latency};
-use crate::memo::memo;
 use crate::panels::lanes::LockState;
 use crate::panels::list::{Column, Row, Table, cells, column_titles, grid, row_attributes};
 use crate::router::Router;
@@ -97,7 +96,7 @@ fn hold_duration(contender: &RecordedContender) -> String {
 /// Renders the table of recorded holds. It is folded unless the URL has `as=table`.
 pub(super) fn recorded_holds(state: LockState, path: String) -> AnyView {
     let router = expect_context::<Router>();
-    let is_open = memo(move |_| router.query("as") == "table");
+    let is_open = Memo::new(move |_| router.query("as") == "table");
     let toggle = move |event: web_sys::MouseEvent| {
         event.prevent_default();
         router.set_query("as", if is_open.get_untracked() { "" } else { "table" });
@@ -106,7 +105,7 @@ pub(super) fn recorded_holds(state: LockState, path: String) -> AnyView {
     let content = move || {
         // A hold that still lasts is not described here, because the headline of the page does
         // that.
-        let worst = memo(move |_| {
+        let worst = Memo::new(move |_| {
             let worst = state
                 .recording
                 .timeline
@@ -136,7 +135,7 @@ pub(super) fn recorded_holds(state: LockState, path: String) -> AnyView {
 
 /// Warns that a holder whose session has expired may still be working.
 pub(super) fn expired_holder_note(state: LockState) -> AnyView {
-    let sentence = memo(move |_| state.recording.timeline.last_value(last_expiry)?);
+    let sentence = Memo::new(move |_| state.recording.timeline.last_value(last_expiry)?);
     let note = |sentence: String| view! { <p class="aside warn" data-testid="expired-holder">{sentence}</p> };
     dynamic(move || sentence.get().map(note)).into_any()
 }
@@ -272,7 +271,7 @@ fn contender_table(state: LockState) -> AnyView {
 
     let rewind = expect_context::<Rewind>();
     let key = |contender: &RecordedContender| (contender.joined, contender.name.clone());
-    let keys = memo(move |_| {
+    let keys = Memo::new(move |_| {
         let keys = state.recording.timeline.last_value(|timeline| {
             let newest_first = timeline.contenders.iter().rev();
             newest_first.map(key).collect::<Vec<Key>>()
@@ -280,7 +279,7 @@ fn contender_table(state: LockState) -> AnyView {
         keys.unwrap_or_default()
     });
 
-    let count = memo(move |_| keys.with(Vec::len));
+    let count = Memo::new(move |_| keys.with(Vec::len));
     let row = move |wanted: Key, index: Signal<usize>| {
         let contender = latest(move || {
             state.recording.timeline.last_value(|timeline| {

@@ -7,7 +7,6 @@ use zooscope_protocol::zookeeper::address::host_of;
 
 use crate::components::{dynamic, footnote, path_text, section, skeleton, when};
 use crate::format::{escape_invisible, format_latency, or_unknown};
-use crate::memo::memo;
 use crate::panels::profile::{Period, Profile, ProfileChoice};
 use crate::router::{Page, Router};
 use crate::text;
@@ -18,7 +17,7 @@ const MAX_LOCKS: u32 = 10;
 /// Renders the section about the client's waiting. It renders nothing for a session that has
 /// neither a name nor an address.
 pub(super) fn waiting_section(session: Memo<Option<Session>>) -> AnyView {
-    let name = memo(move |_| {
+    let name = Memo::new(move |_| {
         let session = session.read();
         let session = session.as_ref()?;
         let host = session.client_info.client.as_deref().map(host_of);
@@ -33,7 +32,7 @@ pub(super) fn waiting_section(session: Memo<Option<Session>>) -> AnyView {
         })
     });
 
-    let locks = memo(move |_| profile.with(|it| Some(it.locks.clone())));
+    let locks = Memo::new(move |_| profile.with(|it| Some(it.locks.clone())));
     let content = move || match (locks.get(), profile.error()) {
         (_, Some(error)) => footnote(error),
         (None, None) => skeleton(2),

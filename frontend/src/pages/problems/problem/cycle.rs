@@ -5,7 +5,6 @@ use leptos::prelude::*;
 use zooscope_protocol::history::problem::ProblemRow;
 
 use crate::components::{dynamic, footnote, when};
-use crate::memo::memo;
 use crate::panels::graph::wait_graph_view;
 use crate::panels::problem::parts::ProblemMemo;
 use crate::router::Router;
@@ -14,9 +13,9 @@ use zooscope_protocol::FindingScope;
 
 pub(super) fn cycle_panel(problem: ProblemMemo) -> AnyView {
     let router = expect_context::<Router>();
-    let selected = memo(move |_| Some(router.query("session")).filter(|id| !id.is_empty()));
+    let selected = Memo::new(move |_| Some(router.query("session")).filter(|id| !id.is_empty()));
 
-    let graph = memo(move |_| {
+    let graph = Memo::new(move |_| {
         let graph =
             |problem: &ProblemRow| cycle_graph(&problem.cycle, problem.began.unwrap_or_default());
         problem.read().as_ref().map(graph).unwrap_or_default()

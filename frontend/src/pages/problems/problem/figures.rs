@@ -8,7 +8,6 @@ use zooscope_protocol::{Lock, LockKind, Timestamp, ZnodePath};
 
 use crate::components::{dynamic, figure, text_of, when};
 use crate::format::{UNKNOWN, format_duration, format_number, or_unknown};
-use crate::memo::memo;
 use crate::panels::cells::{longest_wait, time_held};
 use crate::panels::problem::parts::{ProblemMemo, blocked_count, problem_age, problem_part};
 use crate::state::{Fetch, use_view, views};
@@ -32,7 +31,7 @@ pub(super) fn figures(problem: ProblemMemo, detail: Fetch<ProblemDetail>) -> Any
     });
     let count = text_of(problem, |problem| problem.count.to_string());
 
-    let reaction = memo(move |_| {
+    let reaction = Memo::new(move |_| {
         let first_action = detail.last_value(|detail| {
             let mut steps = detail.steps.iter();
             Some(steps.find(|step| step.kind == StepKind::Action)?.at)
@@ -91,7 +90,7 @@ fn lock_figures(path: ZnodePath) -> AnyView {
 }
 
 fn waiter_figure(lock: Memo<Option<Lock>>) -> AnyView {
-    let is_election = memo(move |_| {
+    let is_election = Memo::new(move |_| {
         let kind = lock.read().as_ref().map(|lock| lock.kind);
         kind == Some(LockKind::Election)
     });

@@ -4,7 +4,6 @@
 use leptos::prelude::*;
 use zooscope_protocol::FindingScope;
 
-use crate::memo::memo;
 use crate::panels::problem::parts::{ProblemMemo, scope_page};
 use crate::panels::problem::subject::sole_subject;
 use crate::router::Router;
@@ -17,7 +16,7 @@ pub(super) fn redirect_to_subject(problem: ProblemMemo) -> ProblemMemo {
     let router = expect_context::<Router>();
     let stays = RwSignal::new(false);
 
-    let subject = memo(move |_| match stays.get() {
+    let subject = Memo::new(move |_| match stays.get() {
         true => None,
         false => sole_subject(problem.read().as_ref()?).cloned(),
     });
@@ -56,5 +55,5 @@ pub(super) fn redirect_to_subject(problem: ProblemMemo) -> ProblemMemo {
         }
     });
 
-    memo(move |_| stays.get().then(|| problem.get())?)
+    Memo::new(move |_| stays.get().then(|| problem.get())?)
 }

@@ -10,7 +10,6 @@ use crate::components::{
     segmented_control,
 };
 use crate::format::{Draft, Encoding, Language};
-use crate::memo::memo;
 use crate::pages::queues::queue::context::QueueContext;
 use crate::state::Reviews;
 use crate::text;
@@ -141,7 +140,7 @@ fn put_form(context: QueueContext) -> AnyView {
         })
     };
 
-    let put = memo(move |_| put().map_err(str::to_owned));
+    let put = Memo::new(move |_| put().map_err(str::to_owned));
     let review = move |put: Put| reviews.start_next(put.queue.clone(), Action::Put(put), None);
 
     let formats = vec![(false, "Text"), (true, "Base64")];

@@ -10,7 +10,6 @@ use zooscope_protocol::{
 };
 
 use crate::components::protection_reason;
-use crate::memo::memo;
 use crate::panels::list::FIRST_ROWS;
 use crate::panels::queue_timeline::SampledQueue;
 use crate::state::{ClusterState, expected_item};
@@ -32,7 +31,7 @@ impl QueueContext {
     pub(crate) fn follow(path: ZnodePath) -> Self {
         let sampled = SampledQueue::follow(path, FIRST_ROWS);
         let SampledQueue { queue, path, .. } = sampled;
-        let disabled_reason = memo(move |_| match queue.read().as_ref() {
+        let disabled_reason = Memo::new(move |_| match queue.read().as_ref() {
             None => Some("No queue at this path".to_owned()),
             Some(queue) => protection_reason(queue.protection.as_deref()).or_else(|| {
                 (queue.confidence == Confidence::Likely).then(|| text::UNCERTAIN_RECIPE.to_owned())
@@ -74,7 +73,7 @@ impl QueueContext {
     /// Returns the item as the action buttons should see it. Actions on a poison item stay enabled
     /// while it is taken or requeued, because the server follows it to its new znode.
     pub(crate) fn actionable_item(self, item: Memo<Option<Item>>) -> Memo<Option<Item>> {
-        memo(move |before: Option<&Option<Item>>| match item.get() {
+        Memo::new(move |before: Option<&Option<Item>>| match item.get() {
             Some(item) if self.is_returning(Some(&item.name)) => Some(Item {
                 taken_by: None,
                 ..item
@@ -90,7 +89,7 @@ impl QueueContext {
     /// Returns whether an item is waiting, taken or dead. `item` must come from
     /// [`Self::actionable_item`].
     pub(crate) fn item_state(self, item: Memo<Option<Item>>) -> Memo<ItemState> {
-        memo(
+        Memo::new(
             move |_| match item.read().as_ref().and_then(|item| item.taken_by) {
                 _ if self.is_dead_letter_queue() => ItemState::Dead,
                 Some(_) => ItemState::Taken { force: false },

@@ -12,7 +12,6 @@ use crate::components::{
     when,
 };
 use crate::format::{Level, member_name};
-use crate::memo::memo;
 use crate::panels::cells::places_beside_name;
 use crate::panels::lanes::session_fact;
 use crate::panels::problem::parts::{ProblemMemo, queue_fix};
@@ -44,7 +43,7 @@ pub(super) fn breadcrumb(picture: QueuePicture, own_problem: ProblemMemo) -> Any
     let state = picture
         .sampled
         .select(|detail| detail.queue.as_ref()?.state);
-    let problem = memo(move |_| own_problem.get().or_else(|| picture.problem.get()));
+    let problem = Memo::new(move |_| own_problem.get().or_else(|| picture.problem.get()));
     let problem_href = move || Some(router.href(details_page(problem.read().as_ref()?)?));
     let state_pill = move || {
         let label = state.get()?.label();
@@ -84,7 +83,7 @@ pub(super) fn headline(picture: QueuePicture, own_problem: ProblemMemo) -> AnyVi
         ..
     } = picture;
 
-    let blocker = memo(move |_| Some(member_name(&stuck_claim.read().as_ref()?.consumer)));
+    let blocker = Memo::new(move |_| Some(member_name(&stuck_claim.read().as_ref()?.consumer)));
     let predicate = move || match sampled.items_with(FindingCode::TakenLong).len() {
         0 | 1 => " is stuck on one item",
         _ => " has one of several stuck items",
@@ -123,7 +122,7 @@ pub(super) fn headline(picture: QueuePicture, own_problem: ProblemMemo) -> AnyVi
 /// on a phone the table is below the fold.
 fn suspect_link(picture: QueuePicture) -> AnyView {
     let router = expect_context::<Router>();
-    let name = memo(move |_| picture.suspect_item());
+    let name = Memo::new(move |_| picture.suspect_item());
     let href = move || Some(picture.sampled.item_href(router, &name.get()?));
 
     let link = move || {
@@ -154,11 +153,11 @@ fn claim_time(picture: QueuePicture) -> AnyView {
 
 fn state_facts(picture: QueuePicture) -> AnyView {
     let queue = picture.sampled.queue;
-    let state = memo(move |_| queue.read().as_ref()?.state);
+    let state = Memo::new(move |_| queue.read().as_ref()?.state);
 
     // The rates are averages, so they hide that the consumers have stopped. The consumers may even
     // have stopped before the console started.
-    let stall = memo(move |_| {
+    let stall = Memo::new(move |_| {
         Some(Elapsed::running(
             queue.read().as_ref()?.stalled_since?,
             Bound::AtLeast,
@@ -166,7 +165,7 @@ fn state_facts(picture: QueuePicture) -> AnyView {
     });
     let stall_fact = move || view! { <span>"Nothing out for " <b>{duration(move || stall.get(), || Level::Ok)}</b></span> };
 
-    let detail = memo(move |_| match &*picture.problem.read() {
+    let detail = Memo::new(move |_| match &*picture.problem.read() {
         Some(problem) if problem.finding.code() == FindingCode::NoConsumer => None,
         // The problem's summary is not used here, because it says how often the item has come back.
         // It rounds that number down, which would contradict the exact count under "Left recently".
@@ -197,7 +196,7 @@ fn state_facts(picture: QueuePicture) -> AnyView {
 
 /// Where the consumer of a claim runs, with the links to its session and its logs.
 pub(super) fn consumer_facts(claim: Memo<Option<Claim>>) -> AnyView {
-    let place = memo(move |_| {
+    let place = Memo::new(move |_| {
         places_beside_name(&claim.read().as_ref()?.consumer)
             .into_iter()
             .next()
@@ -209,7 +208,7 @@ pub(super) fn consumer_facts(claim: Memo<Option<Claim>>) -> AnyView {
         )
     };
 
-    let session = memo(move |_| claim.read().as_ref()?.consumer.session);
+    let session = Memo::new(move |_| claim.read().as_ref()?.consumer.session);
     let subject = move || {
         let claim = claim.read();
         let consumer = &claim.as_ref()?.consumer;

@@ -8,7 +8,6 @@ use crate::components::{
     CopyButton, Icon, date_and_time, dynamic, icon, latest, path_links, prose, when,
 };
 use crate::format::{ZnodeData, escape_invisible};
-use crate::memo::memo;
 use crate::pages::queues::queue::context::QueueContext;
 use crate::pages::queues::queue::head::consumer_facts;
 use crate::pages::queues::queue::items::primary_action;
@@ -21,11 +20,11 @@ use crate::{api, text};
 pub(super) fn item_panel(context: QueueContext, name: String, story: Option<AnyView>) -> AnyView {
     let router = expect_context::<Router>();
     let item_name = name.clone();
-    let item = memo(move |_| context.item(&item_name));
+    let item = Memo::new(move |_| context.item(&item_name));
 
     let last_seen = latest(move || item.get());
     let item_name = name.clone();
-    let claim = memo(move |_| context.sampled.claim(&item_name));
+    let claim = Memo::new(move |_| context.sampled.claim(&item_name));
 
     // The full data is fetched, because the stream has only a preview. The requested path is kept
     // when the item is consumed, so that its data stays on the screen.
@@ -71,7 +70,7 @@ pub(super) fn item_panel(context: QueueContext, name: String, story: Option<AnyV
 
     // A poison item gets a new name each time that it is put back.
     let item_name = name.clone();
-    let is_returning = memo(move |before: Option<&bool>| {
+    let is_returning = Memo::new(move |before: Option<&bool>| {
         context.is_returning((before != Some(&true)).then_some(&item_name))
     });
     let absence = move || {
@@ -91,7 +90,7 @@ pub(super) fn item_panel(context: QueueContext, name: String, story: Option<AnyV
         }
     };
 
-    let is_locked = memo(move |_| item.read().as_ref().is_some_and(|item| !item.has_stat()));
+    let is_locked = Memo::new(move |_| item.read().as_ref().is_some_and(|item| !item.has_stat()));
     let label = name.clone();
     let title = name.clone();
     let menu_name = name.clone();
@@ -102,7 +101,7 @@ pub(super) fn item_panel(context: QueueContext, name: String, story: Option<AnyV
             menu_button(context, menu_name.clone()),
         )
     };
-    let origin = memo(move |_| item.read().as_ref()?.dead_letter_origin.clone());
+    let origin = Memo::new(move |_| item.read().as_ref()?.dead_letter_origin.clone());
 
     // The panel scrolls itself into view, because the page may be scrolled down to the item's row.
     let panel = NodeRef::<leptos::html::Aside>::new();

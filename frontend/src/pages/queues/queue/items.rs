@@ -12,7 +12,6 @@ use crate::components::{
     local_and_utc, name_text, no_matches, path_suffix, requeue_button, session_cell, text_of,
 };
 use crate::format::{Level, escape_invisible, format_preview, format_size, or_unknown};
-use crate::memo::memo;
 use crate::pages::queues::queue::context::{QueueContext, SelectionMode};
 use crate::pages::queues::queue::menu::menu_button;
 use crate::pages::queues::queue::selection_bar::{
@@ -38,9 +37,9 @@ pub(super) fn item_list(
             .map(|queue| queue.findings.clone())
             .unwrap_or_default()
     });
-    let filter = memo(move |_| filter_text(router).to_lowercase());
+    let filter = Memo::new(move |_| filter_text(router).to_lowercase());
 
-    let keys = memo(move |_| {
+    let keys = Memo::new(move |_| {
         let filter = filter.read();
         let matching = |detail: &QueueDetail| {
             let items = detail
@@ -67,7 +66,7 @@ pub(super) fn item_list(
         }
     });
 
-    let state = memo(move |_| match keys.with(Vec::len) {
+    let state = Memo::new(move |_| match keys.with(Vec::len) {
         _ if sampled.is_loading() => ListState::Loading,
         0 if loaded.get() == 0 => ListState::Empty,
         0 => ListState::NoMatch,
@@ -126,7 +125,7 @@ fn table_head(
     keys: Memo<Vec<String>>,
     is_dead_letter_queue: bool,
 ) -> AnyView {
-    let all = memo(move |_| {
+    let all = Memo::new(move |_| {
         keys.with(|keys| {
             !keys.is_empty() && keys.iter().all(|name| context.selection.is_selected(name))
         })
@@ -181,7 +180,7 @@ fn item_row(
     let router = expect_context::<Router>();
     let name = StoredValue::new(name);
     let item = latest(move || context.item(&name.read_value()));
-    let is_chosen = memo(move |_| open_item.read().as_ref() == Some(&*name.read_value()));
+    let is_chosen = Memo::new(move |_| open_item.read().as_ref() == Some(&*name.read_value()));
 
     let open = move || {
         let item = if is_chosen.get_untracked() {
@@ -192,7 +191,7 @@ fn item_row(
         router.set_query("item", &item);
     };
 
-    let is_selected = memo(move |_| context.selection.is_selected(&name.read_value()));
+    let is_selected = Memo::new(move |_| context.selection.is_selected(&name.read_value()));
     let select = move |mode: SelectionMode| {
         let order = untrack(|| context.visible_items(keys));
         context.selection.toggle(&name.read_value(), mode, &order);
@@ -285,7 +284,7 @@ fn selection_cell(
 
 /// Renders the icon of the worst finding about an item.
 fn finding_mark(name: String, findings: Memo<Vec<Finding>>) -> impl IntoView {
-    let worst = memo(move |_| {
+    let worst = Memo::new(move |_| {
         let findings = findings.read();
         let is_affected =
             |finding: &&Finding| finding.members.iter().any(|member| member.name() == name);
@@ -337,13 +336,13 @@ fn item_age(item: &Item) -> Elapsed {
 
 /// The consumer of an item, or the age of a dead letter.
 fn taken_by(item: Memo<Option<Item>>) -> impl IntoView {
-    let taken_by = memo(move |_| {
+    let taken_by = Memo::new(move |_| {
         item.read()
             .as_ref()
             .and_then(|item| Some((item.taken_by?, item.owner.clone().or(item.client.clone()))))
     });
 
-    let set_aside = memo(move |_| Some(item.read().as_ref()?.dead_letter_origin.as_ref()?.at));
+    let set_aside = Memo::new(move |_| Some(item.read().as_ref()?.dead_letter_origin.as_ref()?.at));
 
     dynamic(move || match (taken_by.get(), set_aside.get()) {
         (Some((session, owner)), _) => session_cell(session, owner.as_deref()),
@@ -354,7 +353,7 @@ fn taken_by(item: Memo<Option<Item>>) -> impl IntoView {
 
 fn delay_chip(at: Timestamp) -> impl IntoView {
     let clock = expect_context::<Stream>().clock;
-    let waits = memo(move |_| at.0 > clock.now());
+    let waits = Memo::new(move |_| at.0 > clock.now());
     let label = move || match waits.get() {
         true => view! { "due in " {countdown(at)} }.into_any(),
         false => "due".into_any(),
@@ -365,7 +364,7 @@ fn delay_chip(at: Timestamp) -> impl IntoView {
 pub(super) fn primary_action(context: QueueContext, item: Memo<Option<Item>>) -> impl IntoView {
     let actionable = context.actionable_item(item);
     let state = context.item_state(actionable);
-    let is_poison = memo(move |_| match &*item.read() {
+    let is_poison = Memo::new(move |_| match &*item.read() {
         Some(item) => context.is_returning(Some(&item.name)),
         None => actionable.read().is_some(),
     });

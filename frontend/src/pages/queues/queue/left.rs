@@ -13,7 +13,6 @@ use crate::components::{
     local_and_utc, local_seconds, name_text, short_time, skeleton, text_of,
 };
 use crate::format::{format_latency, member_name, or_unknown};
-use crate::memo::memo;
 use crate::pages::queues::queue::context::QueueContext;
 use crate::pages::queues::queue::selection_bar::filter_text;
 use crate::panels::list::{Column, Row, Table, cells, column_titles, grid, row_attributes};
@@ -101,7 +100,7 @@ pub(super) fn left_list(picture: QueuePicture, open_item: Memo<Option<String>>) 
     let router = expect_context::<Router>();
     let handle = ListHandle::new();
     let left = use_left_items(picture, move || Some((filter_text(router), None)));
-    let keys = memo(move |_| {
+    let keys = Memo::new(move |_| {
         left.last_value(|left| left.items.iter().map(row_key).collect::<Vec<_>>())
             .unwrap_or_default()
     });
@@ -116,7 +115,7 @@ pub(super) fn left_list(picture: QueuePicture, open_item: Memo<Option<String>>) 
         let is_row = move |item: &&LeftItem| item.left.0 == at && item.name == *name.read_value();
         let item =
             latest(move || left.last_value(|left| left.items.iter().find(is_row).cloned())?);
-        let is_chosen = memo(move |_| open_item.get() == Some(name.get_value()));
+        let is_chosen = Memo::new(move |_| open_item.get() == Some(name.get_value()));
         let open = move || router.set_query("item", &name.get_value());
 
         view! {
@@ -127,7 +126,7 @@ pub(super) fn left_list(picture: QueuePicture, open_item: Memo<Option<String>>) 
         .into_any()
     };
 
-    let state = memo(move |_| match left.last_value(|left| left.items.len()) {
+    let state = Memo::new(move |_| match left.last_value(|left| left.items.len()) {
         None if picture.has_item_history.get() => ListState::Loading,
         Some(0) if !filter_text(router).is_empty() => ListState::NoMatch,
         None | Some(0) => ListState::Empty,
@@ -181,12 +180,12 @@ fn searched_period(left: Fetch<LeftItems>) -> String {
 /// Renders the section *What happened to it* for one item.
 pub(super) fn story(picture: QueuePicture, context: QueueContext, name: String) -> AnyView {
     let name = StoredValue::new(name);
-    let item = memo(move |_| context.item(&name.get_value()));
+    let item = Memo::new(move |_| context.item(&name.get_value()));
 
     let found = use_left_items(picture, move || {
         item.read().is_none().then(|| (name.get_value(), None))
     });
-    let record = memo(move |_| {
+    let record = Memo::new(move |_| {
         let name = name.get_value();
         found.value(|left| left.items.iter().find(|item| item.name == name).cloned())?
     });
@@ -204,7 +203,7 @@ pub(super) fn story(picture: QueuePicture, context: QueueContext, name: String) 
     };
     found.refresh_every(REFRESH_INTERVAL, may_change);
 
-    let chain = memo(move |_| match item.get() {
+    let chain = Memo::new(move |_| match item.get() {
         Some(item) if context.is_returning(Some(&item.name)) => picture
             .waits
             .last_value(|waits| continued_chain(&waits.dots, item.created))?,
@@ -214,7 +213,7 @@ pub(super) fn story(picture: QueuePicture, context: QueueContext, name: String) 
     let relatives = use_left_items(picture, move || Some((String::new(), Some(chain.get()?))));
     relatives.refresh_every(REFRESH_INTERVAL, move || is_live(picture));
 
-    let steps = memo(move |_| {
+    let steps = Memo::new(move |_| {
         let znodes = relatives.value(|left| left.items.iter().rev().cloned().collect::<Vec<_>>());
         let znodes = znodes.unwrap_or_else(|| Vec::from_iter(record.get()));
         let mut steps = text::item_story(&znodes);

@@ -6,7 +6,6 @@ use zooscope_protocol::{Action, Item, Permission, Target};
 
 use crate::browser::focus_clicked_button;
 use crate::components::{Icon, dynamic, icon, menu_choice, popup_menu, requeue_permission};
-use crate::memo::memo;
 use crate::pages::queues::queue::context::{ItemControl, QueueContext};
 use crate::state::{Reviews, expected_item};
 use crate::text;
@@ -53,7 +52,7 @@ pub(crate) fn item_menu(context: QueueContext) -> impl IntoView {
 }
 
 fn menu_dialog(context: QueueContext, name: String) -> AnyView {
-    let item = memo(move |_| context.item(&name));
+    let item = Memo::new(move |_| context.item(&name));
     let close = move || context.menu_item.set(None);
 
     let choices = queue_choices(context, item);
@@ -108,7 +107,7 @@ fn item_choice(
     action: impl Fn(Target) -> Option<Action> + 'static,
 ) -> impl IntoView {
     let reviews = expect_context::<Reviews>();
-    let disabled_reason = memo(move |_| {
+    let disabled_reason = Memo::new(move |_| {
         context
             .action_disabled_reason(control.permission)
             .or_else(|| {

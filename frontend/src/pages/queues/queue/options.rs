@@ -7,7 +7,6 @@ use zooscope_protocol::{Action, Permission, QueueState, Target};
 
 use crate::components::{copy_stop_button, dynamic, guarded_button, prose, stop_command, when};
 use crate::format::member_name;
-use crate::memo::memo;
 use crate::pages::queues::queue::context::{ItemControl, QueueContext};
 use crate::panels::queue_timeline::QueuePicture;
 use crate::state::{Reviews, expected_item};
@@ -36,14 +35,14 @@ struct Options {
 
 /// Renders the options for the queue's problem, or nothing if it has no problem.
 pub(super) fn options_panel(picture: QueuePicture, context: QueueContext) -> AnyView {
-    let item = memo(move |_| picture.suspect_item());
+    let item = Memo::new(move |_| picture.suspect_item());
     let options = Options {
         picture,
         context,
         item,
     };
 
-    let situation = memo(move |_| options.situation());
+    let situation = Memo::new(move |_| options.situation());
     let rows = move || {
         let situation = situation.get()?;
         Some(untrack(|| options.rows(situation)))
@@ -132,7 +131,7 @@ impl Options {
 
     fn restart(self) -> AnyView {
         let sampled = self.context.sampled;
-        let claim = memo(move |_| Some(sampled.claim(&self.item.get()?)?.consumer.path));
+        let claim = Memo::new(move |_| Some(sampled.claim(&self.item.get()?)?.consumer.path));
         let remedy = sampled.select(move |detail| {
             let claim = claim.get()?;
             let all = detail.remedies.iter().find(|all| all.path == claim)?;

@@ -9,7 +9,6 @@ use zooscope_protocol::{DeadLetterOrigin, Item, Permission};
 
 use crate::components::{dynamic, guarded_button, when};
 use crate::format::format_number;
-use crate::memo::memo;
 use crate::pages::queues::queue::context::{ItemControl, QueueContext};
 use crate::router::Router;
 use crate::state::{JobSource, Review, Reviews};
@@ -66,7 +65,7 @@ pub(crate) fn item_matches(item: &Item, text: &str) -> bool {
 pub(crate) fn selection_bar(context: QueueContext) -> impl IntoView {
     let router = expect_context::<Router>();
     let selection = context.selection;
-    let filtered = memo(move |_| !filter_text(router).is_empty());
+    let filtered = Memo::new(move |_| !filter_text(router).is_empty());
 
     let label = move || {
         if !selection.is_all_selected() {
@@ -78,7 +77,7 @@ pub(crate) fn selection_bar(context: QueueContext) -> impl IntoView {
         }
     };
 
-    let has_selection = memo(move |_| selection.is_all_selected() || selection.count() > 0);
+    let has_selection = Memo::new(move |_| selection.is_all_selected() || selection.count() > 0);
     let select_all_button = move || {
         (!selection.is_all_selected()).then(|| {
             let label = if filtered.get() { "Select all matching items" } else { "Select all items" };
@@ -91,8 +90,8 @@ pub(crate) fn selection_bar(context: QueueContext) -> impl IntoView {
     };
 
     // The memo keeps the buttons from being redrawn when the queue's figures change.
-    let is_dead_letter_queue = memo(move |_| context.is_dead_letter_queue());
-    let supports_delays = memo(move |_| context.supports_delays());
+    let is_dead_letter_queue = Memo::new(move |_| context.is_dead_letter_queue());
+    let supports_delays = Memo::new(move |_| context.supports_delays());
 
     // Clear the selection when a job that was planned here has started.
     let reviews = expect_context::<Reviews>();

@@ -7,7 +7,6 @@ use zooscope_protocol::{QueueKind, Timestamp};
 
 use crate::components::when;
 use crate::format::{Level, or_unknown};
-use crate::memo::memo;
 use crate::panels::histogram::{marked_histogram, percentile_figures, percentile_text};
 use crate::panels::queue_timeline::QueuePicture;
 
@@ -38,7 +37,7 @@ fn distribution(picture: QueuePicture, phase: Phase) -> AnyView {
         Phase::Waiting => ("distribution of-waits", "wait-times", "Wait in the queue"),
     };
 
-    let recorded = memo(move |_| {
+    let recorded = Memo::new(move |_| {
         let recorded = match phase {
             // After an error nothing is shown, because the last answer may be for another range.
             Phase::Processing if recording.timeline.last_error().is_some() => None,
@@ -52,7 +51,7 @@ fn distribution(picture: QueuePicture, phase: Phase) -> AnyView {
         };
         recorded.unwrap_or_default()
     });
-    let counts = memo(move |_| recorded.read().1.clone());
+    let counts = Memo::new(move |_| recorded.read().1.clone());
     let figure = move |value: fn(&Percentiles) -> u64| {
         let all = recorded.read().0;
         or_unknown(all.map(|all| percentile_text(&all, value(&all))))
@@ -70,7 +69,7 @@ fn distribution(picture: QueuePicture, phase: Phase) -> AnyView {
                 .created,
         ),
     });
-    let present = memo(move |_| {
+    let present = Memo::new(move |_| {
         let now = Timestamp(recording.clock.now());
         let start = start.get().filter(|_| recording.reaches_moment());
         Vec::from_iter(start.map(|start| start.millis_until(now)))

@@ -14,7 +14,6 @@ use crate::browser::{find_element, set_focus};
 use crate::components::{
     Submission, button, checkbox, form_footer, segmented_control, select_field, when,
 };
-use crate::memo::memo;
 use crate::router::{Page, Route, Router};
 use crate::state::Toasts;
 
@@ -37,9 +36,9 @@ pub(super) fn cluster_form(saved: Option<ClusterSettings>, clusters: Clusters) -
     let submission = Submission::default();
 
     // A test result is shown only as long as the connection settings in the form stay the same.
-    let connection = memo(move |_| connection_of(draft.request()));
+    let connection = Memo::new(move |_| connection_of(draft.request()));
     let tested = RwSignal::new(None);
-    let result = memo(move |_| {
+    let result = Memo::new(move |_| {
         let (request, result) = tested.get()?;
         (request == connection.get()).then_some(result)
     });

@@ -11,7 +11,6 @@ use crate::components::{
     EDIT_ACL, ReviewForm, action_button, dynamic, footnote, keyed_rows, prose, review_form,
     section, select_field, unreadable_note, when,
 };
-use crate::memo::memo;
 use crate::pages::tree::node::FetchedNode;
 use crate::panels::access_list::access_list;
 use crate::router::Router;
@@ -215,7 +214,7 @@ fn acl_form(opened: OpenedAcl, close: Callback<()>) -> AnyView {
     let includes_tree = RwSignal::new(false);
     let scope = scope_choice(opened.znode.path.clone(), includes_tree);
 
-    let review = memo(move |_| {
+    let review = Memo::new(move |_| {
         let acl = checked_acl(&rows.read()).map_err(str::to_owned)?;
         if acl == opened.entries && !includes_tree.get() {
             return Err("Change an entry.".to_owned());

@@ -17,7 +17,6 @@ pub(super) use self::pane::{editor_facts, editor_pane};
 use crate::api::ApiError;
 use crate::components::{EditorStatus, Syntax, latest};
 use crate::format::{DataFormat, Draft, DraftError, Language, Merge, MergeRegion};
-use crate::memo::memo;
 use crate::panels::znode_data::ViewState;
 use crate::router::Router;
 use crate::state::{
@@ -72,15 +71,15 @@ impl Editor {
         }
 
         let current = latest(move || node.get().filter(has_all_data));
-        let unedited = memo(move |_| {
+        let unedited = Memo::new(move |_| {
             let current = current.read();
             let draft = Draft::in_charset(&current.as_ref()?.data.0, view.charset.get());
             Some(in_format(draft, view.format.get()))
         });
 
         let choices = RwSignal::new(Vec::new());
-        let merge = memo(move |_| merge_of(edit.read().as_ref()?, current.read().as_ref()?));
-        let result = memo(move |_| {
+        let merge = Memo::new(move |_| merge_of(edit.read().as_ref()?, current.read().as_ref()?));
+        let result = Memo::new(move |_| {
             let edit = edit.read();
             let draft = &edit.as_ref().ok_or(SaveError::Unchanged)?.draft;
             let merged = merge
@@ -106,7 +105,7 @@ impl Editor {
         };
 
         // A merge needs all data of the other version.
-        let needs_rest = memo(move |_| editor.is_edited() && editor.is_truncated());
+        let needs_rest = Memo::new(move |_| editor.is_edited() && editor.is_truncated());
         Effect::new(move || {
             if needs_rest.get() {
                 load_rest.run(());

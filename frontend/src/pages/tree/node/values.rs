@@ -14,7 +14,6 @@ use crate::components::{
     RESTORE_VALUE, action_button, age, data_diff, dynamic, footnote, prose, section,
 };
 use crate::format::truncated_text;
-use crate::memo::memo;
 use crate::pages::tree::node::FetchedNode;
 use crate::router::Router;
 use crate::state::{Load, expected_node, use_fetch};
@@ -36,7 +35,7 @@ pub(super) fn values_section(
     is_deleted: Signal<bool>,
 ) -> impl IntoView {
     let router = expect_context::<Router>();
-    let selected = memo(move |_| router.query("change").parse::<Zxid>().ok());
+    let selected = Memo::new(move |_| router.query("change").parse::<Zxid>().ok());
 
     let key = move || {
         let exists = fetched.value(|_| ()).is_some();
@@ -44,7 +43,7 @@ pub(super) fn values_section(
         is_needed.then(|| (router.cluster(), path.clone(), exists))
     };
 
-    let version = memo(move |_| fetched.value(|node| node.stat.mzxid));
+    let version = Memo::new(move |_| fetched.value(|node| node.stat.mzxid));
     let values = use_fetch(key, move |(cluster, path, _)| {
         version.with(|_| ());
         let request = EarlierValuesRequest { path, at: None };
@@ -182,7 +181,7 @@ fn change_fold(
     let incomplete = (!before.complete || !after.complete).then_some(text::INCOMPLETE_VALUE);
 
     let zxid = after.mzxid;
-    let is_open = memo(move |_| open.read().get(&zxid).copied().unwrap_or(is_selected));
+    let is_open = Memo::new(move |_| open.read().get(&zxid).copied().unwrap_or(is_selected));
     let remember = move |event: web_sys::Event| {
         // The `toggle` event also fires when the page sets `open` itself.
         let is_open_now = is_toggled_open(&event);

@@ -6,7 +6,6 @@ use zooscope_protocol::{SessionSource, ZnodePath};
 
 use crate::components::{age, dynamic, footnote, prose, section};
 use crate::format::format_number;
-use crate::memo::memo;
 use crate::panels::cells::watcher_row;
 use crate::state::{use_view, views};
 use crate::text;
@@ -20,19 +19,19 @@ pub(super) fn watchers_section(path: ZnodePath) -> AnyView {
     let watchers = view.select(|watchers: &Option<Watchers>| watchers.clone());
 
     // The list keeps its focus and selection when only the time changes.
-    let sessions = memo(move |_| {
+    let sessions = Memo::new(move |_| {
         let watchers = watchers.read();
         let sessions = watchers.as_ref().map(|watchers| watchers.sessions.clone());
         sessions.unwrap_or_default()
     });
     let rows = move || sessions.read().iter().map(watcher_row).collect_view();
 
-    let rest = memo(move |_| {
+    let rest = Memo::new(move |_| {
         let listed = sessions.read().len();
         let has_more = watchers.read().as_ref()?.total as usize > listed;
         has_more.then(|| format!("Showing the first {listed}."))
     });
-    let limits = memo(move |_| watchers.read().as_ref().map(Limits::of));
+    let limits = Memo::new(move |_| watchers.read().as_ref().map(Limits::of));
 
     let summary = move || match &*watchers.read() {
         None => "Asking the servers…".into_any(),

@@ -6,7 +6,6 @@ use leptos::prelude::*;
 
 use crate::components::{BannerText, age, diff_line, dynamic, footnote, problem_banner};
 use crate::format::{DiffKind, Level, MergeRegion, RegionText, folded_range};
-use crate::memo::memo;
 use crate::pages::tree::node::editor::Editor;
 use crate::text;
 
@@ -30,7 +29,7 @@ struct Banner {
 }
 
 pub(super) fn conflict_banner(editor: Editor, is_deleted: Signal<bool>) -> impl IntoView {
-    let banner = memo(move |_| {
+    let banner = Memo::new(move |_| {
         if is_deleted.get() && editor.is_edited() {
             return Some(Banner {
                 title: text::DELETED_MEANWHILE.to_owned(),

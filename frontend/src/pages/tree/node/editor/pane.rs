@@ -13,7 +13,6 @@ use crate::components::{
     segmented_control, syntax_label, unreadable_note, when,
 };
 use crate::format::{DataFormat, Draft, Language};
-use crate::memo::memo;
 use crate::pages::tree::node::editor::conflict::{conflict_banner, merge_view};
 use crate::pages::tree::node::editor::{Editor, has_all_data, in_format};
 use crate::panels::znode_data::{charset_select, layers_note, rest_note};
@@ -40,15 +39,15 @@ impl Pane {
         let cluster = expect_context::<ClusterState>();
         let permissions = expect_context::<Permissions>();
         let reviews = expect_context::<Reviews>();
-        let shows_draft = memo(move |_| editor.shows_draft());
+        let shows_draft = Memo::new(move |_| editor.shows_draft());
 
-        let denial = memo(move |_| {
+        let denial = Memo::new(move |_| {
             let path = editor.node.read().as_ref()?.path.clone();
             let denial = permissions.disabled_reason(path.as_str(), Permission::SetData);
             denial.or_else(|| editor.read_only_reason(permissions))
         });
 
-        let save_disabled_reason = memo(move |_| {
+        let save_disabled_reason = Memo::new(move |_| {
             let is_loaded = editor.node.read().as_ref().is_some_and(has_all_data);
             let problem = match is_deleted.get() {
                 true => Some("This znode was deleted."),
@@ -59,7 +58,7 @@ impl Pane {
             reason.or(problem.map(str::to_owned))
         });
 
-        let text = memo(move |_| match shows_draft.get() {
+        let text = Memo::new(move |_| match shows_draft.get() {
             true => editor
                 .with_draft(|draft| draft.text.clone())
                 .unwrap_or_default(),
@@ -68,11 +67,11 @@ impl Pane {
 
         Self {
             editor,
-            is_edited: memo(move |_| editor.is_edited()),
+            is_edited: Memo::new(move |_| editor.is_edited()),
             shows_draft,
-            is_writable: memo(move |_| cluster.allows_drafts.get() && denial.read().is_none()),
+            is_writable: Memo::new(move |_| cluster.allows_drafts.get() && denial.read().is_none()),
             text: text.into(),
-            language: memo(move |_| language_of(editor, shows_draft.get())).into(),
+            language: Memo::new(move |_| language_of(editor, shows_draft.get())).into(),
             save_disabled_reason,
             save: Callback::new(move |()| {
                 if save_disabled_reason.read_untracked().is_none() {
@@ -112,7 +111,7 @@ pub(in crate::pages::tree::node) fn editor_pane(
     is_deleted: Signal<bool>,
 ) -> AnyView {
     let pane = Pane::new(editor, is_deleted);
-    let is_unreadable = memo(move |_| {
+    let is_unreadable = Memo::new(move |_| {
         editor
             .node
             .read()
@@ -158,12 +157,12 @@ fn text_field(pane: Pane) -> AnyView {
 
     // This memo keeps the original text from being recomputed on each keystroke, which would indent
     // the whole text each time.
-    let form = memo(move |_| {
+    let form = Memo::new(move |_| {
         let edit = editor.edit.read();
         let edit = edit.as_ref()?;
         Some((edit.original.stat.mzxid, edit.draft.encoding.clone()))
     });
-    let original = memo(move |_| {
+    let original = Memo::new(move |_| {
         form.with(|_| ());
         let edit = editor.edit.read_untracked();
         let edit = edit.as_ref()?;
@@ -194,7 +193,7 @@ fn tools(pane: Pane) -> AnyView {
 
     // During an edit only some formats are offered. The others would show the stored data instead
     // of the draft.
-    let formats = memo(move |_| {
+    let formats = Memo::new(move |_| {
         let mut formats = view.formats();
         if pane.is_edited.get() {
             let is_text = editor.with_draft(Draft::is_text) == Some(true);
@@ -375,7 +374,7 @@ fn notes(pane: Pane) -> AnyView {
     let editor = pane.editor;
     let is_null = move || editor.node.read().as_ref().is_some_and(|node| node.is_null);
 
-    let note = memo(move |_| {
+    let note = Memo::new(move |_| {
         let is_base64 = pane.shows_draft.get() && editor.with_draft(Draft::is_text) == Some(false);
         match pane.is_edited.get() {
             false if is_null() => Some(text::NULL_DATA),
@@ -407,7 +406,7 @@ pub(in crate::pages::tree::node) fn editor_facts(editor: Editor) -> AnyView {
         format!("Ln {}, Col {}", line.max(1), column.max(1))
     };
 
-    let encodings = memo(move |_| {
+    let encodings = Memo::new(move |_| {
         let names = editor
             .shows_draft()
             .then(|| editor.with_draft(Draft::stored_as));

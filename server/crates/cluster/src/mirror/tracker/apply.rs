@@ -58,9 +58,7 @@ enum Admission {
     /// The directory's children are known from events. A new member may be added only if its stat
     /// is known and its sequence number is below `first_unread`, the number of the first new member
     /// that this update does not read.
-    Explained {
-        first_unread: Option<i32>,
-    },
+    Explained { first_unread: Option<i32> },
 }
 
 struct Applier<'a, 'b> {
