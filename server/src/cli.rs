@@ -325,6 +325,7 @@ pub(crate) struct Failure {
     pub(crate) message: String,
     /// The code of the refusal, if the console has refused the request.
     pub(crate) refusal: Option<RefusalCode>,
+    /// The structured reason of that refusal, for commands that react to a particular one.
     pub(crate) fact: Option<Box<Reason>>,
 }
 
@@ -445,6 +446,7 @@ pub(crate) async fn run(command: Command) -> Result<(), Failure> {
         return until_interrupted(show_files(&view, flags, lookback)).await;
     }
 
+    // A view of the past needs the recording of a running console, but no live data.
     let is_past = match &view {
         ViewCommand::Who(_) => flags.files.at.is_some(),
         other => {
@@ -564,6 +566,7 @@ async fn show(
                 },
                 source,
             )) => {
+                // The content is printed only if it or its status has changed. `has_reader` becomes false when the output is closed, as after `| head`.
                 let state = Some((content.clone(), source.freshness.status));
                 let has_reader = shown == state || print_content(content, &source, flags)?;
                 if !flags.watch || !has_reader || failure.is_some() {
@@ -578,6 +581,9 @@ async fn show(
     }
 }
 
+/// Renders a view once, and returns it with the source of its data. Fails if `accepts` finds that source too stale.
+///
+/// A list that has a problem of the ensemble is returned even then, because that problem may be why the data is stale.
 async fn read(
     client: &Client,
     view: &ViewCommand,
@@ -601,6 +607,7 @@ async fn read(
     }
 }
 
+/// Prints a view and the freshness of its data. Returns `false` if the reader of the output is gone.
 fn print_content(content: Content, source: &Source, flags: &ViewFlags) -> Result<bool, Failure> {
     const CLEAR_SCREEN: &[u8] = b"\x1b[H\x1b[2J";
 

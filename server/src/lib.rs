@@ -146,6 +146,7 @@ fn describe_listener(user: &PeerUser) -> &'static str {
 
 fn authorizer(config: &Config) -> Result<Authorizer, storage::FileError> {
     let freeze = FreezeSwitch::open(&config.data_dir)?;
+    // By default, a user may run 10 actions a minute. A console without sign-in has no limit.
     let default = if config.auth.mode == AuthMode::None {
         u32::MAX
     } else {
@@ -291,6 +292,7 @@ async fn bind(key: &'static str, address: SocketAddr) -> Result<(TcpListener, So
 }
 
 async fn stop_on_signal_or_failure(app: App, terminal_closed: impl Future<Output = ()>) {
+    // After SIGTERM, the readiness probe fails but the console still serves for a while, so that a load balancer can move its traffic away.
     let drain = async {
         signals::terminated().await;
         app.draining.cancel();

@@ -90,6 +90,7 @@ pub(crate) fn read_files(
 }
 
 impl Stages<'_> {
+    /// Shows the newest files with their recent timelines first. Then loads the older files if there are any, and computes all timelines.
     fn run(&mut self) -> Result<(), OpeningError> {
         let mut directory = self.load_newest()?;
         self.show(self.compute(&directory, RECENT, |_, _| {})?);
@@ -101,6 +102,7 @@ impl Stages<'_> {
                 &mut self.reporter(OpeningStage::OlderFiles),
             )?);
         }
+        // `opening` is set as long as the shown cluster is incomplete.
         if self.shown.lock().mirror().current().info.opening.is_some() {
             self.show(self.compute_all(&directory)?);
         }

@@ -263,6 +263,7 @@ impl Recipes {
         Ok(())
     }
 
+    /// Returns the saved settings, which follow the configured ones in `active`.
     fn saved<'a>(&self, active: &'a Active) -> impl Iterator<Item = &'a Declaration> + use<'a> {
         active
             .declarations
@@ -349,6 +350,7 @@ mod tests {
     fn saved_recipes_survive_restart() {
         let folder = tempfile::tempdir().unwrap();
         let recipes = Recipes::open(folder.path(), configured()).unwrap();
+        // Each pair is the setting to replace and the one to save. So `b` replaces itself, and `c` replaces `a`.
         for (replaced, name) in [
             (None, "a"),
             (None, "b"),

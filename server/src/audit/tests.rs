@@ -176,6 +176,7 @@ fn outcome(outcome: AuditOutcome) -> Option<OutcomeFilter> {
     Some(OutcomeFilter::Is(outcome))
 }
 
+/// Returns a time that is later than all entries written so far.
 fn soon() -> Timestamp {
     Timestamp(clock::now().0 + 1)
 }
@@ -199,6 +200,7 @@ async fn filters_select_matching_entries() {
         )
         .await;
 
+    // A case sets a filter, and lists the numbers of the entries that must match. Entry 1 is the intent of `a`, 2 its refusal, 3 the intent of `b`, and 4 the denied login.
     type Case = (fn(&mut Filter), &'static [u64]);
     let cases: [Case; 23] = [
         (|_| {}, &[4, 3, 2, 1]),
@@ -345,6 +347,7 @@ async fn every_kind_of_snapshot_is_loaded_and_archived() {
         .unwrap();
     assert!(audit.snapshots("a").await.unwrap() == snapshots);
 
+    // The action leaves `/large` unchanged, so that snapshot is neither listed nor loaded below.
     let unchanged = [snapshots.pop().unwrap().path].into();
     audit
         .conclude_action(
@@ -423,6 +426,7 @@ async fn verify_reports_first_tampered_entry() {
     verify(folder.path(), None, std::slice::from_ref(&known)).unwrap();
 
     let unlocked = "DROP TRIGGER log_kept; DROP TRIGGER log_stays; DROP TRIGGER image_kept; DROP TRIGGER image_stays;";
+    // Runs the SQL on a copy of the log without its protecting triggers, and verifies that copy.
     let tampered = |sql: &str, keep_head: bool, known: &[ExpectedEntry]| {
         let copy = tempfile::tempdir().unwrap();
         for name in [store::FILE, store::HEAD_FILE] {
@@ -440,6 +444,7 @@ async fn verify_reports_first_tampered_entry() {
         verify(copy.path(), None, known)
     };
 
+    // `at` is the entry at which the chain must break. The odd entries are intents, and the even ones have the saved znodes. A saved znode that belongs to no entry is reported after the last entry, as 7.
     for (sql, at) in [
         ("UPDATE log SET reason = 'none' WHERE seq = 3", 3),
         ("UPDATE log SET address = NULL WHERE seq = 1", 1),
@@ -598,6 +603,7 @@ async fn denials_above_the_limit_are_counted() {
         DenialLimit::PER_MINUTE as usize
     );
 
+    // This makes the minute end. The next entry then reports the 40 denials that exceeded the limit.
     audit.denial_limit.lock().window_start.0 -= 60_000;
     deny().await;
     let newest = audit

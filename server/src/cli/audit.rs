@@ -50,6 +50,7 @@ pub(crate) fn verify(
         say("the file audit.head is missing or damaged, so entries may be missing at the end")?;
     }
 
+    // A log that an operator has set aside is a known loss. Any other loss fails the command.
     if !losses.iter().all(was_set_aside) {
         return Err(Failure::runtime(format!(
             "entries were lost; to accept that and check the rest, add: --expect {seq}:{hash}"

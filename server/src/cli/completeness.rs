@@ -28,6 +28,7 @@ pub(super) struct Omissions {
 
 impl Omissions {
     pub(super) fn of_plan(plan: &OperationPlan) -> Self {
+        // The warning names one subtree, and `more` counts the others.
         let subtrees = plan
             .warnings
             .iter()
@@ -38,6 +39,7 @@ impl Omissions {
         let subtrees = subtrees.unwrap_or(0);
 
         let mut omissions = Self {
+            // The plan counts each left-out subtree as one excluded znode, which must not be reported twice.
             missing: u64::from(plan.excluded_count()).saturating_sub(subtrees),
             subtrees,
             ..Self::default()

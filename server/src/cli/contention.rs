@@ -1,4 +1,4 @@
-//! The text of `zooscope contention`.
+//! The text of `zooscope contention`. A turn is one client's use of a lock: its wait, and its hold if it gets the lock.
 
 use zooscope_protocol::history::Percentiles;
 use zooscope_protocol::history::contention::{
@@ -76,6 +76,7 @@ fn explain(explanation: &WaitExplanation) -> String {
     Tone::Heading.paint(headline.trim_end()) + "\n" + &paragraph(&sentences.join(" "))
 }
 
+/// Formats the figures of the whole period as a table. If the waiting has changed during the period, the table also has rows for before and after that change.
 fn comparison(whole: &TurnFigures, change: Option<&WaitChange>) -> String {
     let row = |(name, figures): (&str, &TurnFigures)| {
         let per_minute = |count: u64| count as f64 * 60_000.0 / figures.recorded_ms.max(1) as f64;
@@ -230,6 +231,7 @@ fn percent(share: f64) -> String {
     format!("{:.0}%", share * 100.0)
 }
 
+/// Formats `part_ms` as a percentage of the total waiting time.
 fn share(part_ms: u64, whole: &TurnFigures) -> String {
     percent(part_ms as f64 / whole.waiting_ms.unwrap_or(0).max(1) as f64)
 }

@@ -153,6 +153,7 @@ fn load(
     let moment = at.map_or(Ok(replay::Moment::End), |at| resolve(listing, &outline, at))?;
 
     let all = open::select_all();
+    // `near` selects only the files for the moment and the transactions shortly before it.
     let near = outline.select_only(moment, Files::RECENT_TRANSACTIONS, all.clone());
     let options = match lookback {
         Lookback::None | Lookback::Recent => near,
@@ -168,6 +169,7 @@ fn load(
         warn(warning);
     }
 
+    // The error names the range of all files, which can be wider than the part that was loaded.
     let Some(until) = locate(&directory, moment) else {
         let summary = directory.summary();
         let first = outline
@@ -186,6 +188,7 @@ fn load(
         Lookback::Recent => directory.go_back(until, Files::RECENT_TRANSACTIONS as usize),
         Lookback::All | Lookback::Contention => directory.first(),
     };
+    // The user is told if the files have history before the replayed part, either unloaded or loaded but skipped.
     if matches!(lookback, Lookback::Recent)
         && (directory.skips_start() || from > directory.first_with_tree())
     {

@@ -193,6 +193,7 @@ pub(crate) fn visible_json(json: &str) -> String {
 
 /// The text without the colours of [`Tone::paint`].
 pub(crate) fn unpainted(text: &str) -> String {
+    // A colour sequence starts with the escape character, and ends with the next `m`.
     let mut pieces = text.split(ESCAPE);
     let start = pieces.next().unwrap_or_default();
     let rest = pieces.map(|piece| piece.split_once('m').map_or(piece, |(_, text)| text));
@@ -278,8 +279,7 @@ pub(crate) fn break_data(text: &str, columns: usize) -> Vec<&str> {
     pieces
 }
 
-/// Splits a line after its label and the spaces that follow it. A line without a label is split
-/// after its indent.
+/// Splits a line after its label and the spaces that follow it. A line whose label is missing or wider than `max_width` is split after its indent. If even the indent is too wide, it is dropped.
 fn split_label(line: &str, max_width: usize) -> (&str, &str) {
     let content = line.trim_start_matches(' ');
     let after_label = content

@@ -164,6 +164,7 @@ pub(super) async fn export(flags: &ExportFlags) -> Result<(), Failure> {
         lock_members: 0,
     };
 
+    // The count in the file's trailer also includes the unreadable and the ephemeral znodes.
     let saved = trailer
         .znodes
         .saturating_sub(omissions.missing + omissions.ephemerals);
@@ -428,8 +429,7 @@ async fn read_comparison(
     Ok(comparison)
 }
 
-/// Returns an answer together with its source. If the mirror was not up to date, fails with its
-/// status, which explains more than a refusal of the request would.
+/// Returns an answer together with its [`Source`], which says how fresh the data is. If the mirror was not up to date, this fails with the mirror's status, which explains more than a refusal of the request would.
 async fn with_source<T>(
     client: &Client,
     answer: Result<T, Failure>,

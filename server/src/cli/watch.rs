@@ -170,6 +170,7 @@ async fn read_with_retries(
                 }
                 return Ok(answer);
             }
+            // Exit code 1 is a failure at run time, which may pass. Other codes mean wrong usage.
             Err(failure) if failure.exit_code != 1 => return Err(failure),
             Err(failure) if !has_failed => warn(format_args!("{}. Retrying.", failure.message)),
             Err(_) => {}
@@ -239,6 +240,7 @@ impl Cursor {
             rows.push(Row::new(event, bodies[index].clone()));
         }
 
+        // After a full page, more events may follow. Otherwise the cursor jumps to the end of the journal, past the events of other subtrees.
         self.after = match page.events.last() {
             Some(last) if is_full(page) => last.seq,
             _ => page.newest,

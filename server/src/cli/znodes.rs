@@ -59,6 +59,7 @@ pub(super) async fn read_children(
 
 pub(super) async fn tree(client: &Client, root: &ZnodePath, depth: u8) -> Result<String, Failure> {
     let mut text = Tone::Name.paint(one_line(root.as_str())) + "\n";
+    // `open` is a stack of the znodes that are yet to be drawn, with the next one on top.
     let mut open = read_branches(client, root, 1, "").await?;
     let columns = Stream::Output.width();
 

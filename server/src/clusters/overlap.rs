@@ -31,8 +31,7 @@ pub(super) struct Candidate {
 /// time of saving is not enough, because one of the clusters may have been unreachable then.
 #[derive(Debug, Default)]
 pub(super) struct OverlapWatch {
-    /// The pairs of sessions that were compared. If a comparison got no answer, the value is the
-    /// time of the next attempt.
+    /// The pairs of sessions that were compared. The value is `None` if they belong to different ensembles. If the comparison got no answer, the value is the time of the next attempt.
     compared: HashMap<[(String, SessionId); 2], Option<Instant>>,
 }
 
@@ -85,6 +84,7 @@ impl OverlapWatch {
         &mut self,
         running: &'a [Candidate],
     ) -> Option<(&'a Candidate, &'a Candidate)> {
+        // The map is rebuilt on each call, so that the pairs of ended sessions drop out.
         let known = std::mem::take(&mut self.compared);
         let saved = running
             .iter()
@@ -99,6 +99,7 @@ impl OverlapWatch {
                 let Some(pair) = saved.session().zip(earlier.session()).map(Into::into) else {
                     continue;
                 };
+                // A known pair is compared again only if it got no answer and its retry is due.
                 let is_waiting =
                     |retry: &&Option<Instant>| retry.is_none_or(|at| at > Instant::now());
                 let retry = match known.get(&pair).filter(is_waiting) {

@@ -55,6 +55,7 @@ mod tests {
         let start = Instant::now();
         let mut earlier = None;
 
+        // Each number is the length of a run in seconds, until it fails.
         let pauses = [1, 1, 1, 1, 1, 1, 1, 1, 3_600].map(|seconds| {
             let restart = earlier.insert(Restart::new(earlier, start));
             let failed = start + Duration::from_secs(seconds);

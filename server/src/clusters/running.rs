@@ -166,6 +166,7 @@ impl RunningClusters {
         result
     }
 
+    /// Makes the running clusters, and the new policy if there is one, visible to requests. Subscribers are notified only if the list of clusters has changed.
     fn publish(&self, policy: Option<Policy>) {
         // Rules refer to clusters by name, so no request may see an old cluster together with the
         // new rules, or a new cluster with the old rules.
@@ -295,6 +296,7 @@ impl RunningClusters {
             .all
             .iter()
             .find(|running| running.config().origin == ClusterOrigin::Default)?;
+        // The data has an age only if the mirror has had a tree.
         default.mirrored.stats().stale_ms.map(|_| default.config())
     }
 

@@ -115,6 +115,7 @@ pub(super) fn parse_alert(table: AlertTable) -> Result<Receiver, Error> {
     }
 
     let parse_type = |name: &String| {
+        // These are old problem types that have become part of `held_long`.
         let code = match MERGED_TYPES.contains(&name.as_str()) {
             true => Ok(FindingCode::HeldLong),
             false => name.parse(),

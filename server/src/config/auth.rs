@@ -115,6 +115,7 @@ impl AuthTable {
             }
         };
 
+        // A session ends after `absolute` in any case, and earlier if it is unused for `idle`.
         let absolute = session_lifetime("auth.absolute", &self.absolute, MAX_ABSOLUTE)?
             .unwrap_or(DEFAULT_ABSOLUTE);
         let default_idle = if matches!(mode, AuthMode::None | AuthMode::Key) {

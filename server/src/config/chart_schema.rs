@@ -18,11 +18,13 @@ fn accepted_keys(path: &[&str]) -> BTreeSet<String> {
         ITEM => json!([inner]),
         key => json!({ key: inner }),
     };
+    // The probe is a configuration that has only the unknown key `?`, nested at the path.
     let probe = path.iter().rev().fold(json!({ "?": 0 }), wrap);
     let error = serde_json::from_value::<File>(probe)
         .unwrap_err()
         .to_string();
 
+    // The rest of the error lists the accepted keys in backticks, so every second piece is a key.
     let expected = error.strip_prefix("unknown field `?`").unwrap_or_default();
     expected
         .split('`')
@@ -39,6 +41,7 @@ fn assert_same_keys(root: &Value, schema: &Value, path: &[&str]) {
     };
 
     let accepted = accepted_keys(path);
+    // The path leads to no struct, but it may lead to a list of structs, so its items are tried once.
     if accepted.is_empty() {
         if path.last() != Some(&ITEM) {
             assert_same_keys(root, &schema["items"], &[path, &[ITEM]].concat());

@@ -253,6 +253,7 @@ mod tests {
 
     #[tokio::test]
     async fn eight_mib_are_drained_beyond_any_limit() {
+        // In the last case, reading stops with the first chunk beyond 24 + 8 MiB.
         for (max_mib, sent_mib, expected_mib) in [(1, 9, 9), (24, 32, 32), (24, 100, 33)] {
             let read_mib = Arc::new(AtomicUsize::new(0));
             let counter = read_mib.clone();

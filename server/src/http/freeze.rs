@@ -58,6 +58,7 @@ pub(super) async fn set(
             .await;
     }
 
+    // Only unfreezing reports an error here. A freeze takes effect even if it cannot be saved.
     if let Some(error) = error {
         tracing::error!(error, "cannot unfreeze actions");
         return Err(HttpError::internal());

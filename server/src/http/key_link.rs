@@ -44,6 +44,7 @@ pub(super) async fn check_key(
         (Err(_), None) => None,
     };
 
+    // `None` means that the caller is not signed in and has no valid key.
     response.unwrap_or_else(|| {
         if mode == AuthMode::None {
             return to_start();

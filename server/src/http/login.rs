@@ -270,6 +270,7 @@ pub(super) async fn oidc_start(
     Ok(
         match provider.start_login(back, step_up_subject, address).await {
             Ok(start) => {
+                // The cookie ties the callback to this browser, and expires after 600 seconds.
                 let cookie = app.authenticator.cookies.set_oidc(&start.cookie, 600);
                 ([(header::SET_COOKIE, cookie)], Redirect::to(&start.url)).into_response()
             }

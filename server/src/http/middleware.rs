@@ -146,6 +146,7 @@ fn check_request(
         return Err(OriginRefusal::HostUnknown.into());
     }
 
+    // This is `None` if the header is missing. The same holds for `is_own_site` below.
     let is_own_origin = headers.contains_key(header::ORIGIN).then(|| {
         single_header(headers, header::ORIGIN)
             .is_some_and(|origin| is_same_origin(origin, host, uses_tls))
@@ -175,6 +176,7 @@ fn check_request(
     let is_own_site = headers
         .contains_key("sec-fetch-site")
         .then(|| single_header(headers, "sec-fetch-site") == Some("same-origin"));
+    // A change is refused if either header names another site. Without a token, at least one of the headers must be present.
     let is_unknown = (is_own_site, is_own_origin) == (None, None) && !has_token;
     if is_own_site == Some(false) || is_own_origin == Some(false) || is_unknown {
         return Err(OriginRefusal::ForeignChange.into());

@@ -78,6 +78,7 @@ pub(super) enum Owner {
     /// A pod has the address now, but may have got it after the moment in question. DNS would not
     /// help, because it would name the same pod.
     Unknown,
+    /// More than one pod may have had the address at that moment.
     Several,
 }
 
@@ -224,6 +225,7 @@ impl PodList {
     /// Returns the owner of the address at a moment. The moment is known only as a range of
     /// milliseconds on the API server's clock.
     pub(super) fn owner_at(&self, moment: Option<RangeInclusive<i64>>) -> Owner {
+        // A pod with `hostNetwork` uses the address of its node. It is never named as the owner, but can make another owner ambiguous.
         let (on_node, own): (Vec<&PodObject>, Vec<_>) =
             self.items.iter().partition(|pod| pod.spec.host_network);
         let is_in_use = own.iter().any(|pod| !pod.has_finished());
@@ -302,6 +304,7 @@ impl PodObject {
         Timestamp(self.metadata.creation_timestamp.0)
     }
 
+    /// Whether the pod may have had the address at some time within `moment`.
     fn may_have_run(&self, moment: &RangeInclusive<i64>) -> bool {
         let has_ended = self.has_finished()
             && self
@@ -310,6 +313,7 @@ impl PodObject {
         self.start() <= *moment.end() && !has_ended
     }
 
+    /// Whether the pod certainly had the address during all of `moment`.
     fn has_run(&self, moment: &RangeInclusive<i64>) -> bool {
         // A pod can wait long for its address, but has it before its first container starts.
         let starts = self.runs().filter_map(|run| Some(run.started_at?.0));
@@ -421,6 +425,7 @@ pub(super) mod tests {
         let container = json!([{ "state": { "running": { "startedAt": time(110) } } }]);
         let started_late = with(running("a", 10), "status", "containerStatuses", container);
 
+        // The numbers are the seconds at which a pod has started or finished. The moment in question is second 100.5, so a start that is rounded down to 100 may lie after it.
         for (pods, owner) in [
             (vec![], Owner::NoPod),
             (vec![running("a", 99)], named("a", 99)),

@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use zooscope_protocol::SessionId;
 
+/// The pause between two look-ups of the same address.
 pub(super) const REST: Duration = Duration::from_secs(10);
 const MAX_ADDRESSES: usize = 20_000;
 

@@ -9,6 +9,7 @@ use super::script::{Form, Group, MINUTE, SECOND, Script, Verb};
 use super::server::Server;
 
 const NEVER: i64 = i64::MAX;
+/// The number of locks among which a `*` in a path chooses at random.
 const FAMILY_SIZE: u32 = 50;
 const RESTART_TIME: i64 = 3 * SECOND;
 const SESSION_TIMEOUT: i64 = 30 * SECOND;
@@ -132,8 +133,7 @@ impl Clients {
         reported
     }
 
-    /// Applies a command of the script to the named clients. Returns the znodes that an operator
-    /// has deleted.
+    /// Applies a command of the script to the named clients. Returns the znodes that an operator has deleted. If some of the clients hang, a restart or a kill affects only their processes.
     pub(super) fn obey(
         &mut self,
         verb: Verb,
@@ -248,6 +248,7 @@ impl Thread {
         *session.or_insert_with(|| shared.server.open_session())
     }
 
+    /// Starts to wait for the thread's next lock or item, and creates its contender znode if its library has one.
     fn join(&mut self, shared: &mut Shared) {
         shared.turn_count += 1;
         let minute = (shared.server.now / MINUTE).to_string();
@@ -298,6 +299,7 @@ impl Thread {
         self.znodes.push(znode);
     }
 
+    /// Whether the thread's newest znode is the oldest of the siblings whose names start with `label`.
     fn is_first(&self, server: &Server, label: &str) -> bool {
         let own = self.znodes.last().unwrap();
         let mut line = server.children(&own.parent().unwrap()).into_iter();
@@ -323,12 +325,14 @@ impl Thread {
             Form::ResourceLock => return self.is_first(server, &self.group.label),
             Form::Member => return true,
             Form::CuratorSemaphore => {
+                // A Curator client first gets an internal lock, and then creates its lease. It releases that lock, its second newest znode, once the leases are within the limit.
                 let leases = child(directory, "leases");
                 let newest = self.znodes.last().unwrap();
                 if !newest.is_within(&leases) {
                     if !self.is_first(server, "") {
                         return false;
                     }
+                    // The first 39 characters are `_c_` and the UUID.
                     let prefix = format!("{}-lease-", &newest.name()[..39]);
                     let lease = server.create_numbered(&leases, &prefix, session, &self.process);
                     self.znodes.push(lease);
@@ -373,6 +377,7 @@ impl Thread {
                 .is_none()
                 .then(|| directory.clone()),
             Form::KazooSemaphore => {
+                // The holder of kazoo's internal lock creates a lease if one is free. The lease is named after the 32 digits of the client's ID.
                 let has_turn = self.is_first(server, "")
                     && server.children(directory).len() < self.group.leases;
                 has_turn.then(|| child(directory, &self.znodes.last().unwrap().name()[..32]))
@@ -405,6 +410,7 @@ impl Thread {
 
     fn end_turn(&mut self, shared: &mut Shared) {
         let now = shared.server.now;
+        // With `every`, the next turn starts at the next multiple of that interval since this turn began.
         let next = match self.group.every {
             Some(every) => now + every - (now - self.turn_started) % every,
             None => now + self.group.pause.draw(&mut shared.random, now).max(1),
@@ -419,11 +425,13 @@ impl Thread {
         }
     }
 
+    /// Like [`Self::leave`], but also ends the session, so that the next turn opens a new one.
     fn exit(&mut self, shared: &mut Shared, next: i64) {
         shared.sessions.remove(&self.process);
         self.leave(shared, next);
     }
 
+    /// Deletes the thread's znodes, and makes it idle until `next`. An empty lock directory with `{}` in its path is deleted too.
     fn leave(&mut self, shared: &mut Shared, next: i64) {
         for znode in self.znodes.drain(..).rev() {
             shared.server.delete(&znode);

@@ -173,6 +173,7 @@ impl Receivers {
 
         let deliveries: Vec<Delivery> = webhook.bodies.iter().map(Delivery::parse).collect();
         if !slack.has_failed && !webhook.has_failed {
+            // The heading is the fourth piece of a text such as `:emoji: *Critical: …*`.
             let heading = |body: &Value| {
                 body["text"]
                     .as_str()
@@ -269,6 +270,7 @@ impl Endpoint {
         }
     }
 
+    /// Checks that the alerts that this receiver considers open are those of the metric, unless its last delivery has failed.
     fn check(&self, mut expected: OpenAlerts, now: i64) {
         let mut open: OpenAlerts = self.open.values().cloned().collect();
         for (labels, _) in self.ends.iter().filter(|(_, end)| **end > timestamp(now)) {

@@ -57,6 +57,7 @@ struct Console {
     alerts: Arc<Alerts>,
 }
 
+/// The type and the severity of an incident. The run records a line whenever they change.
 #[derive(PartialEq)]
 struct Verdict {
     severity: Severity,
@@ -230,6 +231,7 @@ impl Run {
         (!is_quiet).then_some(SLOW_TICK)
     }
 
+    /// Checks each incident against its alert: a muted incident must not page, an open one must have a series of its severity in the metric, and an ended one must lose that series.
     fn check_life_cycle(
         &self,
         incidents: &[Arc<IncidentRecord>],

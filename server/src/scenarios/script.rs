@@ -22,8 +22,7 @@ pub(super) struct Script {
 pub(super) struct Group {
     pub(super) name: String,
     pub(super) form: Form,
-    /// The locks that a client takes, each while it holds the previous ones. `{}` stands for a
-    /// number that is new in each turn.
+    /// The locks that a client takes, each while it holds the previous ones. `{}` stands for the number of the current minute, and `*` for a random number.
     pub(super) paths: Vec<String>,
     pub(super) count: i64,
     pub(super) threads: i64,
@@ -283,12 +282,14 @@ impl Length {
         match self {
             Self::Between(range) => random.i64(range.clone()),
             Self::HeavyTailed(median) => {
+                // The Box-Muller transform turns two uniform numbers into one with a standard normal distribution.
                 let radius = (-2.0 * (1.0 - random.f64()).ln()).sqrt();
                 let normal = radius * (TAU * random.f64()).cos();
                 (*median as f64 * normal.exp()) as i64
             }
             Self::DayAndNight(lengths) => {
                 let [day, night] = [0, 1].map(|index| lengths[index].draw(random, now) as f64);
+                // `darkness` is 1 at midnight and 0 at noon.
                 let darkness = (TAU * now as f64 / (24 * 60 * MINUTE) as f64)
                     .cos()
                     .midpoint(1.0);

@@ -141,6 +141,7 @@ fn changed_file_is_refused() {
     assert_eq!(defect("PK"), (1, UnknownFormat));
 
     let mut file = gzip(&text);
+    // A gzip file ends with a checksum and a length, of four bytes each.
     let checksum = file.len() - 5;
     file[checksum] ^= 1;
     assert_eq!(defect(file).1, DamagedGzip);

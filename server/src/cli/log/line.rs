@@ -134,6 +134,7 @@ impl Line<'_> {
             write_session(buffer, session.0)?;
             buffer.push(b' ');
             buffer.extend_from_slice(kind.as_bytes());
+            // Spaces pad the kind to the width of its column.
             buffer.extend_from_slice(&[b' '; KIND_WIDTH][kind.len()..]);
             if let Some(path) = self.path {
                 buffer.push(b' ');
