@@ -340,7 +340,7 @@ async fn altered_or_truncated_log_fails_verification() {
     let (code, output) = verify_log(&folder).await;
     assert_eq!(code, Some(0), "the restored files are valid: {output}");
 
-    // Without `audit.head` only a hash that was kept elsewhere reveals the loss.
+    // Deleting the write-ahead log loses the newest entries. `audit.head` reveals that loss. Without that file, only a hash that was kept elsewhere reveals it.
     std::fs::remove_file(&files[1]).unwrap();
     std::fs::remove_file(folder.join("audit.db-shm")).ok();
 
@@ -539,6 +539,7 @@ async fn unwritable_audit_log_prevents_actions() {
     let before = write_counts(fixture.zookeeper.directory());
     let tree = zookeeper::walk(&client, "/").await;
 
+    // A size limit of one byte makes the console's writes to files fail, as on a full disk.
     fixture.console.limit_file_size(Some(1));
     let plan = fixture.console.plan(&dead_letter(1)).await.unwrap();
     for attempt in ["first", "second"] {

@@ -84,6 +84,7 @@ async fn incomplete_result_has_its_own_exit_code() {
             "2 of 2, 1 znode is left out",
         ),
     ] {
+        // Each command runs twice, with a new target in place of `NAME`: first it fails, and then the flag accepts the same result.
         let output = expect(console, &command.replace("NAME", "a"), 4, "/private").await;
         assert!(
             output.lines().last().unwrap().contains(last_line) && !output.contains("Done"),
@@ -195,6 +196,7 @@ async fn large_znode_is_written_if_the_server_accepts_it() {
         ..options()
     };
     let (raised, default) = tokio::join!(Fixture::start_with(raised, ""), Fixture::start());
+    // The data has about 2 MB, which is above ZooKeeper's default limit of 1 MiB.
     let data = b"alpha,beta,gamma\n".repeat(116_000);
 
     for (fixture, is_accepted) in [(&raised, true), (&default, false)] {

@@ -610,6 +610,7 @@ async fn no_other_spelling_reveals_hidden_path() {
                 format!("/clusters/test/may?path={text}"),
             ] {
                 let reply = vic.get(&url).await;
+                // The second text is `canary` in base64.
                 let leaks = reply.text.contains("canary") || reply.text.contains("Y2FuYXJ5");
                 let returns_znode = url.contains("/node") && reply.status == 200;
                 assert!(
