@@ -7,6 +7,7 @@ use zooscope_protocol::{Action, Plan, Refusal, RefusalCode, Step};
 use crate::support::{at, codes, target};
 use crate::test_tree::TestTree;
 
+/// Whether ZooKeeper returns the Stat of a znode whose data the console may not read.
 #[derive(Clone, Copy)]
 enum Server {
     ShowsStat,
@@ -22,6 +23,7 @@ fn app() -> TestTree {
     tree
 }
 
+/// Returns a revision of the tree in which the console may not read the znode at `path`.
 fn lock_out(mut tree: TestTree, path: &str, server: Server) -> Revision {
     let path = at(path);
     let mut record = Record::private(&path, None, tree.now());
@@ -37,6 +39,7 @@ fn delete(revision: &Revision, path: &str) -> Result<Plan, Refusal> {
     plan_unreadable_deletion(revision, "demo", &target(revision, path))
 }
 
+/// Asserts that the plan is refused with `code`, and that the refusal points to `zkCli` as the way out.
 #[track_caller]
 fn assert_names_fix(planned: Result<Plan, Refusal>, code: RefusalCode) {
     let refusal = planned.unwrap_err();

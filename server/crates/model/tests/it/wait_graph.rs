@@ -16,6 +16,7 @@ use crate::support::{
 };
 use crate::test_tree::{TestTree, guid, hex};
 
+/// Returns how many clients wait for a session, directly or through other sessions.
 fn blocked_total(revision: &Revision, session: i64) -> u32 {
     let graph = views::waits(revision);
     graph
@@ -26,6 +27,7 @@ fn blocked_total(revision: &Revision, session: i64) -> u32 {
         .blocked_total
 }
 
+/// An edge of the wait graph between two session ids. `held` says that the blocker holds the lock, rather than waiting further ahead. `any` says that the waiter needs only one of its blockers to leave, as at a semaphore.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Edge {
     waiter: i64,
@@ -75,6 +77,7 @@ fn sessions_of(deadlock: &Deadlock) -> Vec<i64> {
         .collect()
 }
 
+/// Session 1 holds `/l/a` and waits for `/l/b`, while session 2 holds `/l/b` and waits for `/l/a`.
 fn abba_deadlock() -> TestTree {
     let mut zk = TestTree::default();
     zk.kazoo_locks(&[("/l/a", &[1, 2]), ("/l/b", &[2, 1])]);
@@ -330,6 +333,7 @@ fn pending_lease_waits_since_it_queued() {
 
 #[test]
 fn curator_reader_holds_beside_its_own_writer() {
+    // Session 1 takes a read lock with the sequence number `number` while it holds the write lock. The result is the number of holders, the number of waiters, and the findings.
     let downgraded = |number: u32| {
         let mut zk = TestTree::default();
         zk.ephemeral(&format!("/l/_c_{}-__WRIT__0000000000", guid(1)), 1);
@@ -630,6 +634,7 @@ const MAX_ANALYSIS_TIME: Duration = Duration::from_secs(15);
 mod heavy {
     use super::*;
 
+    /// The locks form one ring: each is held by one session and awaited by the next, and the last is awaited by session 1.
     #[test]
     fn deadlock_of_ten_thousand_sessions_is_found() {
         let mut zk = TestTree::default();

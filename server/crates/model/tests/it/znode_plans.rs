@@ -137,6 +137,7 @@ fn set_data_checks_version_and_content() {
         watchers
     );
 
+    // Deleting the subtree gets a warning only if clients are known to watch it.
     let risks = |revision: &Revision| {
         let top = crate::support::target(revision, "/app/config");
         let tree = deletable_tree(revision, &top, TreeLimit::JOB).unwrap();
