@@ -25,6 +25,7 @@ pub(crate) enum Fit {
     Impossible,
 }
 
+/// Applies transactions to the current tree, and records their changes in the index.
 #[derive(Debug)]
 pub(crate) struct Applier {
     pub(crate) tree: Tree,
@@ -96,6 +97,7 @@ impl Applier {
             self.tree.restore(path, content);
         }
 
+        // The permissions 31 are all five bits. This is the ACL to which `AclId(0)` above refers.
         let open = self.index.add_acl(vec![acl_entry(31, b"world", b"anyone")]);
         self.tree.publish(&[Some(open)], &mut self.index);
     }
@@ -119,6 +121,7 @@ impl Applier {
                 time = time.max(znode.stat.mtime);
             }
 
+            // The ACLs are only available once the whole file is read, so each znode gets a provisional id, which `replace` translates.
             let acl = *acl_ids.entry(znode.acl).or_insert_with(|| {
                 acl_keys.push(znode.acl);
                 AclId(acl_keys.len() as u32 - 1)
@@ -178,6 +181,7 @@ impl Applier {
             return Fit::Impossible;
         };
 
+        // The server changes some of its own znodes without logging that, so a mismatch there does not show that transactions are missing.
         let unlogged = is_unlogged(path.as_str());
         let fit = self.write_znode(transaction, operation, path);
         if unlogged { Fit::Consistent } else { fit }
@@ -298,6 +302,7 @@ impl Applier {
         self.index.set_timeout(transaction.session, None);
     }
 
+    /// Adds a change to the index. `znode` is the version before the change, or the new version for a create. `after` is the written data.
     fn record(
         &mut self,
         path: &ZnodePath,

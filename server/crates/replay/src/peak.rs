@@ -19,6 +19,7 @@ struct PeakFinder<'a> {
     /// The position of the last visited change, and how many more znodes the subtree had before
     /// that change than at the start of its deletion.
     current: (Position, i64),
+    /// The value of `current` with the most znodes so far.
     peak: (Position, i64),
 }
 
@@ -65,6 +66,7 @@ impl DataDirectory {
 impl<'a> PeakFinder<'a> {
     fn new(directory: &DataDirectory, deletion: &'a SubtreeDeletion) -> Self {
         let began = directory.step(Position(deletion.before.0 + 1)).time;
+        // `excluded` is the last position before the searched range. The range reaches back one hour, but not beyond the first known tree.
         let excluded = directory.at_time(Timestamp(began.0.saturating_sub(LOOKBACK_MS)));
         let excluded = directory
             .first_with_tree()
@@ -89,6 +91,7 @@ impl<'a> PeakFinder<'a> {
             self.update_peak();
         }
 
+        // The changes are undone, newest first: before a delete there was one znode more, and before a create one fewer.
         let removed = match change.kind {
             Effect::Created => -1,
             Effect::Deleted(_) => 1,

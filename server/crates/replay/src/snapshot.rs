@@ -25,6 +25,7 @@ const SNAPPY_HEADER_BYTES: usize = 16;
 const MAX_SNAPPY_RATIO: usize = 22;
 const READ_AHEAD_BYTES: usize = 128 * 1024;
 
+/// The id of the ACL that gives everyone all permissions (31). A snapshot does not list it.
 const OPEN_ACL_ID: i64 = -1;
 /// The size of a znode's ACL id and stored Stat.
 const ZNODE_NUMBERS_BYTES: usize = 68;
@@ -32,6 +33,7 @@ const ZNODE_NUMBERS_BYTES: usize = 68;
 /// string `/`.
 const SEAL_BYTES: usize = 13;
 pub(crate) const END_OF_SEAL: &[u8] = b"\0\0\0\x01/";
+/// The size of an optional block after the tree: a zxid (8 bytes), the digest's version (4), the digest (8), and a seal.
 const DIGEST_BLOCK_BYTES: usize = 20 + SEAL_BYTES;
 const ZXID_BLOCK_BYTES: usize = 8 + SEAL_BYTES;
 
@@ -213,6 +215,7 @@ struct Input {
     checksum: Adler32,
     /// The number of bytes in `buffer` that have been added to the checksum.
     checked: usize,
+    /// The offset of the field that is being read, at which a defect is reported.
     field_offset: u64,
 }
 

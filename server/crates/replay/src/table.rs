@@ -40,6 +40,7 @@ pub(crate) struct Cursor<'a> {
     table: &'a Table,
     bytes: Vec<u8>,
     first_row: usize,
+    /// The rows of the cached block, each with its position and its range in `bytes`.
     rows: Vec<(Position, Range<usize>)>,
 }
 
@@ -89,6 +90,7 @@ impl Table {
     /// Appends a row, and returns the number of the block that contains it.
     pub(crate) fn push(&mut self, position: Position, row: &impl Serialize) -> usize {
         let offset = self.spool.len();
+        // A new block begins if the last one is full, or if the position's distance from its start does not fit the two bytes in the header.
         let open = self
             .blocks
             .last()
@@ -167,6 +169,7 @@ impl Cursor<'_> {
             return 0;
         };
 
+        // This call only loads the block into the cache.
         self.locate(self.table.blocks[block].first_row);
         self.first_row + self.rows.partition_point(|(other, _)| *other <= position)
     }
@@ -181,6 +184,7 @@ impl Cursor<'_> {
     }
 
     fn locate(&mut self, row: usize) -> Option<(Position, Range<usize>)> {
+        // The subtraction wraps for a row before the cached block, so one comparison covers both sides.
         if row.wrapping_sub(self.first_row) >= self.rows.len() && row < self.table.rows {
             self.read_block(
                 self.table

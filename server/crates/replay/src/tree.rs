@@ -18,6 +18,7 @@ pub(crate) struct Tree {
     slots: HashTable<(PathHash, Slot)>,
     hasher: foldhash::quality::RandomState,
     nodes: Vec<Node>,
+    /// The slots of deleted znodes. A slot is an index into `nodes`, and is reused.
     free: Vec<Slot>,
     /// The children of each znode. Only znodes that have ever had children have an entry.
     children: HashMap<Slot, Vec<Slot>, RandomState>,
@@ -141,6 +142,7 @@ impl Tree {
         };
 
         let stored = &mut parent.version.stored;
+        // The stored `cversion` counts the children ever created. If the record lacks that number, it goes up by one, unless the parent's `pzxid` shows that this create is already included.
         let is_counted = stored.pzxid >= content.version.stored.czxid;
         let creates =
             parent_creates.unwrap_or(stored.cversion.wrapping_add(i32::from(!is_counted)));
@@ -275,6 +277,7 @@ impl Tree {
         }
     }
 
+    /// Replaces or clears the content of a slot, and updates the ephemerals and the tree's digest, which is the sum of the znodes' digests.
     fn set_content(&mut self, slot: Slot, content: Option<Content>) {
         let node = &mut self.nodes[slot as usize];
         let old_owner = node.content.version.session();

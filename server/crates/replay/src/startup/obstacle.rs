@@ -15,6 +15,7 @@ pub(super) struct Obstacle {
     pub(super) file: PathBuf,
     pub(super) cause: StartCause,
     pub(super) fix: StartFix,
+    /// The last transaction before the loss. It is `None` if the obstacle loses no transactions.
     pub(super) last_good: Option<Zxid>,
 }
 
@@ -28,6 +29,7 @@ impl Obstacle {
         }
     }
 
+    /// Converts the obstacle to the form that the API sends. A member of an ensemble is also offered to load the data from the leader, unless the obstacle lies in its configuration.
     pub(super) fn report(self, is_member: bool) -> StartObstacle {
         let is_configuration = matches!(
             self.fix,

@@ -17,6 +17,7 @@ const SNAPSHOT_PREFIX: &str = "snapshot.";
 pub(super) struct Server {
     pub(super) snapshot_folder: PathBuf,
     pub(super) log_folder: PathBuf,
+    /// Whether the user named individual files instead of their folder. No verdict is given then.
     has_single_files: bool,
 }
 
