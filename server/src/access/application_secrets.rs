@@ -105,6 +105,7 @@ impl ClusterSecrets {
             .collect();
         self.remembered.extend(new);
 
+        // Beyond the limit, the oldest paths are dropped, but never those in `current`.
         let mut surplus = self
             .remembered
             .len()

@@ -163,6 +163,7 @@ impl OneTimeKeys {
         })
     }
 
+    /// Drops the expired invitations, and calls `access` with the others while it holds their lock.
     fn with<T>(&self, access: impl FnOnce(&mut Vec<SavedInvitation>) -> T) -> T {
         let mut all = self.invitations.lock();
         let now = clock::now();

@@ -128,6 +128,7 @@ impl Group {
         access: &ConnectOptions,
         is_fit: bool,
     ) -> Result<Option<GroupRole>, Error> {
+        // Dropping the seat closes its session, which removes the console's znode.
         seat.take_if(|seat| seat.znode.is_some() && !is_fit);
         let own = match seat {
             Some(own) => own,
@@ -291,6 +292,7 @@ impl Alerts {
             if sees_cluster(&cluster) {
                 live_at = Some(now);
             }
+            // The console is fit to send if it has recently seen the cluster, detects problems without delay, and reaches its receivers.
             let is_fit = live_at.is_some_and(|at| now - at < MAX_DELAY)
                 && cluster.monitor().stalled_for() < MAX_DELAY
                 && self.lasting_failure(clock::now()).is_none();

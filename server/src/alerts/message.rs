@@ -49,6 +49,7 @@ pub(super) struct Notification {
     pub(super) severity: Severity,
     /// The finding that caused the incident, or `None` if it is hidden from the receiver.
     pub(super) finding: Option<Finding>,
+    /// The symptom that explains the severity of the incident, if the cause alone does not.
     severity_reason: Option<Finding>,
     pub(super) clients: Vec<ProblemClient>,
     /// The blocker of a problem that is about one lock.

@@ -60,12 +60,13 @@ impl AppState {
         let name = &cluster.config.name;
         let visible = self.visible(&cluster, principal);
 
-        // A setting can outlive its lock, and it must still be possible to remove it then.
+        // The path must name one existing lock, queue or family of locks (`is_one_subject`).
         let activity = visible.revision().get(&ActivityQuery {
             pattern: &pattern,
             now: visible.now(),
         });
         let saved = self.recipes.saved_at(Some(name), &setting.path);
+        // A setting can outlive its lock, and it must still be possible to remove it then. That is allowed for a pattern that the caller has saved, and for a plain path with a note or a limit.
         let is_left_over = saved.is_some_and(|saved| match saved.path.contains('*') {
             true => self
                 .recipes
@@ -213,6 +214,7 @@ fn with_limits_of(
         max_depth: _,
         note: _,
     } = wanted;
+    // `actions` is `true` by default, so only switching it off counts as a change.
     let changes = [
         ("cluster", is_changed(cluster, &earlier.cluster)),
         ("path", is_changed(path, &earlier.path)),
@@ -239,6 +241,7 @@ fn with_limits_of(
     }
 }
 
+/// Returns whether a field has a new value. A default value means that the field was left out.
 fn is_changed<T: Default + PartialEq>(wanted: &T, earlier: &T) -> bool {
     wanted != earlier && *wanted != T::default()
 }

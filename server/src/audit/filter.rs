@@ -119,6 +119,7 @@ impl Filter {
             "who", "subject", "address", "kind", "path", "reason", "ticket", "audit_id", "job",
             "detail",
         ];
+        // `detail` is the last column, so `ignores_details` cuts off just that one.
         let texts = &texts[..texts.len() - usize::from(self.ignores_details)];
 
         for (text, columns) in [(&self.who, author), (&self.text, texts)] {

@@ -150,6 +150,7 @@ impl PlannedJob {
         plan.excluded
             .retain(|znode| shows_excluded(znode, visibility));
         plan.redact(visibility);
+        // The comparison was made under these same rules, so this reader gets it back unredacted.
         if *visibility == self.planned_with {
             plan.work.transfer.clone_from(&self.plan.work.transfer);
         }
@@ -236,6 +237,7 @@ pub(in crate::actions) mod tests {
         let [old, new] = [(); 2].map(|()| Arc::new(crate::config::policy::tests::policy("")));
         assert!(job.cached_decision(&old, Role::Admin, Permission::Restore, || true));
 
+        // The first decision was `true`, and each later one would be `false`. So a result of `true` comes from the cache.
         for (policy, role, permission, is_cached) in [
             (&old, Role::Operator, Permission::Restore, false),
             (&old, Role::Admin, Permission::Replay, false),

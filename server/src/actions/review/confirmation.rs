@@ -18,6 +18,7 @@ struct Outline<'a> {
     kind: ActionKind,
     warnings: &'a [Statement<Warning>],
     effects: &'a [Statement<Effect>],
+    /// Whether the plan leaves out none of the selected znodes.
     is_complete: bool,
     /// Whether the plan is neither a batch nor a job.
     is_single: bool,

@@ -153,6 +153,7 @@ impl Store {
         let key = &request.idempotency_key;
 
         self.with(|operations| {
+            // If `id` names no operation of this user, it is taken to be a digest.
             let named = operations.by_id.get(id).map(|entry| &entry.operation);
             let named = named.filter(|operation| operation.owner == owner.subject);
             let digest = named.map_or(id, |operation| &operation.digest).to_owned();
@@ -193,6 +194,7 @@ impl Store {
         self.changes.send_modify(|count| *count += 1);
     }
 
+    /// Locks the operations, removes the expired ones, and calls `access`. Afterwards, it notifies the streams if a listed operation has changed.
     fn with<T>(&self, access: impl FnOnce(&mut Operations) -> T) -> T {
         let mut operations = self.operations.lock();
         operations.expire(Instant::now());

@@ -308,6 +308,7 @@ mod tests {
         let full = Some(Access::Full);
         let progress = Some(Access::Progress);
 
+        // Each array has the expected access of the five `readers`, in their order.
         for (state, expected) in [
             (State::Planned, [full, None, None, None, None]),
             (

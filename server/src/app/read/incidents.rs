@@ -98,6 +98,7 @@ pub async fn with_actions(
 fn action_filter(cluster: &str, records: &[Arc<IncidentRecord>]) -> Filter {
     let records = || records.iter().map(Arc::as_ref);
     let paths: BTreeSet<&ZnodePath> = records().flat_map(paths).collect();
+    // The filter matches whole subtrees, so a path is not needed if its parent is listed.
     let is_outermost = |path: &&&ZnodePath| {
         let parent = path.parent();
         parent.is_none_or(|parent| !paths.contains(&parent))

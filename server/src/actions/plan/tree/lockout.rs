@@ -20,6 +20,7 @@ pub(super) async fn lockout_warning(
     // To try an ACL, the probe must know a directory in which the console may create znodes.
     probe.directory_rights(path).await?;
 
+    // `permissions` collects the bits that the console is known to lose.
     let mut permissions = 0;
     let mut is_certain = true;
     for permission in [READ, ADMIN] {

@@ -56,6 +56,7 @@ fn reservation(store: &Arc<Store>, digest: &str, request: &ExecuteRequest) -> Re
     }
 }
 
+/// Tries to reserve Ann's plan with this digest under the idempotency key `key`, and returns the code of the refusal.
 #[track_caller]
 fn refusal(store: &Arc<Store>, digest: &str, key: &str) -> RefusalCode {
     store.reserve(ANN, digest, &request(key)).unwrap_err().code
@@ -96,6 +97,7 @@ fn result(outcome: Outcome) -> Report {
     })
 }
 
+/// Expires the operations as if it were `seconds` from now. The calls do not add up.
 fn pass(store: &Store, seconds: u64) {
     store.with(|operations| operations.expire(Instant::now() + Duration::from_secs(seconds)));
 }
@@ -363,6 +365,7 @@ fn oldest_plans_and_results_are_removed_above_the_limits() {
         left.len(),
         MAX_FINISHED_ACTIONS + MAX_PLANNED_ACTIONS + MAX_JOBS
     );
+    // Each kind had one operation too many, so its oldest, number 0, is gone.
     assert!(left.iter().all(|digest| !digest.ends_with("-0")));
 }
 
