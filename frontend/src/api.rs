@@ -174,6 +174,7 @@ pub(crate) async fn export_selection(
         .headers()
         .get("content-disposition")?
         .unwrap_or_default();
+    // The header has the form `attachment; filename="NAME"`.
     let name = disposition.split('"').nth(1).unwrap_or("export.jsonl.gz");
     Ok(DownloadedFile {
         name: name.to_owned(),
@@ -384,6 +385,7 @@ async fn successful_response(
     }
 
     let error = parse_error(&read_text(response).await?);
+    // The counts are equal only if no change of the session was running when this request began, and none has started since.
     if STARTED_SESSION_CHANGES.get() == earlier_changes {
         redirect_if_signed_out(&error);
     }

@@ -154,6 +154,7 @@ impl ConnectionStatus {
     }
 }
 
+/// The delay before each connection attempt, by the number of the attempt. The last delay repeats.
 const DELAYS_MS: [u32; 6] = [0, 2_000, 5_000, 10_000, 20_000, 30_000];
 
 /// Returns the delay before the next connection attempt. The jitter `random`, from 0 to 1, keeps
@@ -161,6 +162,7 @@ const DELAYS_MS: [u32; 6] = [0, 2_000, 5_000, 10_000, 20_000, 30_000];
 pub fn reconnect_delay_ms(attempt: usize, random: f64) -> u32 {
     let step = DELAYS_MS[attempt.min(DELAYS_MS.len() - 1)];
     let random = random.clamp(0.0, 1.0);
+    // The first attempt waits up to 300 ms. Later delays vary by 20 % in either direction.
     if step == 0 {
         (random * 300.0) as u32
     } else {

@@ -15,6 +15,7 @@ pub(crate) fn build(root: &Path) -> Result<Vec<u8>> {
     let sources = root.join("frontend/editor");
     let installed = root.join("target/peers/editor");
 
+    // `installed.json` is a copy of the lock file from which the packages were installed.
     let wanted = files::read(&sources.join(LOCK_FILE))?;
     ensure!(
         fs::read(installed.join("installed.json")).is_ok_and(|found| found == wanted),

@@ -34,6 +34,7 @@ fn main() -> Result<()> {
     let workspace = wasm::locate_workspace()?;
     let sources = workspace.root.join("assets");
     let frontend = workspace.target.join("frontend");
+    // The stamp file holds the hash of the inputs from which the current frontend was built.
     let stamp = workspace.target.join("frontend.inputs");
 
     let editor = editor::build(&workspace.root)?;

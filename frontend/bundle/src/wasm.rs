@@ -36,6 +36,7 @@ fn rustflags(root: &Path) -> String {
     for directory in home.iter().map(PathBuf::as_path).chain([root]) {
         flags.push(format!("--remap-path-prefix={}=", directory.display()));
     }
+    // `CARGO_ENCODED_RUSTFLAGS` separates its flags with the ASCII unit separator.
     flags.join("\u{1f}")
 }
 

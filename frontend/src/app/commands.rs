@@ -71,6 +71,7 @@ pub(super) enum Command {
     },
 }
 
+/// A command together with the label under which the search lists it.
 #[derive(Clone, PartialEq)]
 pub(super) struct Offer {
     pub(super) label: String,
@@ -98,7 +99,7 @@ pub(super) struct Commands {
     toasts: Toasts,
     audience: Memo<Audience>,
     frame_dialogs: FrameDialogs,
-    /// The query for which `locks` is requested.
+    /// The query as it was at the last pause in typing. `locks` is requested for this query.
     settled_query: Memo<String>,
     /// The locks that match the argument of `release`.
     locks: ViewHandle<LockList>,
@@ -252,8 +253,10 @@ impl Commands {
             .is_none()
     }
 
+    /// Returns the commands for a query such as `create /a`, `import /a` or `export /a`. Each opens a dialog.
     fn tree_offers(self, query: &str) -> Vec<Offer> {
         let path = |verb| self.tree_path(argument(query, verb)?);
+        // Creating and importing both add children to the path, so they need the permission to create there.
         let directory = |verb| path(verb).filter(|path| self.is_allowed(path, Permission::Create));
 
         let create = directory("create").or_else(|| directory("new"));
@@ -292,6 +295,7 @@ impl Commands {
         }
     }
 
+    /// For a query such as `release billing`, returns a command for each matching lock that has exactly one holder and that the user may release.
     fn release_offers(self, query: &str) -> Vec<Offer> {
         if argument(query, "release").is_none() || *self.settled_query.read() != query.trim() {
             return Vec::new();

@@ -84,12 +84,14 @@ impl SearchResult {
         Self::of_page(Page::Session(id), label)
     }
 
+    /// Returns the word that is shown beside the label. For an entry of the sidebar it is "Page", for a tab it is the sidebar entry that has the tab, and for an object such as a lock it is the name of its page.
     fn kind(&self) -> &'static str {
         if let Some(kind) = self.kind {
             return kind;
         }
 
         match &self.command {
+            // Only a deleted znode has a path that opens the Search page instead of the tree.
             Command::Open(Page::Search) if self.is_path => "Deleted",
             Command::Open(page) if page.place().name() == self.label => "Page",
             Command::Open(page) if page.name() == self.label => page.place().name(),
@@ -336,8 +338,7 @@ fn follow_results(
             results.extend(paths.map(|path| SearchResult::of_path(Page::Queue, path)));
         });
 
-        // The lists still hold the results of an earlier query until the new ones arrive, so they
-        // must be checked first.
+        // The lists still hold the results of an earlier query until the new ones arrive. Until then, and for a query that is a path, only the results whose label contains the query are kept.
         let are_current = locks.read_current(|_: &LockList| ()).is_some()
             && queues.read_current(|_: &QueueList| ()).is_some();
         if !are_current || text.starts_with('/') {
@@ -375,6 +376,7 @@ fn follow_results(
         }
 
         let offers = commands.offers(&query.read());
+        // The commands are inserted before all other results.
         results.splice(..0, offers.into_iter().map(SearchResult::new));
         results
     })

@@ -61,6 +61,7 @@ impl Badge {
     }
 }
 
+/// Returns a memo of the facts that decide which pages the navigation offers.
 pub(super) fn follow_audience() -> Memo<Audience> {
     let router = expect_context::<Router>();
     let operations = expect_context::<Operations>();
@@ -117,6 +118,7 @@ fn places(current: Memo<Option<Place>>) -> impl IntoView {
     };
 
     let more_open = RwSignal::new(false);
+    // The "More" menu closes whenever the route changes or the help dialog opens or closes.
     Effect::new(move || {
         router.route();
         dialogs.help.track();

@@ -18,6 +18,7 @@ const MAX_CHANGES: usize = 4;
 /// How often the list is reloaded. Right after "Rewind", the changes after the shown moment have
 /// not happened yet.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(3);
+/// The list is reloaded only while the shown moment is less than this long ago.
 const RECENT_MS: u64 = 60_000;
 
 pub(super) fn nearby_changes() -> AnyView {
@@ -98,6 +99,7 @@ fn is_empty(changes: &NearbyChanges) -> bool {
 /// The list covers the time from its first change to its last. If it has fewer than [`MAX_CHANGES`]
 /// on one side of the shown moment, it covers all time on that side.
 fn covers_any(changes: &NearbyChanges, periods: &[ThinnedPeriod]) -> bool {
+    // Each of these is the outermost change on its side, or `None` if that side is not full.
     let first = changes.before.iter().rev().nth(MAX_CHANGES - 1);
     let last = changes.after.get(MAX_CHANGES - 1);
 

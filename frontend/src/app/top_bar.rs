@@ -32,7 +32,7 @@ pub(crate) fn TopBar(freeze_dialog_state: FreezeDialogState) -> impl IntoView {
             return Some("This cluster is set to read-only: actions are disabled.");
         }
 
-        // Only a live source without actions gets this note. A data directory does not need it.
+        // A source that has servers but allows no actions is ClickHouse Keeper. A data directory allows no actions either, but needs no note.
         (capabilities().servers && !capabilities().actions).then_some(notice::KEEPER_ACTIONS)
     });
 
@@ -166,6 +166,7 @@ fn RewindButton() -> impl IntoView {
     let is_rewound = Memo::new(move |_| router.is_rewound());
 
     let press = move |_| {
+        // The button is a toggle. `leave` returns `false` if the page is live, and the page is then rewound to the current moment.
         if !rewind.leave() {
             rewind.open_present();
         }
@@ -210,6 +211,7 @@ fn ConnectionIndicator() -> impl IntoView {
 
     let hint = move || {
         let mut description = cluster.status.get().description();
+        // Reading the clock makes the tooltip update once a second.
         stream.clock.present();
         let skew = stream.clock.skew();
         if skew.abs() > MIN_REPORTED_SKEW_MS {

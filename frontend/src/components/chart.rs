@@ -12,7 +12,9 @@ use crate::format::{format_average, format_latency, format_size, or_unknown};
 use crate::state::Rewind;
 use crate::timeline::{CHART_WIDTH, Shape, Steps, TimeRange, label_lines, scale_top};
 
+/// How often an arrow key must be pressed to cross the chart.
 const KEY_STEPS: usize = 100;
+/// The most lines of text that the labels of the marks may take above the chart.
 const MARK_LINES: usize = 3;
 const MARK_LINE_HEIGHT: usize = 22;
 /// A generous estimate of the width of one character in a mark's label, in pixels.
@@ -29,6 +31,7 @@ impl Unit {
     /// Returns the upper end of a scale for values up to `highest`. It is a round number in the
     /// unit that its label uses.
     fn top(self, highest: f64) -> f64 {
+        // `step` is the unit of the label: a minute for long durations, and for bytes the highest power of 1024 that fits into `highest`.
         let step = match self {
             Self::Microseconds if highest > 60e6 => 60e6,
             Self::Bytes => 1024_f64.powi(highest.max(1.0).log2() as i32 / 10),
@@ -144,6 +147,7 @@ pub(crate) fn chart(label: String, range: Memo<TimeRange>, data: Memo<ChartData>
             .pointed
             .get()
             .filter(|at| range.get().contains(*at))?;
+        // The label of the cursor keeps away from both ends of the axis, so that it is not cut off.
         let left = percent(range.get().position(at).clamp(30.0, CHART_WIDTH - 30.0));
         Some(
             view! { <span class="chart-time num" style:left=left data-testid="chart-time">{short_time(at)}</span> },
@@ -260,6 +264,7 @@ pub(crate) fn mark_labels(range: Memo<TimeRange>, marks: Signal<Vec<ChartMark>>)
         marks.retain(|mark| range.contains(mark.at));
 
         let label = |mark: &ChartMark| format!("{} {}", short_time(mark.at), mark.label);
+        // This estimates the left and right edge of a label in pixels, including 12 pixels of padding. A label is centred on its mark, unless it would then stick out of the chart.
         let edges = |mark: &ChartMark| {
             let length =
                 (label(mark).chars().count() as f64 * MARK_CHARACTER_WIDTH + 12.0).min(width);
@@ -269,6 +274,7 @@ pub(crate) fn mark_labels(range: Memo<TimeRange>, marks: Signal<Vec<ChartMark>>)
         };
 
         let edges: Vec<(f64, f64)> = marks.iter().map(edges).collect();
+        // Each label gets a line of text on which it overlaps no other. A mark whose label has no room gets `None`, and is drawn without a label.
         let lines = label_lines(&edges, MARK_LINES);
         let line_count = lines.iter().flatten().max().map_or(0, |line| line + 1);
 

@@ -152,7 +152,7 @@ fn data_preview(shown: &ShownData) -> AnyView {
     view! { <pre class="data" tabindex="0" data-testid="preview">{data_text(&content)}</pre> {note} }.into_any()
 }
 
-/// Renders a diff by line, in which long unchanged parts are folded.
+/// Renders a diff by line, in which long runs of unchanged, removed or added lines are folded.
 fn diff_view(before: &str, after: &str) -> AnyView {
     if before == after {
         return view! { <p class="quiet">"No changes."</p> }.into_any();
@@ -160,6 +160,7 @@ fn diff_view(before: &str, after: &str) -> AnyView {
 
     let is_json = looks_like_json(before) && looks_like_json(after);
     let lines = number_lines(diff_lines(before, after), is_json);
+    // A part is a run of lines of the same kind. Each part is shown as its first lines, a fold, and its last lines, any of which may be empty.
     let parts: Vec<_> = lines.chunk_by(|a, b| a.line.kind == b.line.kind).collect();
 
     let views = |lines: &[NumberedLine]| lines.iter().map(NumberedLine::view).collect_view();
@@ -183,6 +184,7 @@ fn diff_view(before: &str, after: &str) -> AnyView {
 }
 
 fn number_lines(lines: Vec<DiffLine>, is_json: bool) -> Vec<NumberedLine> {
+    // These count the lines of the old and of the new text so far.
     let mut before = 0;
     let mut after = 0;
 
@@ -204,8 +206,7 @@ fn number_lines(lines: Vec<DiffLine>, is_json: bool) -> Vec<NumberedLine> {
     lines.into_iter().map(number).collect()
 }
 
-/// Renders a fold for unchanged lines. The lines themselves are rendered only when the fold is
-/// opened.
+/// Renders a fold for lines of one kind. The lines themselves are rendered only when the fold is opened.
 fn folded_lines(lines: Vec<NumberedLine>) -> Option<AnyView> {
     let (one, several) = match lines.first()?.line.kind {
         DiffKind::Same => ("unchanged line", "unchanged lines"),

@@ -41,6 +41,7 @@ pub(crate) fn track_drag(
         }
     });
 
+    // The listeners for the end of the drag remove all three listeners, including themselves, so they share this list.
     let listeners = Rc::new(RefCell::new(vec![move_listener]));
     let to_remove = Rc::clone(&listeners);
 
@@ -49,6 +50,7 @@ pub(crate) fn track_drag(
             .borrow_mut()
             .drain(..)
             .for_each(WindowListenerHandle::remove);
+        // The flag is cleared only in the next frame, after the browser has sent the click.
         request_animation_frame(move || dragged.set_value(false));
     };
 

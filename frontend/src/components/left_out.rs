@@ -27,8 +27,7 @@ pub(crate) fn left_out_children(left_out: &LeftOut) -> AnyView {
     left_out_state(title, text::LEFT_OUT_BODY, ().into_any())
 }
 
-/// Shows `absence`, unless the path is in a left-out subtree, where the console cannot know what
-/// exists.
+/// Shows `absence`, which is the caller's message that nothing exists at `path`. If the path is in a left-out subtree, the console cannot know what exists there, and says that instead.
 pub(crate) fn unless_left_out(
     path: ZnodePath,
     absence: impl Fn() -> AnyView + Send + 'static,
@@ -38,6 +37,7 @@ pub(crate) fn unless_left_out(
         let range = ChildRange::first(path.clone(), 1);
         is_possible.get().then_some(views::Children(range))
     });
+    // `top` is the root of the left-out subtree that contains the path, if there is one.
     let top = view.select(|list: &ChildList| Some(list.left_out.as_ref()?.path.clone()));
     let is_loading = Memo::new(move |_| is_possible.get() && !view.is_ready());
 

@@ -115,6 +115,7 @@ pub(crate) fn countdown(moment: Timestamp) -> impl IntoView + use<> {
             Level::Ok
         }
     });
+    // The countdown reuses `Elapsed`, whose `since` holds the future moment here.
     let end = Memo::new(move |_| Some(Elapsed::running(moment, Bound::Exact)));
     live_time(end, level, |end, now| format_countdown(end.since.0 - now.0))
 }
@@ -167,6 +168,7 @@ pub(crate) fn time_of_day(moment: Timestamp) -> impl IntoView + use<> {
 /// local times.
 pub(crate) fn prose(sentence: &str) -> impl IntoView + use<> {
     let part = |(index, part): (usize, &str)| {
+        // The parts alternate between text and code, beginning with text.
         if index % 2 == 1 {
             return view! { <code>{wrapping_code(part)}</code> }.into_any();
         }

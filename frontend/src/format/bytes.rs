@@ -65,6 +65,7 @@ impl ZnodeData {
         let bytes = [DataFormat::Hex, DataFormat::Base64].map(Some);
         let language = self.text().map(|text| Language::detect(&self.name, text));
 
+        // Printable text is offered in its language, then as plain text, then as bytes. Any other data is offered in its binary formats, then as bytes, and last as plain text if it is UTF-8. A `None` is a format that does not apply.
         let formats = match language.map(DataFormat::Text) {
             Some(detected) if self.is_printable() => [
                 [Some(detected), (detected != plain).then_some(plain)],
@@ -130,6 +131,7 @@ impl ZnodeData {
 }
 
 pub(super) fn base64_lines(data: &[u8]) -> String {
+    // 57 bytes become one line of 76 characters.
     let lines = data.chunks(57).map(|line| STANDARD.encode(line));
     lines.collect::<Vec<_>>().join("\n")
 }

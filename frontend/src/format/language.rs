@@ -55,6 +55,7 @@ impl Language {
             text.contains('\n') && !entries.is_empty() && entries.iter().all(|line| is_entry(line))
         };
 
+        // The beginning of valid JSON is accepted too, unless it is only a single bracket.
         if text.starts_with(['{', '[']) && json::is_valid(text, text.len() > 1) {
             Self::Json
         } else if text.starts_with("<?xml") || (text.starts_with('<') && text.ends_with('>')) {

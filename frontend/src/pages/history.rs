@@ -44,6 +44,7 @@ struct History {
     /// The time range to show, without the empty time before the recording began.
     range: TimeRange,
     entries: Vec<HistoryEntry>,
+    /// The left and right edge, in the chart, of each period that was not recorded.
     unrecorded_sides: Vec<(f64, f64)>,
     /// Sentences that say why entries may be missing.
     notes: Vec<String>,
@@ -164,7 +165,7 @@ async fn load(query: Query, now: Timestamp) -> Result<Arc<History>, ApiError> {
         notes.push("Some older entries are left out. Filter or rewind to see them.".to_owned());
     }
 
-    // Incidents and actions are kept longer than the recording, so they may lie before its start.
+    // `start` is the start of the recording, if that lies inside the range. The range is then shortened to begin there, or at the earliest entry. Entries can be older than the recording, because incidents and actions are kept longer.
     let start = summary.recorded_since.filter(|start| *start > range.from);
     let detections = summary.incidents.iter().filter_map(|problem| problem.since);
     let elections = summary.elections.iter().map(|mark| mark.since);

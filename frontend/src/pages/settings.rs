@@ -41,6 +41,7 @@ pub(crate) fn setting_dialog() -> AnyView {
     let close = move || _ = dialog.try_set(None);
 
     let page = Memo::new(move |_| router.route().map(|route| (route.cluster, route.page)));
+    // The dialog closes whenever the user opens another page or cluster.
     Effect::new(move || page.with(|_| close()));
 
     dynamic(move || {
@@ -66,6 +67,7 @@ fn panels() -> AnyView {
     settings.refresh_every(REFRESH_INTERVAL, || true);
 
     let is_loaded = Memo::new(move |_| settings.last_value(|_| ()).is_some());
+    // A console that has an audit log watches live clusters. One that shows a data directory has neither alerts nor clusters to manage.
     let has_servers = capabilities().audit_log;
     let own_panels = move || {
         (

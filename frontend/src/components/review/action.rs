@@ -126,6 +126,7 @@ pub(super) fn result_view(
         .result_message(done.map(|body| &body.plan), result);
     let excluded = done.map_or(0, |body| body.plan.excluded_count());
 
+    // A displaced client is one from which the action has taken a lock or an item.
     let displaced = done.and_then(|body| review.read_value().displaced_client(&body.plan));
     let caution = displaced.map(|client| {
         let session = client.session.map(|id| {

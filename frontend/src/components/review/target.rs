@@ -124,6 +124,7 @@ pub(super) fn replan_on_change(
     // Replanning is throttled and not debounced, because a busy lock may never become quiet.
     let replan_soon = throttled(replan);
     Effect::new(move || {
+        // A count of 0 is the first run of this effect, before anything has changed.
         if changes.get() == 0 || !is_plan_shown() || !is_connected.get_untracked() {
             return;
         }

@@ -24,6 +24,7 @@ pub(in crate::format) fn indent(text: &str, max: usize) -> String {
             break;
         }
         if in_string {
+            // The string ends at a quote that is not escaped. `escaped` says whether the previous character was a backslash that escapes this one.
             in_string = escaped || character != '"';
             escaped = character == '\\' && !escaped;
             indented.push(character);
@@ -38,6 +39,7 @@ pub(in crate::format) fn indent(text: &str, max: usize) -> String {
             }
             '}' | ']' => {
                 depth = depth.saturating_sub(1);
+                // Removing the line break first keeps an empty `{}` or `[]` on one line.
                 indented.truncate(indented.trim_end().len());
                 if !indented.ends_with(['{', '[']) {
                     start_line(&mut indented, depth);

@@ -27,6 +27,7 @@ pub(super) fn fields(data: &[u8], max: usize) -> Option<String> {
     // Shorter data, such as a counter, would too often parse as a struct by accident.
     const MIN_BYTES: usize = 5;
 
+    // In both protocols, a struct ends with a stop byte of 0.
     if data.len() < MIN_BYTES || data.last() != Some(&0) {
         return None;
     }

@@ -127,6 +127,7 @@ pub(super) fn load_panel(health: Health) -> AnyView {
     .into_any()
 }
 
+/// Appends the servers that have figures in the history but are no longer members of the ensemble.
 fn with_former_servers(mut servers: Vec<ServerKey>, history: &LoadHistory) -> Vec<ServerKey> {
     for series in &history.series {
         if servers.iter().all(|server| server.name != series.server) {
@@ -198,6 +199,7 @@ fn panels(history: &LoadHistory, quantities: &[Quantity], servers: &[ServerKey])
     quantities.iter().filter(is_shown).map(panel).collect()
 }
 
+/// Returns the left and right edge of each run of columns in which nothing was recorded. A column is one time step of the history.
 fn gaps(history: &LoadHistory, range: TimeRange) -> Vec<(f64, f64)> {
     let edge = |column: usize| {
         range.position(Timestamp(

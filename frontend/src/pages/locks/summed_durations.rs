@@ -17,6 +17,7 @@ use crate::state::utc_offset_minutes;
 use crate::text;
 use crate::timeline::{HistogramScale, TimeRange};
 
+/// The percentiles of some durations, and the counts in the buckets of their histogram.
 type Recorded = (Option<Percentiles>, Vec<u32>);
 
 #[derive(Clone, Default, PartialEq)]
@@ -125,6 +126,7 @@ fn distribution(
         Some(format!("was {}", format_latency(value(&all))))
     };
 
+    // The scale must cover every bucket that either histogram uses. The counts are combined with a bitwise OR, because the scale only checks whether a bucket is empty.
     let scale = Memo::new(move |_| {
         let mut counts = now.read().1.clone();
         let earlier = before.get().unwrap_or_default().1;

@@ -19,7 +19,7 @@ use crate::state::{Rewind, Stream, ViewHandle};
 /// The query parameter with the pattern of the open family. Without it, the first family with a hot
 /// key is open.
 pub(super) const OPEN_FAMILY: &str = "open";
-/// The current state of ranked locks is requested in pages of this many rows.
+/// The current state of the ranked locks that the live list lacks is requested in pages of this many rows.
 const CHOSEN_PAGE: usize = 25;
 
 #[rustfmt::skip]
@@ -72,6 +72,7 @@ impl LockTable {
         let ranked = Memo::new(move |_| ranked_lines(&ranking.read(), profile));
         let parts = follow_parts(data, profile, sort, ranked, scope);
 
+        // While the pointer or the focus is in the table, the previous layout is pinned, which keeps each row in its group. A new filter, order or period is a new source, and ends that.
         let last_source = StoredValue::new(None);
         let layout = Memo::new(move |before: Option<&LockLayout>| {
             let source = Some((data.view.source(), profile.choice_number.get()));
@@ -86,6 +87,7 @@ impl LockTable {
             layout.unwrap_or_default()
         });
 
+        // Some rows come only from the ranking, so the live list has no state for them. `chosen` subscribes to those among the three pages that end just after the visible rows. Whole pages keep the subscription from changing with every scrolled row.
         let pages = Memo::new(move |_| handle.range.get().end / CHOSEN_PAGE + 1);
         let chosen = ChosenLocks::follow(move || {
             let (layout, end) = (layout.read(), pages.get() * CHOSEN_PAGE);
@@ -179,6 +181,7 @@ impl LockTable {
     fn load_near_end(self, shown: Memo<Vec<LockLine>>) {
         let ListData { view, limit, .. } = self.data;
         let has_more = view.select(move |list: &LockList| {
+            // A list or ranking with exactly `limit` rows was probably cut off.
             let is_full = |count: usize| count == limit.get() as usize;
             let is_wanted = has_unloaded_rows(list, &self.parts.read().open_groups)
                 || self.lacks_held_locks(list);

@@ -84,6 +84,7 @@ pub(super) fn with_others(
     layers
 }
 
+/// Sums up the waiting in the selected bars, or in all bars if nothing is selected. `millis` has one value for each bar of the chart.
 fn selected_sum(chart: &WaitingChart, millis: &[u64]) -> u64 {
     let (start, end) = chart.selected.unwrap_or((0, millis.len()));
     millis.get(start..end).unwrap_or_default().iter().sum()
@@ -152,6 +153,7 @@ pub(super) fn waiting_chart(
     let scale = move |share: f64| view! { <span>{move || top.get().map(|top| format_average(top * share))}</span> };
     let time = move || {
         let at = pointed()?;
+        // The label of the cursor keeps away from both ends of the axis, so that it is not cut off.
         let left = percent(range.get().position(at).clamp(30.0, CHART_WIDTH - 30.0));
         Some(view! { <span class="chart-time num" style:left=left>{short_time(at)}</span> })
     };
@@ -183,7 +185,7 @@ fn legend_entries(
     layers: Memo<Vec<Layer>>,
     at: Option<Timestamp>,
 ) -> Vec<(&'static str, String)> {
-    // If there is a change, the other shares on the page cover only the time since that change.
+    // If the waiting has changed, the legend shows no shares. They would contradict the other shares on the page, which then cover only the time since that change.
     let has_change = change_of(profile).is_some();
 
     let entries = profile.with_chart(|chart| {
@@ -322,6 +324,7 @@ pub(super) fn comparison(profile: Profile) -> AnyView {
 
     let table = move || {
         let (period, before, after) = content.get()?;
+        // A figure without a value is left out. But if even the waiting is unknown, all lines stay and show as unknown.
         let known = FIGURES
             .iter()
             .filter(|(_, value, _)| value(&after).is_some() || after.waiting.is_none());

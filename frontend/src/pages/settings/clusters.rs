@@ -292,6 +292,7 @@ fn removal_dialog(name: String, clusters: Clusters) -> AnyView {
             api::send_console(command::RemoveCluster { name: name.clone() }, &()).await?;
             toasts.show_success(format!("Removed {name}."));
 
+            // If the form is editing the removed cluster, it is closed.
             clusters.edited.try_maybe_update(|edited| {
                 (edited.take_if(|edited| edited.name == name).is_some(), ())
             });

@@ -54,6 +54,7 @@ impl Symbol {
 }
 
 fn application_tile(name: &str) -> AnyView {
+    // The sum of the bytes serves as a hash, so that a name always gets the same colour.
     let colour = name.bytes().map(usize::from).sum::<usize>() % TILE_COLOURS + 1;
     let initial: String = name.chars().take(1).collect();
 
@@ -171,6 +172,7 @@ impl Fact {
             return Some(fact.with_tooltip(text::left_out_title(left_out.children)));
         }
 
+        // A directory's own problems colour its size. Problems further down are counted only while the directory is closed, because its rows show them once it is open.
         if let Some(problems) = context.problems
             && child.num_children > 0
             && (problems.are_own || !context.is_open)

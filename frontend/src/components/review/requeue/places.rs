@@ -60,6 +60,7 @@ impl Choice {
         match self {
             Self::Old => matches!(state, ItemState::Taken { .. }),
             Self::End => queue.kind != QueueKind::Delay,
+            // All choices below are only for a waiting item.
             _ if state != ItemState::Waiting => false,
             Self::Front => is_from("kazoo.LockingQueue"),
             Self::Priority => {

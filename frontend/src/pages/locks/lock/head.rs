@@ -39,6 +39,7 @@ fn problem_pills(state: LockState) -> Vec<ProblemPill> {
     };
 
     let pill = |finding: &Finding| {
+        // A long wait gets no label if a holder is to blame, because it is then only a symptom.
         let is_explained = is_long_wait(finding) && lock.blame.severity.is_some();
         (!is_explained).then(|| ProblemPill {
             label: finding.code().names().label,
@@ -255,6 +256,7 @@ fn earlier_hold_ms(profile: Profile) -> Option<u64> {
         let (before, after) = (change.before.held?.p50_ms, change.after.held?.p50_ms);
 
         let is_about_holds = explanation.main_code()? != WaitCauseCode::MoreRequests;
+        // `text::change` returns `None` if the two medians hardly differ.
         text::change(before as f64, after as f64).and(is_about_holds.then_some(before))
     })
 }

@@ -33,6 +33,7 @@ pub(super) fn redirect_to_subject(problem: ProblemMemo) -> ProblemMemo {
         _ => None,
     });
 
+    // This is `None` until the server has answered. A refusal counts as "does not exist".
     let subject_exists = move || {
         let is_refused = lock.refusal().or_else(|| queue.refusal()).is_some();
         lock.read(|detail| detail.lock.is_some())

@@ -182,6 +182,7 @@ pub(super) fn story(picture: QueuePicture, context: QueueContext, name: String) 
     let name = StoredValue::new(name);
     let item = Memo::new(move |_| context.item(&name.get_value()));
 
+    // The recording is searched for the item only once it is no longer in the queue.
     let found = use_left_items(picture, move || {
         item.read().is_none().then(|| (name.get_value(), None))
     });
@@ -203,6 +204,7 @@ pub(super) fn story(picture: QueuePicture, context: QueueContext, name: String) 
     };
     found.refresh_every(REFRESH_INTERVAL, may_change);
 
+    // An item that keeps coming back gets a new znode each time. The recording links those znodes by a chain number, and `relatives` loads all znodes of this item's chain.
     let chain = Memo::new(move |_| match item.get() {
         Some(item) if context.is_returning(Some(&item.name)) => picture
             .waits
