@@ -83,6 +83,7 @@ impl ReplayRecorder {
         self.writer.commit().map_err(OpenFilesError::recording)
     }
 
+    /// Adds the waiting time up to `at` to the sums from which the contention map is drawn.
     fn count_waits_until(&self, at: Timestamp) {
         // Skip the minutes that are too old for the contention map.
         let oldest = match self.has_contention_map {
@@ -127,6 +128,7 @@ impl ReplayRecorder {
                     sender.send(std::mem::take(&mut batch)).ok();
                 }
             };
+            // The recording thread ends early only if it has failed. The replay then stops too, and `join` below returns the error.
             let last = files.replay(&empty, &mut send, |done, total| {
                 match recording.is_finished() {
                     true => ControlFlow::Break(()),

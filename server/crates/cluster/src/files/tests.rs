@@ -20,6 +20,7 @@ use crate::{Cluster, Options, Services};
 
 struct Fixture {
     cluster: Cluster,
+    /// What the clients logged while the directory was recorded, from `truth.json`.
     truth: Value,
     _folder: TempDir,
 }
@@ -93,6 +94,7 @@ fn logged_end(hold: &Value) -> Option<ContenderEnd> {
     })
 }
 
+/// Checks one hold that a client has logged: in the middle of the hold, that client holds the lock, and the lock's timeline shows the hold with the logged end.
 async fn assert_hold(cluster: &Cluster, hold: &Value) {
     let lock = ZnodePath::parse(hold["lock"].as_str().unwrap()).unwrap();
     let holder = Some(session(hold["session"].as_str().unwrap()));

@@ -12,6 +12,7 @@ use super::members::Origin;
 use super::server::PolledServer;
 use super::statistics::Statistics;
 
+/// How many times each address is queried in one comparison.
 const PASSES: usize = 4;
 const MAX_RETRIES: usize = 3;
 
@@ -127,6 +128,7 @@ impl Trace {
         }
     }
 
+    /// Returns whether the answers of both addresses, in the order in which they were given, look like those of one server.
     fn interleaves_with(&self, earlier: &Self) -> bool {
         let turns = earlier.answers.iter().zip(&self.answers);
         let answers: Vec<&Statistics> = turns.flat_map(|(first, second)| [first, second]).collect();
@@ -141,6 +143,7 @@ impl Trace {
         if self.uses_words && self.answers.is_sorted_by(rises) {
             return answers.is_sorted_by(|first, second| rises(first, second));
         }
+        // These queries do not raise the counter, so only different ids can tell two servers apart.
         self.id == earlier.id || self.id.is_none() || earlier.id.is_none()
     }
 }
@@ -151,6 +154,7 @@ mod tests {
 
     use super::*;
 
+    /// Returns the trace of an address whose successive answers have these `Received` counters.
     fn trace(received: [u32; PASSES]) -> Trace {
         let answer = |count| {
             Statistics::from_lines(

@@ -110,7 +110,7 @@ mod tests {
                     error <= max_error,
                     "{zero} {sample}: {error} after {max_error}"
                 );
-                // The oldest samples are dropped, because clocks drift.
+                // The error must not grow during the first samples. Later it may, because the oldest samples are dropped to follow a drifting clock.
                 max_error = if sample < 10 { error } else { TICK };
             }
         }

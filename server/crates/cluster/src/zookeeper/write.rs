@@ -20,6 +20,7 @@ pub enum Write {
 }
 
 impl Write {
+    /// Returns whether this write needs ZooKeeper 3.5 or newer.
     pub(super) fn needs_3_5(&self) -> bool {
         matches!(
             self,

@@ -1,12 +1,16 @@
+//! Tests the findings about servers whose trees differ.
+
 use zooscope_protocol::cluster::ensemble::{Ensemble, EnsembleHealth};
 use zooscope_protocol::{FindingCode, Severity};
 
 use super::{FOLLOWER, LEADER, SILENT, Servers, codes};
 
+/// Returns the answer to `srvr` of a server whose last zxid has epoch 1 and this counter.
 fn member(mode: &str, counter: u32, znodes: u32) -> String {
     format!("Mode: {mode}\nZxid: 0x1{counter:08x}\nNode count: {znodes}")
 }
 
+/// Runs one round in which three servers report the same zxid and these numbers of znodes.
 fn count(servers: &mut Servers, counter: u32, znodes: [u32; 3]) -> Ensemble {
     servers.answer([
         &member("leader", counter, znodes[0]),
@@ -41,6 +45,7 @@ fn different_counts_are_critical_until_they_agree() {
 fn busy_servers_need_a_steady_difference() {
     let mut servers = Servers::new();
     for counter in 1..40 {
+        // The third server is ahead by one or two znodes, and that difference changes every four rounds, as if writes had raced with the query.
         let raced = 101 + counter / 4 % 2;
         assert_eq!(codes(&count(&mut servers, counter, [100, 100, raced])), []);
     }
@@ -67,6 +72,7 @@ fn other_zxid_or_version_is_not_compared() {
 
 #[test]
 fn digest_mismatches_count_until_writes_match_again() {
+    // Each round is a pair: the zxid counter of all servers, and the total of digest mismatches that the third server reports. The result is that of the last round.
     let is_reported = |rounds: &[(u32, u32)]| {
         let mut servers = Servers::new();
         let mut found = Vec::new();

@@ -23,8 +23,7 @@ pub(super) fn read_keys(path: &Path, name: &str, realm: &str) -> Result<Vec<Key>
     let is_own = |entry: &KeytabEntry| entry.principal == name && entry.realm == realm;
     let (mut own, others): (Vec<_>, Vec<_>) = keytab.entries.into_iter().partition(is_own);
 
-    // Sort by the time of the export before the key version, because the version has only 8 bits
-    // here.
+    // Sort the newest key of each cipher first, because `dedup_by_key` keeps the first. The time of the export counts before the key version, because the version has only 8 bits here, and wraps around.
     own.sort_by_key(|entry| Reverse((entry.etype as i32, entry.timestamp, entry.kvno)));
     own.dedup_by_key(|entry| entry.etype);
 
@@ -58,6 +57,7 @@ fn without_holes(file: &[u8]) -> Zeroizing<Vec<u8>> {
     let (version, mut rest) = file.split_at_checked(VERSION_BYTES).unwrap_or_default();
     compact.extend_from_slice(version);
 
+    // Each record begins with its length in four bytes, and that length does not count those four.
     while let Some(length) = rest.first_chunk().copied().map(i32::from_be_bytes)
         && let Some((record, next)) = rest.split_at_checked(4 + length.unsigned_abs() as usize)
     {
