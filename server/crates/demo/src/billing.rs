@@ -23,6 +23,7 @@ const BATCH: [u32; 3] = [0, 2, 4];
 /// The number of beats between the start of one worker's batch and the start of the next worker's
 /// batch.
 const BATCH_DISTANCE: u32 = 3;
+/// The number of beats in which each worker starts one batch.
 const ROUND: u32 = WORKER_COUNT * BATCH_DISTANCE;
 /// The only beat of a batch on which a worker can hang, which is that of its second invoice. This
 /// beat is chosen because the other workers then queue behind it in order and at even intervals.
@@ -78,6 +79,7 @@ impl Billing {
         }
     }
 
+    /// Starts the hang if it is due on this beat, and if the console has had the chance to recognise the directory as a lock.
     fn begin_hang(&self, beat_of_batch: u32) -> Option<ActiveFault> {
         let finished_holds = self.finished_holds.load(Ordering::Relaxed);
         if beat_of_batch != HANGING_BEAT || !self.story.is_known_as_lock(LOCK, finished_holds) {
@@ -107,6 +109,7 @@ fn next_beat(worker: u32, current: u32) -> u32 {
 
 /// The number of beats since the worker's last batch began.
 fn beat_of_batch(worker: u32, beat: u32) -> u32 {
+    // The worker's batch begins at `worker * BATCH_DISTANCE` in each round. Adding `ROUND` keeps the difference from becoming negative.
     (beat % ROUND + ROUND - worker * BATCH_DISTANCE) % ROUND
 }
 

@@ -47,6 +47,7 @@ pub(crate) struct Story {
     pub(crate) pace: Pace,
     started: Instant,
     observer: Option<Arc<dyn Observer>>,
+    /// Signals that a billing worker has hung for the first time. The token serves as a one-time event, so cancelling it stops nothing.
     first_hang: CancellationToken,
 }
 
@@ -79,6 +80,7 @@ impl Story {
         self.first_hang.cancel();
     }
 
+    /// Waits until the fault of this chapter is due.
     pub(crate) async fn wait_for(&self, chapter: Chapter) {
         let after_hang = match (self.pace, chapter) {
             (Pace::FastForward, _) => return,
