@@ -74,6 +74,7 @@ impl Format {
             [0xfe, 0xed, 0xfe, 0xed, ..] => Self::Java("JKS"),
             [0xce, 0xce, 0xce, 0xce, ..] => Self::Java("JCEKS"),
             [0x30, length, rest @ ..] => {
+                // `0x30` begins a DER sequence. A length byte above `0x80` says how many more bytes the length has. The first field follows those.
                 let length_bytes = usize::from(length.saturating_sub(0x80));
                 match rest.get(length_bytes..) {
                     Some(fields) if fields.starts_with(VERSION_3) => Self::Pkcs12,
@@ -114,6 +115,7 @@ impl Store {
 
         let archive = Pkcs12Archive::from_pkcs12(&bytes, self.password()?.expose())
             .map_err(|error| self.pkcs12_error(&error, Part::Certificates))?;
+        // A certificate with a `local_key_id` belongs to one of the store's keys.
         let is_trusted = |bag: &&CertificateBag| {
             bag.trusted || bag.local_key_id.is_some() || archive.keys.is_empty()
         };

@@ -62,6 +62,7 @@ fn lowest_limit(mount: &Path, groups: &str) -> Option<u64> {
         Path::new(group.unwrap_or_default())
     };
 
+    // The line of cgroup v2, the unified hierarchy, has an empty list of controllers. A file that says `max` sets no limit, and is skipped because that is not a number.
     let unified = group_of("").ancestors();
     let unified = unified.map(|group| mount.join(group).join("memory.max"));
     let legacy = group_of("memory").ancestors();
@@ -76,6 +77,7 @@ fn lowest_limit(mount: &Path, groups: &str) -> Option<u64> {
     files.filter_map(|file| field(file, "")?.parse().ok()).min()
 }
 
+/// Returns the rest of the first line of a file that starts with `prefix`.
 fn field(file: impl AsRef<Path>, prefix: &str) -> Option<String> {
     let text = fs::read_to_string(file).ok()?;
     let value = text.lines().find_map(|line| line.strip_prefix(prefix))?;

@@ -31,6 +31,7 @@ pub(super) fn peer_user(peer: SocketAddr, local: SocketAddr) -> PeerUser {
     let (peer, local) = (canonical(peer), canonical(local));
     let own_user = own_user();
 
+    // Look for the peer's own socket, in which the two addresses are swapped.
     for _ in 0..ATTEMPTS {
         match find_user(|socket| socket.local == peer && socket.remote == local) {
             Ok(Some(user)) if user != own_user => return PeerUser::Other,
@@ -50,6 +51,7 @@ pub(super) fn is_served_by_owner(address: SocketAddr, file: &Path) -> io::Result
 /// Whether `user`, and nobody else, listens at an address.
 fn is_only_listener(address: SocketAddr, user: u32) -> io::Result<bool> {
     let address = canonical(address);
+    // A listening socket has the remote port 0.
     let accepts = |socket: &Socket| {
         let has_host = socket.local.ip() == address.ip() || socket.local.ip().is_unspecified();
         socket.remote.port() == 0 && socket.local.port() == address.port() && has_host
@@ -149,6 +151,7 @@ fn canonical(address: SocketAddr) -> SocketAddr {
     SocketAddr::new(address.ip().to_canonical(), address.port())
 }
 
+/// Returns whether the user namespace of this process maps every user id to itself. Only then is [`OVERFLOW_USER`] certain to be one real user.
 fn maps_all_users() -> bool {
     let map = std::fs::read_to_string("/proc/self/uid_map").unwrap_or_default();
     map.split_ascii_whitespace().eq(["0", "0", "4294967295"])
