@@ -48,6 +48,7 @@ fn combine(
         }
 
         let plan = plan(action)?;
+        // The scope of the batch starts as that of the first action, and widens to the common ancestor of all scopes.
         if draft.identities.is_empty() {
             draft.scope = plan.scope.clone();
         }
@@ -63,6 +64,7 @@ fn combine(
             }
         }
 
+        // Of the single actions' effects, only the changes of priority or time are kept, each once.
         for mut effect in plan.effects {
             // In a batch, the new positions of the items depend on each other, so they are not
             // reported.

@@ -23,6 +23,7 @@ pub(super) struct Draft {
     pub(super) effects: Vec<Effect>,
     #[serde(skip)]
     pub(super) confirm: Confirmation,
+    /// The znodes that the plan acts on, as the executor must still find them.
     pub(super) identities: Vec<ExpectedZnode>,
     #[serde(skip)]
     pub(super) excluded: Vec<ExcludedZnode>,
@@ -82,6 +83,7 @@ impl Draft {
         )
     }
 
+    /// Like [`Self::finish`], for an action that follows a returning item. Its digest stays the same when the item gets a new znode.
     pub(super) fn finish_following(self, salt: &str, action: &Action) -> Plan {
         let guards = self.guards.iter().map(Guard::code).collect();
         let digest = digest(&ItemDigestInput {

@@ -39,6 +39,7 @@ pub(super) fn give_back(state: &ClusterState, action: &GiveBack) -> Result<Draft
         .tree
         .get(&claim)
         .ok_or_else(|| not_item(&target.path))?;
+    // `connected` is `None` if the servers have not reported whether the consumer has a connection.
     let connected = state
         .current_client(session, claim_znode.stat().ctime)
         .and_then(|client| client.connected);

@@ -87,6 +87,7 @@ impl NewChildren {
             return Err(refusal.clone());
         }
 
+        // ZooKeeper's sequence numbers have ten digits.
         let digits = name.bytes().rev().take_while(u8::is_ascii_digit).count();
         if let Some(lock) = &self.lock
             && (self.is_lock_in_use || digits >= 10)

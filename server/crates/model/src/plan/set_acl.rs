@@ -16,6 +16,7 @@ use super::subtree::{CheckedTree, recipe_warnings};
 use crate::saturating_u32;
 use crate::state::ClusterState;
 
+/// The bit of the ADMIN permission, which is needed to change an ACL again.
 const ADMIN: u32 = 16;
 
 /// The length of a SHA-1 hash in Base64. Servers can be configured to use longer hashes.
@@ -155,6 +156,7 @@ fn check_entry(entry: &AclEntry) -> Result<(), Refusal> {
         id,
         permissions,
     } = entry;
+    // There are five permission bits, and at least one must be set.
     if !(1..=31).contains(permissions) {
         return Err(AclRefusal::BadAclPermissions {
             grantee: grantee(entry),

@@ -72,6 +72,7 @@ impl CheckedTree<'_> {
             }
         }
 
+        // Replace the subtrees' own warnings about ephemeral znodes with one that counts them all.
         warnings.retain(|warning| !matches!(warning, Warning::ContainsEphemerals { .. }));
         warnings.extend(ephemerals_warning(&znodes));
 
@@ -177,6 +178,7 @@ pub fn movable_tree<'a>(
         Some((recipe.directory(path), recipe.is_in_use()))
     });
     let mut recipes: Vec<_> = recipes.collect();
+    // The recipes in use come first, so the first entry tells whether any is in use.
     recipes.sort_by_key(|(_, is_in_use)| !is_in_use);
 
     let mut protection = recipe_warnings(state, znodes, SubtreeChange::Delete);
@@ -288,6 +290,7 @@ pub(super) fn recipe_warnings(
             continue;
         };
         match lock_or_queue.recipe().protection() {
+            // A recipe that an application owns needs no warning of its own, because the application gets one.
             Some(_) if state.catalog.applications.owner(path).is_some() => {}
             Some(own) => protection.push(Protection::ContainsProtected {
                 path: path.into(),

@@ -53,13 +53,14 @@ pub(crate) use zookeeper::has_lock_word;
 /// How a layout, a fault or the effect of an action is known.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Evidence {
-    /// A run of the real software against ZooKeeper showed it.
+    /// The real software was run against ZooKeeper, and showed this behaviour.
     Run,
-    /// It was only read in the source or the documentation.
+    /// The behaviour was only read in the software's source or documentation, and was never seen in a run.
     Read,
 }
 
 impl Evidence {
+    /// Returns this evidence if `has_run` is true, and otherwise lowers it to [`Self::Read`].
     fn only_if(self, has_run: bool) -> Self {
         if has_run { self } else { Self::Read }
     }
@@ -451,8 +452,9 @@ pub(crate) fn detect(
     Some(detected)
 }
 
-/// Detects a lock or a queue with the built-in recipes. If the recipe belongs to an application,
-/// that application is returned too.
+/// Detects a lock or a queue with the built-in recipes. If the recipe belongs to an application, that application is returned too.
+///
+/// The recipes of the enclosing applications are tried first, then [`RECIPES`], and then [`SHAPES`]. Unless an application's recipe has matched, the observed behaviour of clients and the declarations can then correct the result.
 fn detect_built_in(
     directory: &Directory<'_>,
     applications: &ApplicationRoots,
@@ -613,6 +615,7 @@ pub(crate) fn dependent_directories(
         return;
     };
 
+    // The following siblings depend on this directory: those whose recipe requires a sibling of this name, the other part of the same recipe, the queue or semaphore whose lock path or inner lock this directory is, and this directory's own inner lock.
     let other_part = PARTS
         .iter()
         .find(|(part, _)| *part == name)
@@ -634,6 +637,7 @@ pub(crate) fn dependent_directories(
         &[name, INNER_LOCK_SUFFIX].concat(),
     ));
     found.extend(queue_of_item_lock(directory, &parent));
+    // If the directory is a part of a recipe, that recipe is recognised at the parent.
     found.extend(other_part.map(|_| parent));
 }
 

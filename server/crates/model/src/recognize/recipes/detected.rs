@@ -553,6 +553,7 @@ impl TakenItems {
             .filter(|znode| znode.shows_children())?;
 
         let scanned = directory.children().take(Self::MAX_SCANNED);
+        // `claims` are the claims whose item exists, and `others` those whose item does not.
         let (claims, others): (Vec<_>, Vec<_>) = scanned
             .filter(|(_, znode)| !znode.is_persistent())
             .filter(|(name, _)| names.item_of(name).is_some())
@@ -587,6 +588,7 @@ impl TakenItems {
         })
     }
 
+    /// Counts the claims in `taken`, the directory in which the queue's layout keeps them. That may be the directory of the items itself. A claim whose item is missing is an orphan. Returns `None` if the claims are unknown.
     fn scan(directory: &Directory<'_>, items_path: &ZnodePath, taken: &ZnodePath) -> Option<Self> {
         let items = directory.tree.get(items_path)?;
         let claims = directory.tree.get(taken)?;

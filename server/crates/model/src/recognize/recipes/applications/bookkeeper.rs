@@ -123,6 +123,7 @@ fn underreplicated_ledgers(root: &ApplicationRoot<'_>, found: &mut Vec<Symptom>)
     found.extend(backlog.map(|backlog| Symptom { count, ..backlog }));
 }
 
+/// Whether a znode marks a ledger as under-replicated. This has nothing to do with a [`Mark`].
 fn is_mark(name: &str) -> bool {
     name.starts_with("urL")
 }

@@ -195,6 +195,7 @@ struct Backlog<'a> {
     query: &'a str,
     since: Timestamp,
     is_running: bool,
+    /// The number of later queries that the host has not finished either.
     waiting: usize,
 }
 
@@ -282,6 +283,7 @@ fn unfinished_hosts(query: &Znode) -> BTreeSet<&str> {
     let mut lines = query.data().split(|byte| *byte == b'\n');
     let list = lines.find_map(|line| line.strip_prefix(b"hosts: [")?.strip_suffix(b"]"));
     let list = list.and_then(|list| str::from_utf8(list).ok());
+    // Splitting at the quotes leaves the names in every second piece.
     let listed = list.unwrap_or_default().split('\'').skip(1).step_by(2);
 
     // The hosts in `active` count too, because a long query can push the list of hosts out of the

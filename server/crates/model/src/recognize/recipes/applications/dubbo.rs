@@ -62,6 +62,7 @@ const DUBBO_REGISTRY: Recipe = Recipe {
     ..Recipe::DEFAULT
 };
 
+/// Whether a name is a percent-encoded URL. `%3A%2F%2F` stands for `://`.
 fn is_url(name: &str, _: &Znode) -> bool {
     name.contains("%3A%2F%2F")
 }
@@ -127,6 +128,7 @@ pub(crate) fn mapping_of(service: &ZnodePath) -> Option<ZnodePath> {
         .ok()
 }
 
+/// Whether an application that `mapping` names for this service has a registered instance, or the console cannot tell. The *group* is the parent of the service, usually `/dubbo`.
 fn may_have_instances(service: &ApplicationRoot<'_>) -> bool {
     let Some(group) = service.path.parent() else {
         return true;

@@ -116,6 +116,7 @@ pub(super) fn last_change(znode: &Znode, patterns: &[&str]) -> Option<Zxid> {
         }
 
         let (segment, rest) = pattern.split_once('/').unwrap_or((pattern, ""));
+        // A match may have been created or deleted here if the segment is a wildcard, or if its child is missing. So the last change of the children counts too.
         if segment.ends_with('*') || znode.child(segment).is_none() {
             last = last.max(znode.last_child_change()?);
         }
@@ -137,6 +138,7 @@ pub(super) fn paths(tree: &Tree, top: &ZnodePath, patterns: &[&str]) -> Vec<Znod
     found.map(|(path, _)| path).collect()
 }
 
+/// Returns the children that match one segment of a pattern, with their names.
 fn children<'a: 's, 's>(
     znode: &'a Znode,
     segment: &'s str,

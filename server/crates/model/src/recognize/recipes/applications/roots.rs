@@ -628,6 +628,7 @@ fn secrets_below(
     application: &'static KnownApplication,
 ) -> impl Iterator<Item = PathPattern> {
     application.secrets.iter().filter_map(move |secret| {
+        // A secret that begins with `../` lies in a sibling of the root. A root that ends with `**` already matches its own parent.
         let pattern = match secret.strip_prefix("../") {
             Some(secret) if root.ends_with("**") => format!("{root}/{secret}"),
             Some(secret) => format!("{}/{secret}", root.rsplit_once('/')?.0),
@@ -641,6 +642,7 @@ fn secrets_below(
 fn ancestors_with_rest(path: &ZnodePath) -> impl Iterator<Item = (&str, &str)> {
     let text = path.as_str();
     let slashes = text.bytes().enumerate().filter(|(_, byte)| *byte == b'/');
+    // The ancestor before the first slash is the root, which keeps that slash.
     slashes.map(|(index, _)| (&text[..index.max(1)], &text[index + 1..]))
 }
 
