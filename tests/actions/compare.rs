@@ -51,6 +51,7 @@ fn named(expected: &[(&str, DifferenceKind)]) -> Vec<(String, DifferenceKind)> {
 
 /// Creates `/a` and `/b`. The znode `/b/surplus` comes last.
 async fn create_sides(client: &Client) {
+    // The mirror keeps only the first 4,096 bytes of a znode, so it cannot see this last byte.
     let long = |last: u8| [vec![0; 5_000], vec![last]].concat();
     for (path, data) in [
         ("/a/acl", vec![]),
@@ -118,6 +119,7 @@ async fn subtrees_and_files_are_compared_within_rules() {
     let of_ann = upload(&ann, &file).await.unwrap().id;
     let query = format!("upload={of_ann}&path=/b");
     assert_eq!(differences(&bob, &query).await, for_admin);
+    // The uploaded file is the administrator's export, so it also shows the operator the hidden znode.
     let mut expected = for_operator;
     expected.insert(1, ("hidden".to_owned(), OnlyInSource));
     assert_eq!(differences(&ann, &query).await, expected);
@@ -141,6 +143,7 @@ async fn subtrees_and_files_are_compared_within_rules() {
         assert_eq!(reply.error_response().code, code, "{query}");
     }
 
+    // A file that lacks the last bytes of its gzip trailer is refused.
     let (code, detail) = upload(&ann, &file[..file.len() - 4]).await.unwrap_err();
     assert_eq!(code, RefusalCode::BadBody);
     assert!(detail.starts_with("line 10 "), "{detail}");
@@ -188,6 +191,7 @@ async fn commands_export_compare_copy_and_undo() {
         "diff /a /c",
         &format!("diff --file FILE /c --zookeeper {connect}"),
     ] {
+        // Exit code 3 means that `diff` has found a difference.
         let output = run(command, 3).await;
         assert!(
             output.starts_with("data            /c/b\n  - one\n  + two\n"),
@@ -197,6 +201,7 @@ async fn commands_export_compare_copy_and_undo() {
 
     let first_line =
         |output: String| -> Value { serde_json::from_str(output.lines().next().unwrap()).unwrap() };
+    // `confirmed` plans a command in a dry run, and returns the command with the confirmation that the plan asks for. `change` also runs it, and returns the digest of its job.
     let confirmed = async |command: &str| {
         let plan = first_line(run(&format!("{command} --dry-run --json"), 0).await);
         let confirm = plan["confirm"]["expected"].as_str().unwrap();

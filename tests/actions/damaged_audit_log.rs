@@ -19,6 +19,7 @@ async fn audit_command(console: &Console, arguments: &[&str]) -> (Option<i32>, S
     run_command(&[&["audit"], arguments, &flags].concat()).await
 }
 
+/// Adds entries to the audit log by freezing and unfreezing the console, which needs no ZooKeeper.
 async fn add_entries(console: &Console) {
     for on in [true, false] {
         let reply = console
@@ -100,6 +101,7 @@ async fn damaged_log_disables_actions_until_it_is_set_aside() {
     );
 }
 
+/// Waits until the console reports a damaged log, and asserts that `audit set-aside` starts a new log whose first entry records the loss.
 async fn assert_fixed_by_command(console: &Console) {
     console
         .wait_for_json("/session", |user: &UserBody| user.audit_damage.is_some())
@@ -162,6 +164,7 @@ async fn full_disk_does_not_set_the_new_log_aside_too() {
     overwrite_second_page(&console);
     console.restart().await;
 
+    // The file `audit.set-aside` asks the running console to set its log aside. The size limit makes its first attempts fail.
     console.limit_file_size(Some(16_384));
     fs::write(console.data_dir().join("audit.set-aside"), "").unwrap();
     console
@@ -173,6 +176,7 @@ async fn full_disk_does_not_set_the_new_log_aside_too() {
         .await;
 
     let files = read_files(&console.data_dir()).into_keys();
+    // Names with `.db-` are SQLite's companion files, such as `.db-wal`.
     let logs = files.filter(|name| name.starts_with("audit-damaged-") && !name.contains(".db-"));
     assert_eq!(logs.count(), 1);
 }
@@ -184,6 +188,7 @@ async fn changed_entry_is_found_and_set_aside_without_a_console() {
     console.stop().await;
 
     let log = rusqlite::Connection::open(console.data_dir().join("audit.db")).unwrap();
+    // The trigger `log_kept` forbids changes to entries, so it has to go first.
     log.execute_batch("DROP TRIGGER log_kept; UPDATE log SET who = 'another' WHERE seq = 1")
         .unwrap();
     drop(log);
@@ -228,6 +233,7 @@ async fn lost_entries_are_recorded_before_any_other() {
 
         let entries = console.audit().await.items;
         let losses = entries.iter().filter(|entry| entry.kind == AuditKind::Loss);
+        // The loss must be the first entry after those that have survived. Only the older copy has any.
         let first = if loss == "older copy" {
             kept as u64 + 1
         } else {
@@ -260,6 +266,7 @@ async fn reload_removes_a_user_on_a_full_disk() {
     let [ann, bob] = console.sign_in_each(["ann", "bob"]).await;
 
     console.limit_file_size(Some(1));
+    // The new configuration has only bob and eve.
     console.reload_config(&users_config(&USERS[2..]));
     harness::eventually("the user is signed out", TIMEOUT, async || {
         let status = ann.get("/session").await.status;

@@ -1,4 +1,6 @@
 //! Tests of jobs, which apply one action to many items.
+//!
+//! A job changes 50 items in each batch, and each batch is one transaction. The expected counts follow from that.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -144,6 +146,7 @@ async fn job_checks_marked_items_and_can_be_stopped() {
 
     let all = console.wait_for_items("/stop/queue", 400).await;
     let mut targets: Vec<_> = all.iter().map(Target::from).collect();
+    // With a wrong czxid, this item looks as if it had been replaced since it was marked.
     targets[7].czxid = Zxid(1);
 
     let select = |targets: &[_]| {
@@ -167,6 +170,7 @@ async fn job_checks_marked_items_and_can_be_stopped() {
         (RefusalCode::Changed, &targets[7].path)
     );
 
+    // A selection that names an item twice is refused, and so is one that matches nothing.
     let twice = [targets[0].clone(), targets[0].clone()];
     let problem = console
         .plan_job(&JobRequest {

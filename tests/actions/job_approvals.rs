@@ -70,6 +70,7 @@ async fn approved_job_runs_once_with_its_reason_and_ticket() {
     );
 
     let request = asked.operation;
+    // Neither vic nor ann is an approver, and eve may not approve her own request.
     for user in [&vic, &ann, &eve] {
         let problem = user.decide(&request, "approve").await.unwrap_err();
         assert_eq!(problem.code, RefusalCode::Forbidden);
@@ -91,6 +92,7 @@ async fn approved_job_runs_once_with_its_reason_and_ticket() {
         ticket: Some("INC-1".into()),
         ..body.clone()
     };
+    // The approval does not cover another reason or ticket, so each of them creates a new request.
     for other in [other_reason, other_ticket] {
         assert_ne!(
             eve.request_approval(&plan.digest, &other)

@@ -23,6 +23,7 @@ pub(crate) async fn values(client: &Client, top: &str) -> Vec<String> {
         .collect()
 }
 
+/// Writes znodes below `top`. Each is given as `NAME=DATA`, as [`values`] lists them.
 pub(crate) async fn put_all(client: &Client, top: &str, values: &[&str]) {
     for value in values {
         let (name, data) = value.split_once('=').unwrap();
@@ -73,6 +74,7 @@ async fn changed_and_consumed_sources_are_skipped() {
     let clusters = TwoClusters::start(options()).await;
     let console = &clusters.console;
 
+    // Case `a` moves within a cluster, `b` moves from the other cluster, and `c` copies. In each case, clients change the source between the review and the job.
     for (name, kind, source) in [
         ("a", "move", &clusters.own),
         ("b", "move", &clusters.other),
@@ -181,6 +183,7 @@ async fn move_warns_about_clients_and_leaves_claimed_item() {
 
     assert_eq!(kazoo.take("queue").await, "0");
     let progress = finish(&fixture.console, &review).await;
+    // The name lacks the last digit of its sequence number. Item 0 is claimed, and item 1 is free.
     let item = "/queue/entries/entry-100-000000000";
     assert!(reason(&progress, &format!("/from{item}0")).contains("consumer"));
     assert_eq!(values(&client, "/to").await, [format!("{item}1=1")]);
@@ -211,6 +214,7 @@ async fn move_between_clusters_reports_what_clients_did() {
     let review = console
         .review(&transfer_from_other("move", "/app", "/app"))
         .await;
+    // Pause the job after it has created the copies, and before it deletes the sources.
     console.arm_failpoint("committed", 1);
     start(console, &review).await;
     console.wait_for_failpoint().await;
@@ -304,6 +308,7 @@ async fn second_name_of_an_ensemble_is_recognized() {
     )
     .await;
 
+    // The console knows one ensemble under two names: `test` has the chroot `/jail`, and `whole` has none.
     let names = [
         format!("{CLUSTER}={}/jail", server.connect()),
         format!("whole={}", server.connect()),
@@ -387,6 +392,7 @@ async fn undo_on_another_ensemble_only_creates_znodes() {
         .await;
     let undo_deletion = console.run(&console.review_deletion("/old").await).await;
 
+    // Point the same cluster name at another ensemble, and then at another chroot. Both have a `/to/a` that the undo of the copy must not delete.
     for connect in [second.connect(), format!("{}/jail", first.connect())] {
         console
             .restart_with(&[&format!("{CLUSTER}={connect}")], &[])
@@ -480,6 +486,7 @@ async fn batch_is_halved_after_a_refusal() {
     console.arm_failpoint("read_again", 1);
     start(console, &review).await;
     console.wait_for_failpoint().await;
+    // This write makes the only transaction of the job fail. The job then moves the other 39 znodes in two smaller ones.
     put(&client, "/from/49", b"new").await;
     console.disarm_failpoint();
 
@@ -511,6 +518,7 @@ async fn opposite_moves_of_two_consoles_lose_nothing() {
     }
 
     let first = &clusters.console;
+    // The second console has the two clusters swapped, so the same request moves in the opposite direction.
     let second = harness::two_clusters::start_console(&addresses[1], &addresses[0]).await;
     harness::two_clusters::wait_until_all_live(&second, TIMEOUT).await;
     let request = transfer_from_other("move", "/both", "/both");

@@ -48,6 +48,7 @@ async fn plan_is_bound_to_user_and_executed_once() {
 
     let plan = ann.plan(&action).await.unwrap();
     let request = confirmation(&plan.confirm.expected, "ticket-1");
+    // A digest in which one character differs names no plan.
     for index in [0, plan.digest.len() / 2, plan.digest.len() - 1] {
         let mut digest = plan.digest.clone().into_bytes();
         digest[index] = if digest[index] == b'0' { b'1' } else { b'0' };
@@ -256,6 +257,7 @@ async fn item_changed_before_transaction_is_kept() {
         ("read_again", false),
     ];
 
+    // If `recreated` is set, the znode is deleted and created again. Otherwise only its data changes.
     for (item, (point, recreated)) in items.iter().zip(changes) {
         let path = item.path.as_str();
         assert_refused_after(console, &Action::Delete(item.into()), point, async || {

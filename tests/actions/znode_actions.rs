@@ -236,6 +236,7 @@ async fn check_undo_of_creations(fixture: &Fixture) {
     assert_eq!(undo.excluded.len(), 2, "the parents are in use");
     assert_eq!(client.list_children("/shared/b").await.unwrap(), ["run-"]);
 
+    // A creation cannot be undone once the znode was edited, replaced or given another ACL.
     let edited = execute("/edited", CreateMode::Persistent).await;
     zookeeper::put(&client, "/edited", b"newer").await;
 
@@ -282,6 +283,7 @@ async fn subtree_is_deleted_only_as_reviewed() {
         RefusalCode::NotEmpty
     );
 
+    // This server has no extended types, so it refuses a znode with a TTL. The refusal names the setting.
     let ttl = console
         .plan(&create("/app/ttl", CreateMode::Ttl(1_000)))
         .await

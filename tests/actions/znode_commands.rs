@@ -56,8 +56,7 @@ impl Shell {
         printed
     }
 
-    /// Runs the line in a terminal, and awaits `meanwhile` before it answers. Returns the exit code
-    /// and the screen up to the question.
+    /// Runs the line in a terminal, which the program `script` provides. When the command asks its question, this awaits `meanwhile`, and then types `answer`. Returns the exit code and the screen up to the question.
     async fn answer(
         &self,
         line: &str,
@@ -101,6 +100,7 @@ impl Shell {
 
 #[tokio::test]
 async fn commands_read_and_change_znodes() {
+    // Each token has its role as its name and as its secret.
     let token = |role: &str| {
         let config = token_config(role).replace("'ci'", &format!("'{role}'"));
         config.replace("role = 'viewer'", &format!("role = '{role}'"))

@@ -68,6 +68,7 @@ pub(crate) struct Trial {
     pub(crate) held: Vec<ZnodePath>,
 }
 
+/// The changes of one second: the znodes that were written and removed, and the new answers of the servers, if there are any.
 #[derive(Debug, Deserialize)]
 struct Frame {
     at: i64,
@@ -160,6 +161,7 @@ impl Recording {
 
         let mut frames = self.frames.iter().peekable();
         let mut servers = ServerAnswers::default();
+        // The frames before the period form the tree that the console finds in its first scan.
         let mut scanned = Tree::default();
         while let Some(frame) = frames.next_if(|frame| frame.at < start) {
             frame.apply(&mut scanned);
@@ -232,6 +234,7 @@ impl ServerAnswers {
     /// Builds a session report with the watches of all locks. A real console asks for the watches
     /// of a lock only when it has a reason to.
     fn report(&self, revision: &Revision, at: Timestamp) -> SessionReport {
+        // The highest possible zxid says that the report is recent enough for every znode of the session.
         let reported = self
             .clients
             .keys()
@@ -293,6 +296,7 @@ fn record(znode: &Value) -> Record {
             .unwrap(),
     };
 
+    // Zxids are written in hexadecimal like session ids, so the parser of session ids reads both.
     let hex = |key: &str| znode[key].as_str().unwrap().parse::<SessionId>().unwrap().0;
     let number = |key: &str| i32::try_from(znode[key].as_i64().unwrap()).unwrap();
     let time = |key: &str| Timestamp(znode[key].as_i64().unwrap());

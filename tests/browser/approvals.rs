@@ -343,6 +343,7 @@ async fn job_delete_is_requested_approved_stopped_and_undone() {
 
     bob.wait_for_attribute(PROGRESS, "data-state", "stopped")
         .await;
+    // The stop takes effect after the second batch of 50 items.
     bob.wait_for_exact_text("[data-testid=job-to-do]", "20")
         .await;
     assert_eq!(count_items(&observer, &["/two/queue"]).await.len(), 20);

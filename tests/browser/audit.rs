@@ -109,6 +109,7 @@ async fn audit_entries_are_filtered_opened_and_exported() {
     browser
         .wait_for_attributes(ROW, "data-id", &[&second, &first])
         .await;
+    // The key `j` moves to the next row, so this opens the second row, which is the first release.
     browser.type_keys(&format!("jj{}", Key::Enter)).await;
     browser.wait_for_attribute(ENTRY, "data-id", &first).await;
     browser
@@ -167,6 +168,7 @@ async fn filter_entries(browser: &Browser, console: &Console, first: &str, secon
     browser.wait_for_text("main", "No results").await;
 }
 
+/// Asserts that the export has only the entries of the two releases, of which there are three each.
 async fn assert_export_is_filtered(browser: &Browser, console: &Console) {
     let href = browser
         .attribute("[data-testid=export-csv]", "href")

@@ -57,6 +57,7 @@ async fn private_znodes_are_locked_without_invented_values() {
         .await;
 
     browser.click("tab-stat").await;
+    // The panel must not present an empty stat as real: no "Persistent" or "persistent", no time in 1970, and no size of zero.
     let panel = browser
         .wait_for_text("[data-testid=node-panel]", "ZooKeeper withholds")
         .await;
@@ -114,6 +115,7 @@ async fn private_znodes_are_locked_without_invented_values() {
 
 #[tokio::test]
 async fn fallback_is_shown_with_the_age_of_its_scan() {
+    // This watch manager has no recursive watches, so the console falls back to scanning the tree again and again.
     let manager =
         "-Dzookeeper.watchManagerName=org.apache.zookeeper.server.watch.WatchManagerOptimized";
     let fixture = Fixture::start_with(
@@ -172,6 +174,7 @@ async fn lost_transactions_have_a_banner() {
     let browser = Browser::start().await;
     let client = fixture.client().await;
     zookeeper::create_children(&client, "/lost", "n", 3, b"").await;
+    // These writes raise the zxid, so that the server is clearly behind once it has lost its files.
     for _ in 0..20 {
         zookeeper::put(&client, "/lost", b"").await;
     }

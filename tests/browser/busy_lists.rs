@@ -110,6 +110,7 @@ async fn only_change_after_pause_is_highlighted() {
     browser.script(PAUSE_CLOCK).await;
     browser.script(COUNT_HIGHLIGHTS).await;
 
+    // A change is highlighted only if the previous one is at least 600 ms old. `highlights` is the total so far.
     for (depth, pause_ms, highlights) in [
         ("2", 600, 1),
         ("3", 0, 1),
@@ -188,6 +189,7 @@ async fn busy_list_is_reordered_once_a_second() {
         );
     }
 
+    // The three rounds took 900 ms on the page's clock, so this completes the second.
     advance_clock(&browser, 100).await;
     browser
         .wait_for("the rows move after a second", async || {

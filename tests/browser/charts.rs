@@ -84,6 +84,7 @@ async fn charts_share_a_cursor_zoom_and_rewind() {
         .wait_for_text("[data-testid=timeline-note]", "Waiting: 3 clients")
         .await;
 
+    // A drag without movement is a click, which rewinds to that moment.
     browser.move_mouse(CHART, [0.99, 0.99], true).await;
     wait_for_parameter(&browser, "at", true).await;
     browser.close().await;
@@ -201,6 +202,7 @@ async fn pages_say_which_queries_would_harm_the_server() {
     let client = zookeeper::long_session_client(&server.connect()).await;
     harness::history::block_lock(&[client.clone(), client.clone()], "/lock").await;
 
+    // The stand-in sits between the console and the server. It reports too many watches to list them safely, and never answers `dirs`.
     let stand_in = StandIn::start(&server.connect(), server.admin_port()).await;
     stand_in.report_watches(30_000);
     stand_in.answer("dirs", Answer::Silence);

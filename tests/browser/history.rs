@@ -35,7 +35,7 @@ async fn start() -> (Fixture, Peer, Browser) {
     (fixture, kazoo, browser)
 }
 
-/// Returns a moment at which ann held the lock and bob waited.
+/// Lets ann release the lock to bob after a few seconds. Returns an earlier moment, at which ann held the lock and bob waited.
 async fn hand_over(kazoo: &Peer, browser: &Browser) -> Timestamp {
     tokio::time::sleep(Duration::from_secs(2)).await;
     let moment = Timestamp(
@@ -94,6 +94,7 @@ async fn past_is_viewed_by_keyboard() {
         .wait_for_json(&step, |next: &HistoryStep| next.at.is_some())
         .await;
 
+    // The keys `]` and `[` step to the next and to the previous recorded change.
     for (key, holder) in [("]", "bob"), ("[", "ann")] {
         browser.type_keys(key).await;
         browser
@@ -118,6 +119,7 @@ async fn past_is_viewed_by_keyboard() {
         .wait_for_exact_text(&format!("{row} .c-holder"), "ann")
         .await;
 
+    // The key `l` returns to the live data.
     browser.type_keys("l").await;
     wait_until_live(&browser).await;
     browser

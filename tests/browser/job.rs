@@ -49,6 +49,7 @@ async fn marked_items_are_dead_lettered_and_replayed() {
         ))
         .await;
 
+    // The capital X marks all rows from the last marked one to the focused one.
     browser.type_keys("X").await;
     browser
         .wait_for_exact_text("[data-testid=job-count]", "3 selected")

@@ -49,6 +49,7 @@ async fn lock_is_released_by_keyboard() {
     browser.script("document.activeElement.blur()").await;
     browser.type_keys("j").await;
     wait_for_focus(&browser, &row_selector("lock", LOCK)).await;
+    // The key `.` starts the main action, which for a lock is its release.
     browser.type_keys(".").await;
     assert!(plan_text(&browser).await.contains(&session));
 
@@ -268,7 +269,7 @@ async fn znode_is_found_edited_and_restored_by_keyboard() {
         crate::helpers::wait_for_input_plan(&browser, &["Creates a znode"]).await;
         execute_by_keyboard(&browser, "").await;
 
-        // The new znode is selected.
+        // The page has selected the new child, so go back to its parent.
         browser.script("history.back()").await;
         browser
             .wait_for_editor_text("editor-text", "host=b\nport=10")

@@ -168,6 +168,7 @@ async fn lock_page_shows_each_kind_of_lock() {
         .await;
     check_appearance(&browser, "lock-many-holders").await;
 
+    // A waiter that gives up leaves the mark of a failed attempt.
     assert_eq!(browser.count(".failed-attempt").await, 0);
     let prefix = format!("/kinds/catalog/{:032x}__lock__", 1);
     let impatient = zookeeper::create_sequential(
@@ -330,7 +331,7 @@ async fn check_family(browser: &Browser, fixture: &Fixture, kazoo: &Peer) {
         .queue_for_lock(&observer, CONTENDED, &["dan", "eve"])
         .await;
 
-    // Other tests have locks, too.
+    // Fold the group of the locks that need attention.
     open_screen(browser, &fixture.console, "locks?attention=closed").await;
     let family = row_selector("family", PATTERN);
     browser

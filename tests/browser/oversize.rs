@@ -73,6 +73,7 @@ impl Scene {
         self.console.wait_for_json("/clusters", is_live).await;
     }
 
+    /// Tries to accept these patterns, which must be refused. Returns the code of the refusal.
     async fn accept(&self, patterns: &[&str]) -> RefusalCode {
         let body = json!({"patterns": patterns});
         let reply = self.console.post(ACCEPTED, &body).await;
@@ -107,6 +108,7 @@ async fn large_tree_stops_until_its_suggestion_is_accepted() {
     browser.open("about:blank").await;
     let idle_mib = console.resident_kib().unwrap() * 1_024 / MIB;
 
+    // A scan may use three quarters of the limit, so this limit leaves it `ROOM_MIB`.
     let limit_mib = (idle_mib + ROOM_MIB) * 4 / 3;
     let config = format!("[limits]\nmemory_mib = {limit_mib}\n{clusters}");
     console.write_config(&config);
@@ -115,6 +117,7 @@ async fn large_tree_stops_until_its_suggestion_is_accepted() {
     // The restarted console has not served a browser yet, so it needs less memory than before.
     console.wait_until_live(SCAN_TIMEOUT).await;
     let used_mib = idle_mib.min(console.resident_kib().unwrap() * 1_024 / MIB);
+    // At more than a MiB each, the tables take the console above 90 % of its limit. A live mirror stops at 85 %.
     let mut scene = Scene {
         console,
         client,

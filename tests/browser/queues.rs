@@ -138,6 +138,7 @@ async fn check_new_items(browser: &Browser, observer: &Client) {
         format!("return document.querySelector({cell:?})?.firstElementChild.textContent ?? null");
 
     let prefix = format!("{DEEP}/entry-100-");
+    // The queue has two items, so the first new one makes three.
     for depth in 3..3 + NEW_ITEMS {
         zookeeper::create_sequential(observer, &PERSISTENT_SEQUENTIAL, &prefix, b"new").await;
         browser

@@ -48,6 +48,7 @@ async fn released_lock_passes_to_next_waiter() {
         plan.contains(&holder) && plan.contains(&sessions[0]),
         "the deleted znode: {plan}"
     );
+    // The text of the dialog has no space between the label "Next" and the name.
     assert!(plan.contains("Nextbob"), "the next holder: {plan}");
     assert!(
         !browser.is_enabled(EXECUTE).await,

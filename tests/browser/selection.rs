@@ -74,10 +74,12 @@ async fn selection_is_exported_deleted_and_restored() {
     browser
         .find(&format!("{}:focus", row_selector("tree", "/chosen/a")))
         .await;
+    // The space key selects a row, so this selects `a`, `b` and `c`.
     browser.type_keys(&format!(" {0} {0} ", Key::Down)).await;
     browser.wait_for_exact_text(COUNT, "3 selected").await;
 
     let right_click = "new MouseEvent('contextmenu', {bubbles: true, cancelable: true, clientX: 300, clientY: 200})";
+    // The context menu of an unselected row offers to delete that znode, and that of a selected row the whole selection.
     for (path, choice) in [
         ("/chosen/d", "znode-delete"),
         ("/chosen/b", "menu-delete-selection"),

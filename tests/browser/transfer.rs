@@ -129,6 +129,7 @@ async fn export_is_imported_and_the_import_undone() {
     open_screen(&browser, &fixture.console, "tree?path=/import/target").await;
     browser.click_selector(MENU_BUTTON).await;
     browser.click("znode-import").await;
+    // The error names the line at which the file breaks off. "ine " matches both "Line" and "line".
     upload(&browser, &damaged).await;
     browser
         .wait_for_text("[data-testid=upload-state] .form-error", "ine ")

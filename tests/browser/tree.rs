@@ -126,6 +126,7 @@ async fn check_changes(browser: &Browser, client: &Client) {
 async fn check_decoded_item(browser: &Browser, client: &Client) {
     let item = "/workers/jobs/queue-0000000000";
     let data = b"{\"to\": \"ana\"}";
+    // Curator's framing is a version of four bytes, the opcode 1 for an item, its length and data, and the opcode 2 for the end.
     let length = u32::try_from(data.len()).unwrap().to_be_bytes();
     zookeeper::put(
         client,
@@ -195,6 +196,7 @@ async fn check_large_directory(browser: &Browser) {
         );
         browser.script(&scroll).await;
 
+        // Some shown row must be within 500 children of the place to which the list was scrolled.
         let thousands = (fraction * CHILDREN as f64) as usize / 1_000;
         browser
             .wait_for(&format!("the rows at {what}"), async || {
@@ -271,7 +273,7 @@ async fn check_width(browser: &Browser) {
     };
     expect_width(336).await;
 
-    // The splitter is 7 px wide.
+    // The splitter is 7 px wide, so a drag by ten of its widths adds 70 px.
     browser.move_mouse(SPLITTER, [0.5, 10.5], true).await;
     expect_width(406).await;
     tab_to(browser, SPLITTER).await;
@@ -346,6 +348,7 @@ async fn link_reveals_and_focuses_znode_in_large_directory() {
     let linked = row_selector("tree", "/wide/n015000");
     open_screen(&browser, &fixture.console, "tree?path=/wide/n015000").await;
     wait_for_focus(&browser, &linked).await;
+    // The linked row is number 15,001 of its directory. This child sorts first, and moves it down by one.
     zookeeper::put(&client, "/wide/a-new-child", b"").await;
     browser
         .wait_for_attribute(&linked, "aria-posinset", "15002")

@@ -17,6 +17,7 @@ async fn demo_deadlock_recurs() {
 
     let workload = Workload::start(options).await;
     assert_eq!(workload.missing_kazoo(), None);
+    // `expected` says whether there is a deadlock: it appears, is resolved, and appears again.
     for expected in [true, false, true] {
         let what = if expected {
             "there is a deadlock"

@@ -82,6 +82,7 @@ async fn blocked_time_equals_the_recorded_waits() {
 
             let map: ContentionMap = console.get_json("/clusters/test/history/contention").await;
             let blocked_ms = map.row(lock).map_or(0, |row| row.blocked_ms);
+            // The map and the timeline may differ by 2 %.
             let is_equal = waits.len() == WAITS && blocked_ms.abs_diff(recorded) * 50 <= recorded;
             if is_equal {
                 Ok(blocked_ms)

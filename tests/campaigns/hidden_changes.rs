@@ -56,6 +56,7 @@ async fn hidden_changes_are_found_in_time_with_few_reads() {
     assert!(idle - before < leaves, "{} bytes", idle - before);
 
     scenario.find(Change::ChildOfLeaf, LEAF_LIMIT).await;
+    // This is the traffic that it took to find the change. It must be far less than reading the 200 bytes of each leaf.
     let explained = reply_bytes(&scenario.seeded.zookeeper).await - idle;
     assert!(explained < leaves * 50, "{explained} bytes");
     scenario.find(Change::ChildOfDirectory, QUIET_LIMIT).await;
@@ -119,6 +120,7 @@ impl Scenario {
 
         self.make(change, &path).await;
         let made = Instant::now();
+        // Either the private child has appeared, or the ACL has its new version.
         let is_changed = |node: &Node| !node.readable || node.stat.aversion == 1;
         let waiting = async {
             while !matches!(stream.content(id), Some(Content::Node(Some(node))) if is_changed(node))

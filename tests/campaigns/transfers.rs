@@ -25,8 +25,7 @@ use crate::crashes::RECOVERY_TIMEOUT;
 const WORKERS: usize = 3;
 const SETTINGS: usize = 24;
 const ITEMS: usize = 12;
-/// The console knows the first ensemble under two cluster names. This is the chroot of the second
-/// one.
+/// The console knows the first ensemble under two cluster names. This is the chroot of the second name.
 const JAIL: &str = "/jail";
 
 /// A cluster of the console, with direct clients of its ensemble. The clients use no chroot.
@@ -65,6 +64,7 @@ struct Round<'a> {
     campaign: &'a Campaign,
     name: String,
     kind: &'static str,
+    /// The cluster of the subtree, and its path including any chroot. The same holds for `target`.
     source: (&'a Place, String),
     target: (&'a Place, String),
     value_bytes: usize,
@@ -171,6 +171,7 @@ impl Campaign {
         now < end || (!self.has_completed_move() && now < end + RECOVERY_TIMEOUT)
     }
 
+    /// Plays random rounds until the campaign ends.
     async fn work(&self, worker: usize, end: Instant) {
         for number in (0..).take_while(|_| self.is_running(end)) {
             self.wait_for_restart().await;
@@ -307,6 +308,7 @@ impl Round<'_> {
             return self.count("not planned");
         };
         let at_plan = self.log.borrow().clone();
+        // In three of four rounds, a client changes the source: a few times between the plan and the start, and then for as long as the job runs.
         let is_busy = campaign.pick(4) > 0;
         for _ in 0..if is_busy { campaign.pick(6) } else { 0 } {
             self.act().await;
@@ -361,6 +363,7 @@ impl Round<'_> {
         }
     }
 
+    /// Checks that no copy is older than the value that its source had when the job started. Values start with the number of their write, so an older one compares as less.
     fn check_nothing_is_outdated(&self, at_start: &Log, arrived: &BTreeMap<String, Vec<u8>>) {
         for (name, value) in &at_start.values {
             if arrived.get(name).is_some_and(|copy| copy < value) {
@@ -488,6 +491,7 @@ async fn transfers_among_clients_lose_and_revive_nothing() {
         clients.push((client, Rc::new(kazoo)));
     }
 
+    // Each cluster has its name, its chroot and the index of its ensemble.
     let names = [(CLUSTER, "", 0), ("jail", JAIL, 0), (OTHER_CLUSTER, "", 1)];
     let flags = names.map(|(name, chroot, index)| {
         format!("{name}={}{chroot}", [&first, &second][index].connect())

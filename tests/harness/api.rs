@@ -337,6 +337,7 @@ impl ApiClient {
         .await
     }
 
+    /// Waits until the mirror has the znode, and returns what identifies it as the target of an action.
     pub async fn wait_for_target(&self, path: &str) -> Target {
         let Node { path, stat, .. } = self.wait_for_znode(path).await;
         Target {
@@ -388,6 +389,7 @@ impl ApiClient {
         }
     }
 
+    /// Returns up to 1,000 entries of the audit log, the newest first.
     pub async fn audit(&self) -> AuditPage {
         self.get_json("/audit?limit=1000").await
     }

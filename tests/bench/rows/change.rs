@@ -12,6 +12,7 @@ use crate::table::Row;
 const MEASUREMENT_TIME: Duration = Duration::from_secs(5);
 
 pub(super) fn rows() -> Vec<Row> {
+    // Each kind has its name, the function that names its members, and whether those are ephemeral.
     let kinds = [
         ("queue", item_path as fn(u32) -> String, false),
         ("lock", contender_path, true),
@@ -31,6 +32,7 @@ pub(super) fn rows() -> Vec<Row> {
     kinds.map(row).into()
 }
 
+/// Returns the mean time to compute the next revision, in microseconds.
 fn time_per_change(members: u32, member_path: fn(u32) -> String, ephemeral: bool) -> f64 {
     let (revision, tree) = revision_and_next_tree(members, member_path, ephemeral);
     let started = Instant::now();

@@ -26,6 +26,7 @@ const WEEK_MS: i64 = 7 * 86_400_000;
 const SESSIONS: i64 = 6;
 const ROUNDS: usize = 9;
 
+// These three are ZooKeeper's codes for the types of transactions.
 const CREATE: i32 = 1;
 const DELETE: i32 = 2;
 const CREATE_SESSION: i32 = -10;
@@ -84,6 +85,7 @@ async fn time_timeline(console: &Console, to: Timestamp, length_ms: i64) -> (Dur
 /// previous client's hold. Returns the time of the last transaction.
 fn write_week(path: &Path, turns: i64) -> io::Result<Timestamp> {
     let start = clock::now().0 - WEEK_MS;
+    // Spread the half turns evenly over the week, with a second to spare at each end. The client of turn N queues at half turn 2N. Its predecessor releases the lock at half turn 2N + 1.
     let time = |half_turns: i64| start + 1_000 + (WEEK_MS - 2_000) * half_turns / (2 * turns + 1);
     let session = |turn: i64| 1 + turn % SESSIONS;
     let znode = |turn: i64| format!("{LOCK}/{turn:032x}__lock__{turn:010}");
@@ -120,12 +122,14 @@ impl Log {
         const VERSION: i32 = 2;
 
         let mut file = BufWriter::new(File::create(path)?);
+        // The header of the file has the magic number, the version and a database id of zero.
         file.write_all(&[&b"ZKLG"[..], &VERSION.to_be_bytes(), &[0; 8]].concat())?;
         Ok(Self { file, zxid: 0 })
     }
 
     fn write(&mut self, session: i64, time: i64, kind: i32, body: &[u8]) -> io::Result<()> {
         self.zxid += 1;
+        // The four zero bytes are the client's request number, the cxid.
         let header = [
             &session.to_be_bytes()[..],
             &[0; 4],
@@ -137,6 +141,7 @@ impl Log {
 
         let checksum = u64::from(simd_adler32::adler32(&transaction.as_slice()));
         let length = transaction.len() as i32;
+        // The letter `B` ends each record.
         let record = [
             &checksum.to_be_bytes()[..],
             &length.to_be_bytes(),
@@ -149,6 +154,7 @@ impl Log {
 
 /// Encodes the transaction that creates a znode with the open ACL.
 fn creation(path: &str, data: &str, is_ephemeral: bool, parent_cversion: i32) -> Vec<u8> {
+    // The list has one entry, which grants all permissions (31) to `world:anyone`.
     let acl = [
         &1_i32.to_be_bytes()[..],
         &31_i32.to_be_bytes(),

@@ -401,6 +401,7 @@ async fn memory_rows(seeded: &SeededZooKeeper, count: &str) -> Result<Vec<Row>, 
         .await
         .ok_or(super::NO_MEMORY_REPORT)?;
     let each = full as f64 / size.leaf_count() as f64;
+    // Keep one percent of the znodes in each directory.
     let left = size.znodes_per_directory / 100;
     seeded.delete_all_but(left).await;
 
@@ -419,6 +420,7 @@ async fn memory_rows(seeded: &SeededZooKeeper, count: &str) -> Result<Vec<Row>, 
     let after = memory::wait_until_stable(&console, SCAN_TIMEOUT / 5)
         .await
         .ok_or(super::NO_MEMORY_REPORT)?;
+    // This is the freed share of the memory that the tree had added to that of an empty console.
     let freed = full.saturating_sub(after) as f64 / full.saturating_sub(base).max(1) as f64;
 
     Ok(vec![
