@@ -43,6 +43,7 @@ pub struct Trial {
 pub enum Start {
     Listens(ApiClient),
     Exited { code: Option<i32>, output: String },
+    /// The console has reached the failpoint that was armed for this start.
     AtFailpoint,
 }
 
@@ -68,6 +69,7 @@ impl UsedFolder {
         console.run(&console.review_deletion("/old").await).await;
 
         console.stop().await;
+        // The second run has users, so that it can also fill the stores that need a sign-in.
         console.write_config(&format!("{config}{}", users_config(&USERS)));
         console.restart().await;
         save_settings(&console).await;
@@ -98,6 +100,7 @@ impl UsedFolder {
     }
 }
 
+/// Makes the console store a failed sign-in, a recipe, a cluster with a password, an invitation and a freeze.
 async fn save_settings(console: &Console) {
     console.try_sign_in("bob", "wrong").await.unwrap_err();
     let (admin, ..) = USERS
@@ -154,6 +157,7 @@ impl Trial {
     pub async fn start(&mut self, failpoint: Option<(&str, u32)>) -> (Start, Duration) {
         self.kill();
         let directory = self.directory.path();
+        // The file `arm` names the failpoint, and the console creates the file `reached` when it gets there. An earlier start may have left both.
         for name in ["arm", "reached"] {
             fs::remove_file(directory.join(name)).ok();
         }
@@ -181,6 +185,7 @@ impl Trial {
         (start.await, started.elapsed())
     }
 
+    /// Returns the state that the console has reached, or `None` while it is still starting.
     fn progress(&mut self) -> Option<Start> {
         if let Some(status) = self.child.as_mut()?.exit_status().unwrap() {
             let (code, output) = (status.code(), self.output());

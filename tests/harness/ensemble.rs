@@ -64,6 +64,7 @@ impl Ensemble {
     pub async fn start_with(options: Options, topology: Topology) -> Self {
         let client_port = unused_port();
         let admin_port = unused_port();
+        // These are the quorum port and the election port.
         let peer_ports = [unused_port(), unused_port()];
         let authority = CertificateAuthority::generate();
         let secure_port = topology.tls.then(unused_port);
@@ -81,6 +82,7 @@ impl Ensemble {
                 ]);
             }
 
+            // Each server gets `server.N` lines of its own. With proxies, these lines name the ports of the proxies from this server to the others, so that each link can be cut separately.
             for to in 0..SIZE {
                 let mut ports = peer_ports;
                 if topology.proxied && from != to {

@@ -91,6 +91,7 @@ impl LockFixture {
             async || {
                 let lock = matching_lock(self.console(), &self.peer, path).await;
                 let watches = self.watches().await;
+                // Both maps lead from the session of each waiter to the paths that it watches. `expected` is what the console shows, and `actual` is what the server reports.
                 let expected: BTreeMap<_, _> = lock
                     .waiters
                     .iter()
@@ -172,7 +173,7 @@ impl LockFixture {
         taken
     }
 
-    /// A barrier is one znode that clients watch. It has no holder, so it is not a lock.
+    /// Lets one client close a barrier while another waits at it, and checks that the console shows no lock there. A barrier is one znode that clients watch, and it has no holder.
     pub async fn verify_barrier(&self, path: &str, kind: &str) {
         let names = self.create_contenders(path, &[kind; 2], json!({})).await;
         self.peer
@@ -338,6 +339,7 @@ impl LockFixture {
             .await
     }
 
+    /// Executes an action that removes `old_holders` from the locks at `paths`, and returns its plan. Asserts that the deleted znodes no longer hold, that exactly the sessions which the plan names acquire, and that the old holders still believe they hold.
     async fn assert_planned_effects(
         &self,
         paths: &[&str],
@@ -655,6 +657,7 @@ async fn holder_paths(fixture: &LockFixture, path: &str) -> BTreeSet<String> {
     holders.map(|holder| holder.path.to_string()).collect()
 }
 
+/// Returns the first session id in a sentence. An id has 18 characters: `0x` and 16 hex digits.
 fn session_in(sentence: &str) -> String {
     let start = sentence
         .find("0x")

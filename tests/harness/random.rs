@@ -23,6 +23,7 @@ impl Random {
     }
 
     pub fn pick(&mut self, range: Range<usize>) -> usize {
+        // The hasher serves as the generator: each further byte changes its hash.
         self.0.write_u8(1);
         range.start + self.0.finish() as usize % range.len()
     }

@@ -68,6 +68,7 @@ pub async fn assert_matches_tree(
 async fn mirrored_tree(console: &Console, root: &str) -> ZnodeSummaries {
     let mut found = ZnodeSummaries::new();
     let mut directories = vec![root.to_owned()];
+    // The row of `root` itself comes from the listing of its parent, unless `root` is `/`.
     if let Some((parent, name)) = root.rsplit_once('/').filter(|(_, name)| !name.is_empty()) {
         let parent = if parent.is_empty() { "/" } else { parent };
         let Some(row) = console

@@ -31,6 +31,7 @@ async fn put_ephemeral(client: &Client, directory: &str, name: &str) {
     client.create(&path, b"", &EPHEMERAL).await.unwrap();
 }
 
+/// Creates znodes by which the console recognises a ClickHouse table at `/a/t` and a Spark master at `/b`. Asserts that changes there are refused, while the unrelated `/app` can be changed.
 async fn check_protection(console: &Console, client: &Client) {
     for path in [
         "/a/t/block_numbers",
@@ -47,6 +48,7 @@ async fn check_protection(console: &Console, client: &Client) {
     let node = console.wait_for_znode("/a/t/replicas/r1/parts").await;
     assert_eq!(node.application.as_deref(), Some("ClickHouse"));
 
+    // The permissions 17 are READ and ADMIN.
     let anyone = AclEntry {
         scheme: "world".to_owned(),
         id: "anyone".to_owned(),
@@ -88,8 +90,7 @@ async fn check_protection(console: &Console, client: &Client) {
 }
 
 async fn check_findings(console: &Console, client: &Client) {
-    // Create the healthy installations first, so that any false finding about them would appear
-    // before the expected ones.
+    // Each twin has a Patroni cluster (`db`), an ElasticJob job (`job`), a Dubbo service (`orders`) and a DDL queue of ClickHouse (`ddl`). Create the healthy twin first, so that any false finding about it would appear before the expected ones.
     for twin in ["/healthy", "/broken"] {
         let at = |path: &str| format!("{twin}/{path}");
         let is_healthy = twin == "/healthy";

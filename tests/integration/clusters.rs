@@ -29,6 +29,7 @@ const SAVED: &str = "/cluster-settings/test";
 const OTHER_ADDRESS: &str = "127.0.0.1:2";
 const TESTS: &str = "/connection-tests";
 
+/// Returns the table that defines a cluster in the configuration file.
 fn table(name: &str, address: &str) -> String {
     format!("[[cluster]]\nname = '{name}'\nzookeeper = '{address}'\n")
 }
@@ -37,6 +38,7 @@ async fn start_console() -> Console {
     Console::start_configured(&table("file", OTHER_ADDRESS)).await
 }
 
+/// Returns the request body that tests or saves the cluster `test` through the API.
 fn form(address: &str) -> Value {
     json!({"settings": {"name": "test", "address": address}})
 }
@@ -61,6 +63,7 @@ fn assert_done(reply: &Reply) {
     assert_eq!(reply.status, 204, "{}", reply.text);
 }
 
+/// Asserts that a reply is a refusal with this code and text. The reply must not contain `canary`, the word that marks the secrets of these tests.
 #[track_caller]
 fn assert_refused(reply: &Reply, code: RefusalCode, text: &str) {
     assert!(
@@ -89,6 +92,7 @@ async fn test(console: &Console, form: &Value) -> ConnectionTest {
     reply.json()
 }
 
+/// Runs a connection test, and returns the codes of its checks, separated by spaces.
 async fn checks(console: &Console, form: &Value) -> String {
     let checks = test(console, form).await.checks;
     let codes: Vec<String> = checks
@@ -109,6 +113,7 @@ async fn failure(console: &Console, form: &Value) -> ConnectCause {
     }
 }
 
+/// Counts the old recordings of the cluster `test`. When a name starts to refer to another tree, the console renames the folder of its history to `test~…`.
 fn recordings_set_aside(console: &Console) -> usize {
     let folders = fs::read_dir(console.data_dir().join("history"))
         .unwrap()
@@ -166,6 +171,7 @@ async fn saved_cluster_survives_restart_and_guards_its_password() {
     assert!(console.wait_until_live(TIMEOUT).await.info.read_only);
     console.wait_for_znode(ProtectedZooKeeper::ZNODE).await;
 
+    // An empty password stands for the saved one, which must never be sent to another address.
     let elsewhere = with(login(""), "address", NO_ZOOKEEPER);
     for reply in [
         console.put(SAVED, &elsewhere).await,
@@ -425,6 +431,7 @@ async fn configuration_must_say_that_it_drops_saved_clusters() {
         .await
     };
 
+    // Each of these configurations would drop the saved cluster without saying so. A reload keeps the cluster, and `check-config` fails with advice.
     for (config, advice) in [
         ("mask = [{ path = '/a' }]\n".to_owned(), "edit_clusters"),
         (
@@ -446,6 +453,7 @@ async fn configuration_must_say_that_it_drops_saved_clusters() {
         assert!(console.log().contains(advice));
     }
 
+    // These configurations are accepted. `is_on` says whether saved clusters are still used and can be edited.
     for (config, is_on) in [
         ("mask = [{ path = '/a' }]\nedit_clusters = true", true),
         ("", true),
@@ -517,6 +525,7 @@ async fn flag_hides_saved_clusters_for_one_run() {
         "--data-dir",
         folder.to_str().unwrap(),
     ];
+    // The command is refused while a console uses the data folder.
     assert_eq!(run_command(&remove).await.0, Some(2));
     console.kill();
     assert_eq!(run_command(&remove).await.0, Some(0));
@@ -539,6 +548,7 @@ async fn flag_hides_saved_clusters_for_one_run() {
 
 #[tokio::test]
 async fn hidden_protected_cluster_gets_no_second_name() {
+    // This console gets its cluster from `--zookeeper`, so the saved cluster is hidden after the restart.
     let mut console = Console::start("127.0.0.1:3").await;
     let protected =
         json!({"settings": {"name": "prod", "address": NO_ZOOKEEPER, "read_only": true}});
@@ -701,6 +711,7 @@ async fn reload_applies_clusters_and_streams_follow() {
     assert_eq!(names(&console).await, ["test"]);
     assert_eq!(recordings_set_aside(&console), 1);
 
+    // Only the session for the new tree may remain. The test's own client has been dropped.
     harness::eventually("the old session is closed", TIMEOUT, async || {
         let open = harness::transaction_log::open_sessions(server.directory());
         if open.len() == 1 { Ok(()) } else { Err(open) }
@@ -724,6 +735,7 @@ async fn open_action_is_not_resolved_in_another_tree() {
         .wait_for_plan(&Action::Release((&holder).into()))
         .await;
 
+    // The console dies between ZooKeeper's commit and the record of the outcome, which leaves the action open. The cut proxy then keeps it from finding the outcome in the original tree.
     console.arm_failpoint("committed", 1);
     let body = confirmation(&plan.confirm.expected, "interrupted");
     tokio::spawn(console.execution_request(&plan.digest, &body).send());

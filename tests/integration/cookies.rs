@@ -10,6 +10,7 @@ use harness::user::{USERS, users_config};
 async fn consoles_on_one_host_keep_their_sign_ins() {
     let config = users_config(&USERS[..2]);
     let mut consoles = Vec::new();
+    // Like a browser, the jar keeps one cookie for each name, whichever port has set it.
     let mut jar = BTreeMap::new();
     for _ in 0..2 {
         let console = Console::start_with_config(NO_ZOOKEEPER, &config).await;

@@ -77,6 +77,7 @@ async fn key_works_once_and_guards_every_route() {
         request.send().await.unwrap().json::<Value>().await.unwrap()["role"],
         "viewer"
     );
+    // The first link is used up. The console prints a second one, which works.
     assert_eq!(HTTP.get(&link).send().await.unwrap().status(), 401);
 
     assert_eq!(
@@ -219,6 +220,7 @@ async fn restart_keeps_only_valid_sessions() {
     let status = async |user: &ApiClient| user.get("/session").await.status;
     terminate(&console);
     wait_for_exit(&mut console).await;
+    // Bob's role changes while the console is down, so his session must not survive the restart.
     console.write_config(&config.replace("'admin'", "'viewer'"));
     console.restart().await;
     assert_eq!((status(&ann).await, status(&bob).await), (200, 401));

@@ -46,6 +46,7 @@ fn prose(markdown: &str) -> impl Iterator<Item = &str> {
     let mut is_code = false;
 
     markdown.lines().filter(move |line| {
+        // Each fence switches between prose and code.
         is_code ^= line.trim_start().starts_with("```");
         !is_code
     })
@@ -160,6 +161,7 @@ fn readme_of_the_protocol_lists_its_modules() {
 
     let mut listed = BTreeMap::new();
     for row in readme.lines().filter(|line| line.starts_with("| `")) {
+        // The first column has a folder, and the third has its modules in backticks. `cells[0]` is the empty text before the first bar.
         let cells: Vec<&str> = row.split('|').map(str::trim).collect();
         let modules = cells[3].split('`').skip(1).step_by(2).map(str::to_owned);
         listed.insert(cells[1].trim_matches('`').to_owned(), modules.collect());

@@ -61,6 +61,7 @@ async fn commands_show_any_moment_of_files() {
     assert_eq!(queues["freshness"]["files"]["zxid"], "350");
     assert_eq!(queues["freshness"]["files"]["certainty"], "exact");
 
+    // The value has 10,000 bytes, and all of them come before the note on standard error.
     let large = run("get /shop/config/large --at 0x15e", 0).await;
     assert_eq!(large.find("From files:"), Some(10_000));
     assert_has_line(&run("tree /shop/config", 1).await, &["(no_node)"]);
@@ -68,6 +69,7 @@ async fn commands_show_any_moment_of_files() {
     let diff = run("diff /shop --at 0x15e --target-at 0s", 3).await;
     assert_has_line(&diff, &["/shop/config/service-3/limits"]);
 
+    // The files end at zxid 0x16e and span less than two days, so one moment is too late and the other too early.
     for at in ["0x16f", "2d"] {
         let refusal = run(&format!("ls --at {at}"), 2).await;
         assert_has_line(&refusal, &["the files don't have this moment", "0x16e"]);

@@ -47,11 +47,12 @@ async fn slow_client_gets_the_newest_state_and_its_age() {
         .await;
     assert_eq!(fast.counts.snapshots, 1, "abandoned views are not sent");
 
+    // The first acknowledgement turns flow control on for this client. The client then does not acknowledge its snapshot.
     let mut slow = StreamClient::open(&fixture.console).await;
     acknowledge_all(&mut slow).await;
     let slow_id = slow.load(view).await;
 
-    // A client that never acknowledges gets each state.
+    // The fast client never acknowledges, so it has no flow control and gets each state.
     for count in 2..=CHILDREN {
         zookeeper::put(&client, &format!("/flow/{count}"), b"").await;
         fast.wait_for(fast_id, "the next child", has_children(count))

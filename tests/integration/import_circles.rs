@@ -47,6 +47,7 @@ struct Crate(BTreeMap<Names, Module>);
 /// Splits Rust code into tokens. `proc-macro2` could do this, but as a dependency of the tests it
 /// makes Cargo build all macros and their users a second time.
 fn tokenize(code: &str) -> Vec<Token> {
+    // The patterns match, in this order: a comment, a raw string, a string or a character, and a word, `::` or any other single character.
     static TOKEN: LazyLock<Regex> = LazyLock::new(|| {
         let tokens = [
             r"//[^\n]*",
@@ -58,6 +59,7 @@ fn tokenize(code: &str) -> Vec<Token> {
     });
 
     let mut tokens = Vec::new();
+    // For each open bracket, this stack has the bracket and the tokens that came before it.
     let mut outer = Vec::new();
     for text in TOKEN.find_iter(code).map(|token| token.as_str()) {
         let first = text.chars().next().unwrap();
@@ -165,6 +167,7 @@ impl Crate {
                 [Token::Punct('#'), Token::Group(_, attribute), rest @ ..]
                     if is_for_tests(attribute) =>
                 {
+                    // Skip the item for tests. It ends with its first semicolon or block.
                     let is_end =
                         |token: &Token| matches!(token, Token::Punct(';') | Token::Group('{', _));
                     let end = rest.iter().position(is_end);
@@ -233,6 +236,7 @@ impl Crate {
                         return self.resolve(user, module, &path, depth + 1);
                     }
 
+                    // Otherwise the name may come from a child module, through `use child::*`.
                     let mut children = globs.iter().map(|glob| child(&module, glob));
                     let has_name =
                         |name: &Names| self.0.get(name).is_some_and(|child| child.has(segment));
@@ -248,6 +252,7 @@ impl Crate {
         for (user, module) in &self.0 {
             for path in &module.paths {
                 let used = self.resolve(user, user.clone(), path, 0);
+                // The first segment in which the two paths differ names the two siblings. There is none if one module contains the other.
                 if let Some(level) = user.iter().zip(&used).position(|(one, other)| one != other) {
                     let siblings = graph.entry(user[..=level].to_vec()).or_default();
                     siblings.insert(used[..=level].to_vec());

@@ -78,6 +78,7 @@ async fn invitation_works_once_and_can_be_revoked() {
 async fn invitation_ends_with_the_role_of_its_author() {
     let console = Console::start_with_config(NO_ZOOKEEPER, &users_config(&USERS)).await;
     let bob = console.sign_in("bob").await;
+    // An invitation lasts at most a week, which is 10,080 minutes.
     for (guest, minutes) in [(" ", 5), ("a\nb", 5), ("eve", 0), ("eve", 10_081)] {
         let reply = bob
             .post("/invitations", &json!({"guest": guest, "minutes": minutes}))
@@ -87,6 +88,7 @@ async fn invitation_ends_with_the_role_of_its_author() {
 
     let open = invite(&bob).await;
     let guest = accept(&console, &invite(&bob).await).await.unwrap();
+    // A reload without a change keeps the guest signed in. The next reload takes the admin role from the author.
     console.add_rules("").await;
     assert_eq!(guest.get("/session").await.status, 200);
 

@@ -59,6 +59,7 @@ async fn left_out_subtree_is_counted_but_never_read() {
     wait_for_count(&console, "/tables/a", BLOCK_COUNT).await;
 
     check_changes(&console, &client).await;
+    // The test has created two equal sets of blocks, and the replies to that count too. The rest went to the console, and must be far less than one listing of the blocks.
     let to_console = sent().await.saturating_sub(2 * cost_of_creating);
     assert!(
         to_console < BLOCK_COUNT * BLOCK_BYTES / 2,
@@ -108,6 +109,7 @@ async fn check_changes(console: &Console, client: &Client) {
     client.create(&holder, b"", &EPHEMERAL).await.unwrap();
     zookeeper::put(client, "/tables/b/blocks/first/part", b"").await;
 
+    // The children are both sets of blocks and the lock.
     wait_for_count(console, "/tables/a", 2 * BLOCK_COUNT + 1).await;
     console.wait_for_znode("/tables/b").await;
     wait_for_count(console, "/tables/b", 1).await;

@@ -107,6 +107,7 @@ fn set_claim(claims: &mut Value, name: &str, value: &Value) {
     }
 }
 
+/// Returns the session cookie that a reply sets. The cookie whose name ends with `-oidc` is skipped, because it only belongs to the sign-in attempt.
 fn session_cookie(reply: &Reply) -> Option<String> {
     let mut cookies = reply
         .headers
@@ -457,6 +458,7 @@ async fn only_provider_signs_users_out() {
     let invalid = invalid_logout_tokens(valid);
 
     for (number, (what, claims, signature)) in invalid.iter().enumerate() {
+        // The console limits the logout requests per second, so pause to stay below that limit.
         if number % 10 == 9 {
             tokio::time::sleep(Duration::from_millis(1_100)).await;
         }

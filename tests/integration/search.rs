@@ -105,6 +105,7 @@ async fn search_reveals_no_hidden_or_masked_znode() {
     );
 
     let total = async |user: &ApiClient| user.get_json::<SearchPage>(&search_url("x")).await.total;
+    // The viewer's total leaves out `/hidden` and `/hidden/a`.
     assert_eq!(total(&vic).await + 2, total(&ann).await);
     let after = format!("{}&after=/hidden/a", search_url("canary"));
     assert_eq!(paths(&vic.get_json(&after).await), ["/open/a"]);

@@ -101,6 +101,7 @@ async fn secrets_never_leak_even_after_panic() {
     assert_restart_closes_actions(&mut fixture.console).await;
 }
 
+/// Returns the salt and the hash of a configured password, without the parameters in front of them.
 fn configured_password_hash(console: &Console) -> String {
     let phc = console.read_config();
     let phc = phc
@@ -154,6 +155,7 @@ async fn read_outputs(console: &Console) -> Vec<(String, String)> {
         ),
     ];
 
+    // Give the console time to write the files that it saves in the background.
     tokio::time::sleep(Duration::from_millis(1_500)).await;
     for entry in std::fs::read_dir(console.data_dir()).unwrap().flatten() {
         let name = entry.file_name().to_string_lossy().into_owned();
@@ -175,6 +177,7 @@ async fn read_outputs(console: &Console) -> Vec<(String, String)> {
 fn assert_no_core_dumps(console: &Console) {
     let process = format!("/proc/{}", console.pid());
     let limits = read_lossy(format!("{process}/limits"));
+    // The four words of this name are followed by the soft limit and the hard limit.
     let core = limits
         .lines()
         .find(|line| line.starts_with("Max core file size"))
@@ -210,8 +213,7 @@ async fn assert_restart_closes_actions(console: &mut Console) {
 #[tokio::test]
 async fn restart_keeps_sign_in_throttle() {
     let mut console = start_without_zookeeper("").await;
-    // The first five attempts are not throttled. After that the delays are 5, 10 and 20 seconds,
-    // and the last one outlasts the restart.
+    // Seven sign-ins fail, each followed by a pause of this many seconds. The first five attempts are not throttled. After that the throttle demands delays of 5, 10 and 20 seconds. The pauses outlast the first two, and the last one is still running after the restart.
     for pause in [0, 0, 0, 0, 6, 11, 0] {
         assert_eq!(
             console

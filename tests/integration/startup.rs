@@ -109,6 +109,7 @@ async fn second_console_on_data_folder_is_refused() {
 #[tokio::test]
 async fn freeze_applies_on_full_disk() {
     let console = Console::start(NO_ZOOKEEPER).await;
+    // A limit of one byte for files makes every write fail, as on a full disk.
     console.limit_file_size(Some(1));
     let reply = console
         .post("/freeze", &json!({"on": true, "reason": "an incident"}))

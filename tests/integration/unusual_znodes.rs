@@ -129,14 +129,14 @@ async fn transaction_limit_is_exact() {
         ]
     };
     let overhead: usize = writes(0).iter().map(|write| write.size(limit)).sum();
+    // `ceiling` is the most data for `/large` that the console would send, and `room` is the most that the server accepts.
     let ceiling = limit.max_bytes - overhead;
 
     // The console allows requests of 16 MiB, but a server with default settings accepts only
     // 1,048,575 bytes.
     let room = ceiling - (16 * 1024 * 1024 - 1_048_575);
 
-    // Add up the size of the request: first the arguments as `zookeeper.jute` defines them,
-    // including the chroot, then the six headers inside the multi and the header of the request.
+    // Add up the size of the request as `zookeeper.jute` defines it. With its length and the chroot, the path `/a` takes 12 bytes and `/large` 16. Data takes 4 bytes plus its size, the ACL 27, and a version or the flags 4. The multi adds a header of 9 bytes for each of the five writes and one for its end, and the request has a header of 8 bytes.
     let arguments = (12 + 4 + 27 + 4) + (12 + 14 + 4) + 2 * (12 + 4) + (16 + 4 + room + 27 + 4);
     assert_eq!(arguments + 6 * 9 + 8, 1_048_575);
 
@@ -169,6 +169,7 @@ async fn odd_names_are_opened_and_deleted() {
     let fixture = FIXTURE.get().await;
     let console = &fixture.console;
     let client = fixture.client().await;
+    // `é` has two bytes, so this name fills the longest path that the console opens.
     let longest = "é".repeat((ZnodePath::MAX_OPEN_BYTES - "/names/".len()) / 2) + "%";
 
     for name in [
@@ -194,6 +195,7 @@ async fn odd_names_are_opened_and_deleted() {
 async fn long_path_is_listed_and_deleted_with_its_parent() {
     let mut fixture = Fixture::start().await;
     let client = fixture.client().await;
+    // The console finds one of these names in the scan after its restart, and the other through its watch.
     let [scanned, watched] = ["a", "b"].map(|letter| letter.repeat(200_000));
     zookeeper::put(&client, &format!("/long/{scanned}"), b"needle").await;
     fixture.console.restart().await;
@@ -225,6 +227,7 @@ async fn long_path_is_listed_and_deleted_with_its_parent() {
         .wait_for_json("/clusters/test/events", has_watched)
         .await;
 
+    // This path is slightly longer than `ZnodePath::MAX_OPEN_BYTES`.
     let too_long = format!("/long/{}", "é".repeat(2_046));
     let url = format!("/clusters/test/node?path={}", encode_query(&too_long));
     let problem = console.get(&url).await.error_response();

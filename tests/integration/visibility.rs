@@ -25,7 +25,7 @@ const RULES: &str = "[thresholds]\nheld_s = [1, 2, 3]\n\
                      [[policy]]\npath = '/hidden/**'\ndeny = { viewer = ['view'] }\n\
                      [[mask]]\npath = '/masked/**'\nunless = 'operator'\n";
 
-/// Searches for hidden paths and masked data, also in base64.
+/// Returns the first sign of a hidden path or of masked data in a text. Masked data contains the word `canary`. That word is also searched in base64, where it has three spellings, depending on its position.
 fn find_leak(text: &str) -> Option<&'static str> {
     // The placeholder for a hidden path reveals nothing.
     let text = text.replace("(hidden)", "");
@@ -655,6 +655,7 @@ async fn recipes_and_permissions_do_not_reveal_hidden_paths() {
     let permissions = get_permissions(&ann, "/hidden").await;
     assert!(!permissions.contains("the rule for"), "{permissions}");
 
+    // Item 1 is hidden from operators, so neither a page nor its cursor may name it.
     let mut after = String::new();
     for expected in [
         "entry-100-0000000000",

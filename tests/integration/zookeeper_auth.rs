@@ -52,6 +52,7 @@ async fn connect_as(connect: &str, user: &str, password: &str) -> Client {
         .unwrap()
 }
 
+/// Returns the id under which a digest user appears in ACLs. The server computes it, for a znode that only its creator may use.
 async fn auth_id(connect: &str, user: &str, password: &str) -> AuthId {
     let client = connect_as(connect, user, password).await;
     let path = format!("/id-{user}");
@@ -495,6 +496,7 @@ async fn check_lockouts(
 ) {
     zookeeper::put(app, "/access/config", b"").await;
 
+    // The permissions 1 are READ, and 31 are all permissions.
     for (acl, expected) in [
         ([("world:anyone", 1), (actor, 31)], None),
         ([(mirror, 1), (actor, 31)], with_both),

@@ -372,6 +372,7 @@ async fn export_follows_only_the_users_own_link() {
         link.to_str().unwrap(),
     ];
 
+    // The first pass ends by giving the link to `nobody`, so the second pass finds a foreign link.
     for is_own in [true, false] {
         std::fs::write(&target, "").unwrap();
         let (code, output) = run_command(&export).await;

@@ -39,6 +39,7 @@ async fn console_acts_without_privileges() {
     assert_eq!(line("CapBnd:").trim_start_matches('0'), "", "{status}");
     assert_eq!(line("NoNewPrivs:"), "1", "{status}");
     let mounts = read_proc("mountinfo");
+    // In each line, the fifth field is the mount point and the sixth has its options.
     let root = mounts
         .lines()
         .find(|line| line.split(' ').nth(4) == Some("/"))

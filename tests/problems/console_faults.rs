@@ -170,6 +170,7 @@ async fn summary_that_was_unusable_at_the_start_is_opened_later() {
 
     let summary = console.data_dir().join("history/test/summary.db");
     std::fs::remove_dir_all(summary.parent().unwrap()).unwrap();
+    // A folder in the place of the database keeps the console from opening it.
     std::fs::create_dir_all(&summary).unwrap();
     console.restart().await;
     wait_for_alerts(&receiver, "opened", &["recording_failed"]).await;

@@ -310,6 +310,7 @@ async fn fix_stuck_lock(console: &Console, seen_holds: &SeenHolds) {
         is_known.then_some(()).ok_or(evidence)
     })
     .await;
+    // The console now knows that this is a lock, so let the billing worker hang.
     seen_holds.0.store(usize::MAX, Ordering::Relaxed);
 
     let fix = wait_for_fix(console, STUCK_LOCK).await;

@@ -51,6 +51,7 @@ async fn locks_of_orders_are_one_row_with_a_rate() {
     assert_eq!(family.pattern.as_str(), "/locks/order-*");
     assert_eq!((family.contended, family.waiter_count), (1, 1));
 
+    // The family has the orders from 0 to `last`. Only the orders from 0 to 10 are still held.
     let has_all =
         |families: &Vec<LockFamily>| (families[0].locks, families[0].held) == (last + 1, 11);
     console.wait_for_json(FAMILIES, has_all).await;

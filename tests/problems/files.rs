@@ -43,6 +43,7 @@ async fn deadlock_long_before_the_end_is_listed() {
         peer.wait_for_state(waiter, ObjectState::Holding).await;
     }
 
+    // Many later transactions move the deadlock far away from the end of the logs.
     let client = fixture.client().await;
     zookeeper::put(&client, "/counter", b"").await;
     count_up(&client).await;

@@ -11,7 +11,9 @@ use zooscope_protocol::{FindingCode, Severity};
 
 use crate::verdicts::{THRESHOLDS, unwrapped, wait_for_problems};
 
+/// A lock whose contenders are sequential children.
 const NUMBERED: &str = "/billing/invoice";
+/// A lock that is one ephemeral znode.
 const SINGLE: &str = "/billing/export";
 
 async fn join(client: &Client, directory: &str) -> String {
@@ -129,6 +131,7 @@ async fn handwritten_locks_are_found_and_released() {
     }
 }
 
+/// A lock that is one znode has no queue, so only watches show who waits. A watch of an earlier holder counts as waiting and makes the problem critical, but that of a mere observer does not.
 #[tokio::test]
 async fn hung_lock_of_one_znode_pages_once_a_past_holder_watches() {
     const WANTED: &str = "/orders/lock";

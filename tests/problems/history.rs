@@ -53,6 +53,7 @@ async fn hand_over(
             .await;
     }
 
+    // The clock serves as a random number, for a pause between 300 and 800 ms.
     let pause = 300 + clock::now().0.unsigned_abs() % 500;
     tokio::time::sleep(Duration::from_millis(pause)).await;
     let at = clock::now();
@@ -441,6 +442,7 @@ async fn full_disk_and_damaged_file_leave_console_live() {
     );
 
     console.kill();
+    // After the failed write, the recording has continued in this second file.
     let file = console.data_dir().join("history/test/000002.db");
     std::fs::write(&file, [7; 10_000]).unwrap();
     std::fs::remove_file(file.with_extension("db-wal")).unwrap();

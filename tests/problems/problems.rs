@@ -207,6 +207,7 @@ async fn fixed_problem_keeps_its_blocker() {
     let row = wait_for_problem(&ann, KEY, |row| row.state == ProblemState::Resolved).await;
     let blocker = &row.blockers[0];
     let held = format_duration(blocker.held_ms());
+    // The hold was reported after four seconds, and became an incident about ten seconds later.
     assert!(blocker.held_ms() >= 13_000, "{blocker:?}");
     let sentence = format!(
         "payer on 127.0.0.1 held {LOCK} for {held} and blocked 3 clients. ann released it."
@@ -244,6 +245,7 @@ fn assert_fits_into_ticket(report: &str) {
         assert_eq!(report.matches(part).count(), 1, "{part}: {report}");
     }
 
+    // The report must state a duration only once.
     let duration = Regex::new(r"\d ?s\b").unwrap();
     assert_eq!(duration.find_iter(report).count(), 1, "{report}");
     assert!(

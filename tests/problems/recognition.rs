@@ -55,7 +55,7 @@ async fn unknown_lock_is_found_by_its_watches() {
     peer.wait_for_state("third", ObjectState::Holding).await;
     peer.release("third").await.unwrap();
     peer.wait_for_state("fourth", ObjectState::Holding).await;
-    // A single contender has no watches.
+    // The last contender watches nothing, but the console must still know the directory as a lock.
     assert_eq!(matching_lock(console, &peer, path).await.held_by, 1);
 }
 
@@ -73,7 +73,7 @@ async fn unknown_layouts_are_found_by_their_shape() {
         .unwrap();
     let _watch = waiter.check_and_watch_stat("/cache/lock").await.unwrap();
 
-    // txzookeeper's `ReliableQueue`.
+    // Create two queues with the layout of txzookeeper's `ReliableQueue`, one with persistent items and one with ephemeral ones.
     for (path, options) in [
         ("/kept", &PERSISTENT_SEQUENTIAL),
         ("/orders", &EPHEMERAL_SEQUENTIAL),

@@ -135,6 +135,7 @@ async fn running_console_tells_lost_data_from_another_ensemble() {
 
     first.kill9();
     wait_until_lost().await;
+    // An empty server at the same address is the same ensemble after a loss of its data, so the recording continues.
     let mut emptied = zookeeper::start(at_port_of(&first)).await;
     assert_eq!(recorded_since(&console).await, since);
     zookeeper::put(&zookeeper::client(&emptied.connect()).await, "/new", b"").await;
@@ -153,6 +154,7 @@ async fn running_console_tells_lost_data_from_another_ensemble() {
     emptied.kill9();
     other.kill9();
     wait_until_lost().await;
+    // Now the same address serves the data of another ensemble, which starts a new recording.
     let data = emptied.directory().join("data");
     std::fs::remove_dir_all(&data).unwrap();
     std::fs::rename(other.directory().join("data"), &data).unwrap();

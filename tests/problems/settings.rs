@@ -23,6 +23,7 @@ async fn setting_at(user: &ApiClient, path: &str) -> PathSetting {
         .await
 }
 
+/// Returns after how many seconds a hold of this lock becomes a warning.
 async fn warning_s(user: &ApiClient, lock: &str) -> u64 {
     user.lock(lock)
         .await
@@ -127,6 +128,7 @@ async fn operator_changes_only_the_limits_of_own_locks() {
             .status,
         403
     );
+    // An operator's deletion removes only the limit. The fields that the administrator has set stay.
     assert_eq!(ann.delete(&format!("/recipes/{name}")).await.status, 200);
     let rest = setting_at(&ann, "/locks/pay").await.saved.unwrap();
     assert_eq!(

@@ -189,6 +189,7 @@ async fn assert_idle_tree_is_not_read(fixture: &Fixture) {
     };
 
     let mut has_seen_scan = false;
+    // `last` has the time of the last scan and the traffic counters at that time. Each later scan ends an interval, whose traffic is then checked.
     let mut last = (scanned_at().await, traffic().await);
     eventually("a scan is confirmed without reads", TIMEOUT, async || {
         let at = scanned_at().await;
@@ -241,6 +242,7 @@ async fn forward_like_keeper(
     const UNSUPPORTED: [i32; 5] = [15, 18, 22, 105, 106];
 
     let mut length = client.read_u32().await?;
+    // Four lowercase letters are a four-letter word, not the length of a request.
     if length.to_be_bytes().iter().all(u8::is_ascii_lowercase) {
         return client
             .write_all(

@@ -51,15 +51,16 @@ async fn wait_for(console: &Console, what: &str, check: impl Fn(&Report) -> bool
     .await
 }
 
-/// Waits until `check` passes. Fails if it does not after [`MAX_ROUNDS`] successive rounds in which
-/// at least `serving` servers serve. A late answer, an election or a reconnect restarts the count,
-/// because their length depends on the machine.
+/// Waits until `check` passes, and fails the test if that takes more than [`MAX_ROUNDS`] rounds of the console's queries.
+///
+/// A round counts only if the console sees at least `serving` servers serve and has a session. With `serving` 0, every round counts. Any other round restarts the count, because the length of a late answer, an election or a reconnect depends on the machine.
 async fn wait_for_verdict<T, R: Debug>(
     console: &Console,
     what: &str,
     serving: usize,
     check: impl AsyncFn(Report) -> Result<T, R>,
 ) -> T {
+    // A round is identified by the time of its report, so reading the same report again adds nothing.
     let mut rounds = BTreeSet::new();
     eventually(what, REPORT_TIMEOUT, async || {
         let report: Report = console.get_json(REPORT).await;
@@ -143,6 +144,7 @@ async fn wait_for_confirmed_recovery(console: &Console) {
     .await;
 }
 
+/// Returns the row of the server with this id. The id is the server's index in the [`Ensemble`] plus one.
 fn row(report: &Report, id: usize) -> &EnsembleServer {
     let mut servers = report.servers.iter();
     servers
@@ -166,7 +168,7 @@ async fn each_fault_is_reported_and_cleared_in_five_rounds() {
     let leader = ensemble.leader().await;
     let names = [0, 1, 2].map(|index| ensemble.servers[index].connect());
 
-    // The console learns the other two members.
+    // The console gets only the address of the follower `own`, and learns the other two members.
     let console = start_console(&names[own], "admin = 'off'").await;
     let report = wait_for_recovery(&console).await;
     assert_eq!((report.voters, report.servers.len()), (Some(3), 3));
@@ -289,6 +291,7 @@ async fn assert_stays_without_lag(console: &Console) {
     }
 }
 
+/// Asserts that the charts of the past have marks for the faults of the test: an election, an outage, and at least two losses of `lost_server`.
 async fn assert_marks(console: &Console, lost_server: &str) {
     let url = format!("/clusters/test/history/lock?path={LOCK}");
     // The console may save a mark between the two requests.
@@ -405,6 +408,7 @@ async fn quota_below_the_chroot_is_reported_and_cleared() {
     let console = start_console(&format!("{}/app", server.connect()), "").await;
     assert_has_all_columns(&console).await;
 
+    // With `/app/jobs` itself, this uses nine of the ten znodes that the quota allows.
     for number in 0..8 {
         zookeeper::put(&client, &format!("/app/jobs/{number}"), b"").await;
     }

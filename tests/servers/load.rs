@@ -85,7 +85,7 @@ async fn clients_are_summed_up_by_host() {
 
         assert_eq!(clients.watches, None, "nobody has asked for a count");
 
-        // The count includes one watch of the console's mirror.
+        // The first host has 300 watches of the leaker, two of its twin, and one of the console's mirror.
         let counted = count_watches(&console).await;
         let watches: Vec<_> = counted.hosts.iter().map(|host| host.watches).collect();
         assert_eq!(watches, [Some(303), Some(0)]);
@@ -175,6 +175,7 @@ fn assert_leak_is_first(count: &WatchCount, leaker: &str, twin: &str) {
             ("/", 1, true)
         ]
     );
+    // The server counts the test's watch on children, but does not list it.
     assert_eq!(count.unlisted, Some(1));
 }
 
@@ -332,6 +333,7 @@ async fn load_and_a_rolling_restart_raise_no_false_alarm() {
 
     let mut found = incidents(&console).await;
     println!("{found:#?}");
+    // During the restarts, only a warning about an unavailable server is allowed.
     found.retain(|(code, severity, _)| {
         *code != FindingCode::ServerUnavailable || *severity == Severity::Critical
     });

@@ -299,6 +299,7 @@ async fn members_are_counted_once_and_follow_a_reconfig() {
 
     let id = (removed + 1).to_string();
     let ids = [id.as_str()];
+    // No server joins. The empty slice only gives both iterators the same type.
     let update = EnsembleUpdate::Incremental {
         joinings: ids[..0].iter().copied(),
         leavings: ids[..].iter().copied(),

@@ -22,6 +22,7 @@ use damage::Damage;
 use directory::{Directory, edit, move_files};
 use loader::{LoadedTree, Loader};
 
+/// The recorded data directories, each as the name of its fixture and the folder of one server in it.
 const SERVERS: [(&str, &str); 10] = [
     ("incident-3.8", "server"),
     ("fuzzy-3.9", "server"),
@@ -59,6 +60,7 @@ fn verdicts_and_fixes_hold_for_zookeeper() {
         let healthy = loader.start(&original, &[]).ok();
         let next = healthy.map_or(0, |tree| tree.last.0 + 1);
 
+        // A case is a list of damages. The empty list stands for the undamaged directory.
         let mut cases = if index < CATALOGUE_SERVERS {
             damage::catalogue()
         } else {

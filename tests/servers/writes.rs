@@ -136,6 +136,7 @@ async fn actions_work_on_3_4_within_its_limits() {
         .await;
 
     let target = console.wait_for_target("/config").await;
+    // Servers before ZooKeeper 3.6 accept at most 512 KiB in one transaction.
     let write = |kib: usize| {
         Action::SetData(SetData {
             target: target.clone(),

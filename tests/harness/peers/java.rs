@@ -81,6 +81,7 @@ fn compile_classes(javac: &Path, folders: &[&str], libraries: &OsString) -> io::
     }
 
     let test = std::env::current_exe()?;
+    // The test's executable is in `target/PROFILE/deps`, so this is `target/PROFILE`.
     let profile = test
         .parent()
         .and_then(Path::parent)

@@ -13,6 +13,7 @@ const LOCKS: usize = 200;
 const CHANGES_PER_SECOND: usize = 1_000;
 /// The time before a measurement, in which the page loads and the browser compiles its code.
 pub(super) const WARM_UP: Duration = Duration::from_secs(5);
+/// The factor by which the browser's processor is slowed down for [`BusyPages::throttled_lag`].
 const SLOWDOWN: u32 = 6;
 const LOCK_ROW: &str = "[data-testid=lock-row]";
 
@@ -192,6 +193,7 @@ async fn visit_pages(
     }
 }
 
+/// Slows the browser down for `span`, and returns the longest time for which the list still showed a holder after its successor had got the lock.
 async fn throttled_lag(browser: &Browser, committed: &CommitTimes, span: Duration) -> Duration {
     let start = Instant::now();
     let start_ms = crate::clock::now().0;
@@ -205,6 +207,7 @@ async fn throttled_lag(browser: &Browser, committed: &CommitTimes, span: Duratio
     let committed = committed.lock();
     let lags = samples.into_iter().map(|(holder, shown_ms)| {
         let shown_until = start + Duration::from_millis(shown_ms.abs_diff(start_ms));
+        // The locks change hands in turn, so the successor of contender N is contender N + `LOCKS`.
         let replaced_at = committed.get(&kazoo_contender(holder + LOCKS));
         replaced_at.map_or(Duration::ZERO, |at| {
             shown_until.saturating_duration_since(*at)

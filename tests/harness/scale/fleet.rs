@@ -1,4 +1,4 @@
-//! Measures what a console costs beside a scaled-down production ZooKeeper.
+//! Measures what a console costs beside a scaled-down production ZooKeeper. The fleet is the crowd of simulated clients that use this server.
 
 mod load;
 mod server;
@@ -60,6 +60,7 @@ pub struct Costs {
 pub struct RewindResult {
     /// The response time of the slowest request for the list of locks.
     pub slowest: Duration,
+    /// The number of requested moments at which the console showed the true holder.
     pub right_holders: usize,
 }
 
@@ -122,6 +123,7 @@ impl Fleet<'_> {
 
             let added = numbers.len() as u64;
             acquire.commit().await?;
+            // Each held lock has two znodes, its directory and its contender.
             wait_for_znodes(self.console, znodes + 2 * added, SCAN_TIMEOUT).await;
             release.commit().await?;
             znodes += added;
@@ -142,6 +144,7 @@ impl Fleet<'_> {
         Ok((costs, load))
     }
 
+    /// Measures a busy period with churn: short sessions and failing writes in addition to `load`.
     pub async fn measure_churn(self, load: &Load) -> Result<Costs, Box<dyn Error>> {
         load.add_churn();
         sleep(self.span / 6).await;

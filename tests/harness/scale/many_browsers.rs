@@ -72,8 +72,9 @@ pub async fn measure(
     for number in 0..browsers {
         let mut stream = StreamClient::open(console).await;
         let id = stream.subscribe(view()).await;
+        // The sampled browsers are spread evenly from the first to the last.
         if number % (browsers / SAMPLED_BROWSERS).max(1) == 0 {
-            // The sampled browsers are spread evenly from the first to the last.
+            // A sampled browser decodes each frame at once, and records the lag of each new holder in it.
             let committed = committed.clone();
             let lags = lags.clone();
             let mut stopped = stopped.clone();
@@ -107,6 +108,7 @@ pub async fn measure(
         }
     }
 
+    // This is the browser that never reads. It must not slow down the others.
     let mut stalled = StreamClient::open(console).await;
     stalled.subscribe(view()).await;
 
@@ -233,7 +235,7 @@ async fn collect_frames(
             message = stream.next_message() => message,
         };
         match &message {
-            // Only snapshots and deltas are stored.
+            // Only snapshots and deltas are stored. The first byte of a frame is the index of its variant in `ServerFrame`, and these two have 1 and 2.
             Message::Binary(bytes) if matches!(bytes.first(), Some(1 | 2)) => {
                 last = Instant::now();
                 let mut cache = cache.lock();
@@ -301,7 +303,9 @@ fn holders(list: &zooscope_protocol::stream::view::LockList) -> Holders {
 #[derive(Debug)]
 pub struct ContendedLocks {
     clients: Vec<Client>,
+    /// The contenders of each lock, the holder first. Each has the index of its session in `clients`, and the name of its znode.
     queues: Vec<std::collections::VecDeque<(usize, String)>>,
+    /// The number of the contender that was enqueued last.
     next: usize,
     has_names: bool,
 }
@@ -381,6 +385,7 @@ impl ContendedLocks {
 
         let mut changes = 0;
         let mut lock = 0;
+        // `rate` counts changes, and a handover is two of them: the holder leaves, and a new waiter joins.
         let locks_per_tick = (rate as f64 * CHANGE_INTERVAL.as_secs_f64() / 2.0).ceil() as usize;
         while start.elapsed() < span {
             ticks.tick().await;

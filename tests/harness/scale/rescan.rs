@@ -44,6 +44,7 @@ pub async fn measure(seeded: &SeededZooKeeper, limit: Duration) -> RescanResult 
     let client = seeded.client().await;
     let mut stream = StreamClient::open(&console).await;
     let mut views = Vec::new();
+    // Subscribe to the directories that will change, in the order of `CHANGES`, and then to three that will not.
     for directory in 0..CHANGES.iter().sum::<usize>() + 3 {
         views.push(stream.load(children_view(directory)).await);
     }
@@ -107,6 +108,7 @@ pub async fn measure(seeded: &SeededZooKeeper, limit: Duration) -> RescanResult 
             panic!("a directory is shown")
         };
 
+        // The new data is `changed`, which has 7 bytes.
         let correct = match directory {
             _ if directory < changed => list.rows.iter().any(|row| row.data_length == 7),
             _ if directory < changed + created => {

@@ -21,7 +21,7 @@ fn sections(command: &[&str]) -> String {
 }
 
 fn help(command: &[&str]) -> String {
-    // The help shows the current value of each variable.
+    // Clear the environment, because the help shows the current value of each variable.
     let output = Command::new(binary())
         .env_clear()
         .args(command)

@@ -60,6 +60,7 @@ impl Fault {
         let followers = ensemble.followers().await;
         let leader = ensemble.leader().await;
 
+        // This lets the fault last: it prints what is affected, and waits for `duration`.
         let last = async |target: String| {
             print_line(&format!(
                 "{} {self:?} for {duration:?}: {target}",
@@ -107,7 +108,7 @@ impl Fault {
                 }
             }
             Self::AclsTightened => {
-                // The client gives up its connection if the server stalls for four seconds.
+                // Retry, because the client gives up its connection if the server stalls for four seconds.
                 let connect = ensemble.servers[leader].connect();
                 let hide = async || hide_members(&connect).await;
                 let count = eventually("the members are private", RECOVERY_TIMEOUT, hide).await;

@@ -13,6 +13,7 @@ use zooscope_protocol::{FindingFact, Timestamp};
 
 use crate::health::REPORT;
 
+/// How long a statement may stay false before it fails the test.
 pub(super) const MAX_FALSE_MS: u64 = 10_000;
 /// How long to wait for a server's answer. A paused server never answers.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
@@ -71,8 +72,7 @@ impl Census {
             serving: serving.map(|(id, _)| id).collect(),
         };
 
-        // On a busy machine, a new server answers on its plain port many seconds before it answers
-        // over TLS.
+        // On a busy machine, a new server answers on its plain port many seconds before it answers over TLS. Until then, a console that uses TLS is right to count that server as out.
         for (id, address) in (1..).zip(secure) {
             let is_disputed = census.false_statements().contains(&Statement::IsOut(id));
             if is_disputed && !answers_handshake(address).await {
@@ -218,8 +218,7 @@ impl std::fmt::Display for Falsehood {
 
 #[test]
 fn false_time_adds_up_until_the_statement_is_true() {
-    // Each letter stands for one second, in which the console says "2 available" rightly, wrongly,
-    // or not at all.
+    // Each letter stands for one second, in which the console says "2 available" rightly (`r`), wrongly (`w`), or not at all (`-`).
     let longest = |seconds: &str| {
         let census = |(second, letter): (i64, char)| Census {
             at: Timestamp(second * 1_000),

@@ -29,14 +29,14 @@ pub(super) fn is_possible(
 ) -> bool {
     let start = *period.start();
     let end = *period.end();
+    // The lock can have been free unless one turn certainly covers the whole period.
     let Some(holder) = holder else {
         return !turns
             .iter()
             .any(|turn| turn.acquired_ms < start && turn.confirmed_ms > Some(end));
     };
 
-    // A client that lost its session while it waited has no turn in the log. The turns before and
-    // after it still limit when it can have been the holder.
+    // The holder is impossible if an earlier znode still existed after the period, if the holder had released before the period, or if a later znode had acquired before it. A client that lost its session while it waited has no turn in the log, but the turns before and after it still set these limits.
     let position = sequence(holder);
     turns
         .iter()

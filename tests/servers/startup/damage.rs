@@ -23,6 +23,7 @@ pub(super) enum Damage {
     RemoveAll(&'static str),
     MisplaceLog,
     MisplaceSnapshot,
+    /// Writes the epoch file with this name and this text.
     Epoch(&'static str, &'static str),
     /// A new log with a `setData` record of this size.
     Record(usize),
@@ -37,13 +38,17 @@ pub(super) enum Damage {
 pub(super) enum Edit {
     Remove,
     AddSuffix,
+    /// Keeps only this many bytes.
     Cut(usize),
+    /// Removes this many bytes from the end of the contents.
     Shorten(usize),
+    /// Flips one bit. The fields are the offset of the byte and the number of the bit.
     FlipBit(usize, usize),
+    /// Overwrites bytes with zeros. The fields are the offset and the number of bytes.
     Zero(usize, usize),
 }
 
-/// Flips a bit in the last byte of the database id. Only the checksum reveals that change.
+/// Flips a bit in the last byte of a snapshot's database id. Only the checksum, which ZooKeeper calls the seal, reveals that change.
 const WRONG_SEAL: Edit = Edit::FlipBit(15, 0);
 
 /// Each kind of damage, and some combinations.
@@ -51,6 +56,7 @@ pub(super) fn catalogue() -> Vec<Vec<Damage>> {
     use Damage::*;
     use Edit::*;
 
+    // A log has a header of 16 bytes, with the magic number at offset 0 and the version at 4. Its first record has the checksum at 16, the length at 24, and the transaction from 28.
     let log_edits = [
         Remove,
         AddSuffix,
@@ -66,6 +72,7 @@ pub(super) fn catalogue() -> Vec<Vec<Damage>> {
         Zero(16, 12),
         Zero(0, usize::MAX),
     ];
+    // 2,097,150 bytes is the largest record that ZooKeeper reads by default. ZooKeeper tries to read the digest of a `CloseWithoutList` as a list of paths, and the two digests make that fail in different ways.
     let mut cases = vec![
         vec![],
         vec![RemoveAll("snapshot.")],
@@ -102,6 +109,7 @@ pub(super) fn catalogue() -> Vec<Vec<Damage>> {
 
 impl Damage {
     pub(super) fn random(random: &mut Random) -> Self {
+        // The newest file is chosen twice as often as each of the two before it. A third of the offsets aim at the start of the file, where its header is.
         let file = random.pick(0..4).saturating_sub(1);
         let range = if random.one_in(3) { 0..80 } else { 0..100_000 };
         let offset = random.pick(range);
@@ -132,6 +140,7 @@ impl Damage {
             ..
         } = directory;
         let (logs, snapshots) = (directory.files("log."), directory.files("snapshot."));
+        // `code` is the type of the transaction: 5 is `setData`, and -11 is `closeSession`.
         let write_log = |code, body: &[u8]| {
             fs::write(
                 log_folder.join(format!("log.{next:x}")),
@@ -179,6 +188,7 @@ impl Damage {
 
 impl Edit {
     fn apply(self, file: &std::path::Path) -> Option<()> {
+        // The contents end with the last byte that is not zero, because ZooKeeper pads its logs with zeros.
         let used = fs::read(file)
             .unwrap()
             .iter()
@@ -201,6 +211,7 @@ impl Edit {
     }
 }
 
+/// Returns a log file with one transaction of the type `code`.
 fn log(zxid: i64, code: i32, body: &[u8]) -> Vec<u8> {
     let (session, cxid, time) = (&[1; 8][..], &[0; 4], &[0; 8]);
     let payload = [
@@ -222,6 +233,7 @@ fn log(zxid: i64, code: i32, body: &[u8]) -> Vec<u8> {
     .concat()
 }
 
+/// Returns a snapshot without sessions and ACLs. It has the root, and a znode at `path` with this many bytes of data.
 fn snapshot(path: &str, bytes: usize) -> Vec<u8> {
     let (open_acl, stat) = (&[0xff; 8], &[0; 60]);
     let znode = |path: &str, bytes| {

@@ -18,6 +18,7 @@ impl Directory {
         let root = TempDir::new().unwrap();
         copy_folder(server, root.path());
 
+        // Each folder is the first of these that exists, but snapshots are never in `datalog`.
         let folders = ["datalog", "data", ""].map(|name| root.path().join(name).join("version-2"));
         let existing =
             |folders: &[PathBuf]| folders.iter().find(|path| path.exists()).unwrap().clone();
@@ -49,6 +50,7 @@ impl Directory {
             .collect();
 
         files.retain(|path| name(path).starts_with(prefix));
+        // The names contain a zxid without leading zeros, so a longer name is newer.
         files.sort_by_key(|path| std::cmp::Reverse((name(path).len(), name(path))));
         files.dedup();
         files

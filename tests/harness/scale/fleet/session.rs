@@ -54,8 +54,7 @@ impl Session {
         let stream = BufReader::with_capacity(READ_BUFFER_BYTES, stream);
         let session = Self(Mutex::new(stream));
 
-        // The fields of the connect request are the protocol version, the last zxid, the timeout,
-        // the session id, its password, and the flag for read-only mode.
+        // The fields of the connect request are the protocol version and the last zxid (together 12 bytes), the timeout, the session id, its password, and the flag for read-only mode.
         let timeout = (SESSION_TIMEOUT.as_millis() as i32).to_be_bytes();
         let request: [&[u8]; 5] = [&[0; 12], &timeout, &[0; 8], &sized(&[0; 16]), &[0]];
         session.exchange(&request.concat()).await?;
@@ -68,6 +67,7 @@ impl Session {
             Mode::Container => Operation::CreateContainer,
             _ => Operation::Create,
         };
+        // The ACL is a list, which starts with the number of its entries.
         let acl: [&[u8]; 4] = [
             &1_i32.to_be_bytes(),
             &ALL_PERMISSIONS.to_be_bytes(),
@@ -142,6 +142,7 @@ impl Session {
     }
 }
 
+/// Returns the bytes with their length in front, as ZooKeeper encodes strings, data and whole requests.
 fn sized(bytes: &[u8]) -> Vec<u8> {
     [&(bytes.len() as u32).to_be_bytes()[..], bytes].concat()
 }
