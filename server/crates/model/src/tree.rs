@@ -384,6 +384,7 @@ impl Tree {
             return false;
         };
 
+        // This is the negated size of the subtree, so adding it lowers the totals of the ancestors.
         let added = Size::default().minus(znode.size());
         let Some(parent) = self.get_mut(&parent, added) else {
             return false;
@@ -438,6 +439,7 @@ impl Tree {
                 return Some(path);
             }
 
+            // A subtree can reach the depth limit only if it has at least one znode for each remaining level.
             let deep = znode
                 .children()
                 .filter(|(_, child)| child.descendants() + 1 >= levels_left);

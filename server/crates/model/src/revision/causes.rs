@@ -72,6 +72,7 @@ impl Causes {
         let subjects = Subjects::of(revision);
         let findings = subjects.findings;
 
+        // `absorbed` maps each root problem to the findings of the other subjects that it explains.
         let mut absorbed: BTreeMap<ProblemKey, Vec<usize>> = BTreeMap::new();
         let mut roots = Vec::new();
         for (key, indexes) in &subjects.by_key {
@@ -265,9 +266,9 @@ impl<'a> Subjects<'a> {
             match main {
                 // The next iteration returns the deadlock.
                 _ if self.deadlocks.contains_key(lock) => {}
+                // A lock whose findings are mild explains nothing, so the search goes past it.
                 Some(main) if HarmLevel::at_severity(main, severity) < HarmLevel::Warn => {}
-                // The holder of `start` may be only a standby in this possible election, and hang
-                // for a reason of its own.
+                // This lock may be an election. The holder of `start` may then be only a standby here, and hang for a reason of its own, so this lock does not become the root.
                 Some(main) if is_wait(main) && is_unsure(lock) && !is_unsure(start) => {}
                 Some(main) if is_wait(main) => root = Some(key),
                 Some(_) => return Some(self.application_causes.get(&key).cloned().unwrap_or(key)),
@@ -458,8 +459,7 @@ fn subject_paths(finding: &Finding) -> Vec<&ZnodePath> {
     }
 }
 
-/// Returns the sort key for the findings of one lock or queue. The finding that sorts first is the
-/// cause.
+/// Returns the sort key for the findings of one lock or queue. The finding that sorts first is the cause. In each boolean of the key, `false` sorts first.
 fn precedence(finding: &Finding) -> impl Ord + use<> {
     let role = finding.profile().role;
     let is_serious = finding.severity >= Severity::Warn;

@@ -141,6 +141,7 @@ impl RecordedChanges {
 
         let [old, new] = [before, after].map(|state| state.observations.locks.records());
         for (path, records) in changed_entries(old, new) {
+            // `records` has the old record of the lock at index 0, and the new one at index 1.
             let records = records.map(|record| record.filter(|record| record.exists()));
 
             // If a directory is now recognised differently, the records of its children change too.
@@ -163,6 +164,7 @@ impl RecordedChanges {
                 paths.extend(tried.map(|tenure| tenure.holder.clone()));
             }
 
+            // The records of the holders and of the stalled waiter contain these observations. If any of them has changed, those znodes must be compared even if the tree has not changed.
             let parts = records.map(|record| {
                 let track = &record?.track;
                 Some((&track.tenures, &track.attempts, &track.stalled_waiter))
@@ -235,6 +237,7 @@ impl RecordedZnode {
         let out_of_turn_since = is_out_of_turn.then(|| znode.stat().ctime);
         let stalled = track.and_then(|track| track.stalled_waiter.as_deref());
         let stalled = stalled.filter(|stalled| stalled.znode == *path);
+        // The failed attempts of other clients are recorded only with the first holder of the lock.
         let attempts = first.and(track).and_then(|track| track.attempts.as_deref());
         let timeouts = attempts.and(lock).and_then(|lock| state.timeouts(lock));
         let turns_away_since = timeouts
@@ -559,6 +562,7 @@ fn recorded_part(record: &Record, is_lock_directory: bool, is_in_lock: bool) -> 
     }
 }
 
+/// Returns the contenders that hold their lock in `after` and did not in `before`. They have either just joined the lock, or were waiting at the front of a lock in which something has changed.
 fn find_acquired(
     before: &ClusterState,
     after: &ClusterState,

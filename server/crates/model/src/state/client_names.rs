@@ -125,6 +125,7 @@ impl<'a> ClientNames<'a> {
         self.of_session(session).or_else(|| {
             let hold = self.state.observations.clients.last_hold(lock, session)?;
             let (.., holder) = self.state.contender(lock)?;
+            // The remembered text identifies the waiter only if it is a real name, and the present holder does not use it too.
             let is_own = |name: &&String| {
                 !is_payload(name) && holder.identity.as_ref() != Some(name) && !is_ip_address(name)
             };
@@ -220,6 +221,7 @@ impl<'a> ClientNames<'a> {
 
         let is_shared = || known.names.len() > 1 && own_name::is_shared(self, &path, lock, member);
 
+        // The member keeps its own name if the client has chosen that name for this member. Otherwise the best name of the whole session is preferred.
         match own {
             Some(own) if !is_process && known.is_chosen(&own) && !is_shared() => {
                 Some(known.with_address(own))
@@ -300,6 +302,7 @@ impl<'a> ClientNames<'a> {
         }
     }
 
+    /// Collects the names and the address of a session's process from its oldest visible znodes.
     fn scan(self, session: SessionId) -> SessionNames {
         let owned = self.state.catalog.ephemerals.owned_by(session);
         let visible = owned.filter_map(|(_, path)| Some((path, self.visible.get(path)?)));
@@ -334,6 +337,7 @@ impl<'a> ClientNames<'a> {
                 known.address = name.as_ref().and_then(ClientName::address);
             }
 
+            // A guessed group member or single-znode lock may really be a claim on a job, whose data need not be a name.
             let may_be_claim = is_likely_group && !is_registration(path)
                 || is_guess && is_plain_lock(lock) && matches!(lock.rule, HolderRule::Znode { .. });
             match name {
@@ -419,6 +423,7 @@ impl ClientName {
 }
 
 impl SessionNames {
+    /// Returns the best name for the session. A [chosen](Self::is_chosen) name wins, preferably one that contains an address. Without one, the registered address is used, and then any name.
     fn best(&self) -> Option<ClientName> {
         let chosen = self.names.iter().filter(|name| self.is_chosen(name));
         match chosen.min_by_key(|name| !name.has_address()) {
@@ -471,6 +476,7 @@ fn is_plain_lock(lock: &DetectedLock) -> bool {
     lock.kind != LockKind::Group && lock.recipe.application.is_none()
 }
 
+/// Whether the parent or the grandparent of a znode is named like a list of processes, such as `workers`.
 fn is_registration(path: &ZnodePath) -> bool {
     path.segments().rev().skip(1).take(2).any(is_presence_name)
 }

@@ -19,6 +19,7 @@ pub struct TreeBuilder {
     previous: Child,
     /// The open directories. The slots of closed ones are reused.
     directories: Vec<Option<PartialDirectory>>,
+    /// The indexes in `directories` that can be reused.
     free: Vec<u32>,
     root: Option<Child>,
     count: u64,
@@ -243,6 +244,7 @@ impl ChildSlot {
         let mut end = 0;
         let slots = names.iter().map(|name| {
             end += name.len();
+            // Both lists are sorted, so skip the previous children that sort before this name. They have been deleted.
             while known.next_if(|(other, _)| ***other < **name).is_some() {}
             let previous = known.next_if(|(other, _)| ***other == **name);
 
@@ -261,6 +263,7 @@ impl ChildSlot {
 }
 
 impl PartialDirectory {
+    /// Turns the directory into a znode. If it had children in the previous tree, only the changes are applied to those, so that both trees share the rest.
     fn complete(self) -> Child {
         let previous = self
             .previous
@@ -279,6 +282,7 @@ impl PartialDirectory {
         let mut below = before.clone();
 
         if still_listed != before.children.len() {
+            // Remove the previous children that are no longer listed. Both lists are sorted, so one pass finds them.
             let mut listed = self
                 .children
                 .iter()

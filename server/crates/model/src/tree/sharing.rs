@@ -29,6 +29,7 @@ impl Tree {
                 continue;
             };
 
+            // Take this record together with the siblings that directly follow it, so that their directory is looked up only once.
             let directory = parent.as_str().trim_end_matches('/');
             let is_sibling = |(path, _): &(ZnodePath, Record)| {
                 path.as_str()

@@ -188,6 +188,7 @@ fn summary(
         None => contents.sessions.len(),
     };
 
+    // Two elections are enough to tell whether there is exactly one.
     let elections = applications.first_locks(revision, key, LockClass::Election, 2);
 
     Application {
@@ -238,8 +239,7 @@ fn members(
         address.is_none_or(|address| addresses.insert(address.to_owned()))
     });
 
-    // IP addresses are not used here: any application without a name writes its IP address, so one
-    // address may stand for several processes.
+    // Also drop a member that is named only after the host of another member's address. Hosts that are IP addresses do not count: any client without a name writes its IP address, so one such address may stand for several processes.
     let hosts = addresses.iter().map(|address| host_of(address));
     let hosts: BTreeSet<&str> = hosts
         .filter(|host| host.parse::<IpAddr>().is_err())
@@ -269,6 +269,7 @@ fn leader(
         .zip(root)
         .and_then(|(known, root)| known.leader_znodes(&revision.tree, root));
 
+    // A known application says which znodes show its leader. Any other application has a leader only if it has exactly one election.
     let znode = match (of_role, elections) {
         (Some(znodes), _) => znodes.into_iter().next()?,
         (None, [only]) => (*only).clone(),
@@ -324,6 +325,7 @@ fn process(revision: &Revision, session: SessionId, since: Timestamp) -> Process
     }
 }
 
+/// Returns as many paths as a table shows, those with the worst problems first.
 fn first_rows<'a>(
     revision: &Revision,
     paths: &[&'a ZnodePath],

@@ -44,7 +44,7 @@ impl Query for NamedHostsQuery<'_> {
                 keys.extend(znodes.filter_map(|(_, path)| applications.owner(path)));
             }
 
-            // The key of an unknown application is its path.
+            // An unknown application has no name, so its key, which is its path, serves as the title. The flag sorts such titles last.
             let title = |key: &str| {
                 let name = applications.all.get(key).and_then(|found| found.name);
                 (name.is_none(), name.unwrap_or(key).to_owned())
@@ -54,6 +54,7 @@ impl Query for NamedHostsQuery<'_> {
             // Drop the name that only repeats the host's address. Curator writes that address as
             // data if it is given no name.
             names.remove(&host.host);
+            // Names that are only a `host:port` sort last.
             host.names = Vec::from_iter(names);
             host.names
                 .sort_by_key(|name| address_in(name.as_bytes()) == Some(name.as_str()));

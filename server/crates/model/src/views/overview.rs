@@ -83,6 +83,7 @@ fn overview(revision: &Revision, filter: &Filter<'_>, reader: &dyn Reader) -> Ov
         .map(|(path, lock)| (path, revision.blocked_count(path, lock)))
         .filter(|(path, blocked)| *blocked > 0 && filter.has_lock(path))
         .collect();
+    // A client that waits at several locks must count only once.
     let repeated = revision
         .waits()
         .repeated_waiters(|path| filter.has_lock(path));
@@ -105,6 +106,7 @@ fn overview(revision: &Revision, filter: &Filter<'_>, reader: &dyn Reader) -> Ov
     let others = locks.count(|lock| lock.class() == LockClass::Lock);
 
     let families = revision.folded_families().map(|(pattern, _)| pattern);
+    // The empty directories of a family count as locks, even those that the console does not follow one by one.
     let unlisted = families
         .filter(|pattern| filter.has_path(pattern))
         .map(|pattern| {

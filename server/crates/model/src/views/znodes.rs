@@ -383,6 +383,7 @@ fn child_row(revision: &Revision, range: &ChildRange, name: &str, znode: &Znode)
         .is_none_or(|path| is_readable(revision, path, znode));
 
     let owner = path.as_ref().and_then(|path| application(revision, path));
+    // A row names its application only if the parent does not belong to the same one.
     let owner = owner.filter(|name| application(revision, &range.path) != Some(*name));
 
     let path = if may_be_directory { path } else { None };

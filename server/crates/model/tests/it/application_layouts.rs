@@ -101,6 +101,7 @@ const SPECIMENS: &[Specimen] = &[
     },
 ];
 
+/// Returns a revision with these znodes below `root`, and an unrelated znode `/other/setting`.
 fn below(root: &str, znodes: &str) -> Revision {
     let lines: Vec<String> = znodes
         .lines()
@@ -127,6 +128,7 @@ pub(crate) fn later(revision: &Revision, seconds: i64) -> Revision {
 }
 
 fn without(revision: &Revision, path: &str) -> Revision {
+    // Parsing the path as a tree expands its abbreviations, such as `{a}`.
     let path = LayoutTree::parse(path).0.tree.walk().last().unwrap().0;
     let mut tree = revision.tree.clone();
     assert!(tree.remove(&path), "{path}");

@@ -83,12 +83,14 @@ fn unknown_lock_is_found_by_its_watches() {
     );
 }
 
+/// In a lock, each contender except the first watches one ahead of it.
 #[test]
 fn members_without_queue_are_not_a_lock() {
     let mut zk = TestTree::default();
     let members = add_contenders(&mut zk, &[1, 2, 3]);
     let revision = zk.revision();
     let [first, second, third] = [0, 1, 2].map(|index| members[index].as_str());
+    // None of these is a queue: nobody watches, the last member does not watch, all members watch each other, or each watches its successor.
     for watched in [
         &[][..],
         &[(first, &[2][..])],

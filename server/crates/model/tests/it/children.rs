@@ -111,6 +111,7 @@ fn range_is_centred_on_a_child() {
         (names(&list), list.start, list.total),
         (vec!["n10", "n11", "n12", "n13"], 10, 20)
     );
+    // A row has only the first 200 bytes of the data.
     assert_eq!(list.rows[0].value.as_ref().unwrap().0.len(), 200);
     assert_eq!(
         around(ChildSort::Name, "n115").start,

@@ -325,6 +325,7 @@ fn declared_queues_are_sorted_by_number_or_priority() {
     );
     assert_eq!(items("/bare"), ["z", "a"]);
 
+    // In these trees, the creation time of a znode is its position in the list above, counted from 1.
     let ranked = views::queue(&revision, &at("/ranked")).unwrap();
     assert_eq!(
         (ranked.kind, ranked.depth, ranked.confidence),
@@ -611,6 +612,7 @@ fn built_in_recipes_include_recorded_ones() {
     for file in Fixture::files() {
         let revision = fixture(&file);
         let locks = all_locks(&revision).into_iter().map(|lock| {
+            // A lock that is an election only because of its path has the recipe of a mutex.
             let kind = match lock.kind_evidence {
                 KindEvidence::Name => LockKind::Mutex,
                 _ => lock.kind,

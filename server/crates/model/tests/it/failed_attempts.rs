@@ -42,10 +42,12 @@ const fn case(recipe: &'static str, reported: Reported, holder: &'static str) ->
 }
 
 impl Case {
+    /// Sets the znodes that are created before the holder.
     const fn after(self, setup: &'static [&'static str]) -> Self {
         Self { setup, ..self }
     }
 
+    /// Sets the znodes with which another client tries the lock.
     const fn against(self, contender: &'static [&'static str]) -> Self {
         Self { contender, ..self }
     }
@@ -185,6 +187,7 @@ impl Scene {
         self.publish();
     }
 
+    /// Lets a client try the lock and give up. `is_seen` says whether a revision shows its znodes in between.
     fn attempt(&mut self, is_seen: bool) {
         let znodes = self.join();
         if is_seen {
@@ -334,6 +337,7 @@ fn semaphore_with_a_busy_second_lease_is_not_reported() {
     for _ in 0..30 {
         let znodes = scene.join();
         scene.publish();
+        // The client leaves the inner lock before it deletes its lease, so it has held that lease and has not given up.
         scene.leave(&znodes[..1]);
         scene.leave(&znodes[1..]);
         assert!(!scene.is_reported());
@@ -371,6 +375,7 @@ mod heavy {
             scene.is_reported()
         };
         let is_wrong = |case: &&Case| {
+            // The first value is for unseen attempts, and the second for seen ones.
             let expected = [
                 case.reported == Reported::All,
                 case.reported != Reported::Never,

@@ -314,6 +314,7 @@ fn hidden_locks_are_in_no_count_pattern_or_rate() {
         Revision::restricted(&full, &rules, None)
     };
 
+    // This hides 11 of the 30 locks: `order-1`, and `order-10` to `order-19`.
     let some = without("-1");
     let family = list(&some, "").families.remove(0);
     assert_eq!((family.locks, family.held, family.rate), (19, 19, None));
@@ -344,6 +345,7 @@ fn restricted_family_follows_its_members() {
     let after = Arc::new(before.next(zk.tree.clone(), info(ClusterStatus::Live), zk.now()));
 
     let updated = Revision::restricted(&after, &rules, Some(&earlier));
+    // Of the 19 visible locks, `order-2` is gone, and `order-200` and `order-300` are new.
     assert_eq!(list(&updated, "").families[0].locks, 20);
 }
 

@@ -723,6 +723,7 @@ fn sequence_end_is_reported_for_lock_or_queue() {
 
     for path in ["/l", "/plain"] {
         let mut record = zk.tree.get(&at(path)).unwrap().record();
+        // With these two fields, the stat says that 2.1 billion children were created. That is near the limit of a sequence number.
         record.stat.cversion = 2_100_000_000;
         record.stat.num_children = 2_100_000_000;
         zk.tree.put(&at(path), record);
@@ -748,6 +749,7 @@ fn growing_queue_is_reported_with_time_until_full() {
     let put = |zk: &mut TestTree, number: u32| {
         zk.create(&format!("/q/entry-100-{number:010}"), 0, b"job");
     };
+    // The names of this many items take about three quarters of the default `jute.maxbuffer`.
     (0..33_000).for_each(|number| put(&mut zk, number));
 
     let mut now = zk.revision();

@@ -100,6 +100,7 @@ fn recorded_holds_outlast_waiters_and_containers() {
         while let Some(deleted) = last_waiter(&now).or_else(|| container(&now)) {
             let mut tree = now.tree.clone();
             assert!(tree.remove(&deleted));
+            // `late` is a console that starts only now, while `now` has seen every deletion.
             let late = live_revision(tree.clone(), now.at);
             now = with_tree(&now, tree);
 
@@ -140,8 +141,7 @@ fn curator_semaphore_is_one_lock_between_all_steps() {
     let first = (Hold::at(&now, &at("/s")), lock_at(&now, "/s").held_since);
     assert_eq!(first.0.as_ref().unwrap().release, None);
 
-    // Each step creates its znode, or deletes it if it exists. So the server deletes `locks`, and a
-    // second client gives up.
+    // Each step creates its znode, or deletes it if it exists. So the server deletes the empty container `locks`, a second client recreates it, queues and gives up, and the server deletes `locks` again.
     let locks = || "/s/locks".to_owned();
     for znode in [
         locks(),

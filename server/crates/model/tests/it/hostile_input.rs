@@ -109,6 +109,7 @@ fn regular_expressions_match_in_linear_time() {
 #[test]
 fn hostile_data_is_decoded_safely() {
     let deep = |open: &str, count: usize| open.repeat(count).into_bytes();
+    // The next four payloads begin like gzip, zstd, a serialised Java object and a Python pickle.
     let gzip = [&[0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 0, 3][..], &[0xff; 4_096]].concat();
     let zstd = [&[0x28, 0xb5, 0x2f, 0xfd, 0xe0][..], &[0xff; 4_096]].concat();
     let java = [&[0xac, 0xed, 0, 5][..], b"sr\x00\x11java.util.HashMap"].concat();

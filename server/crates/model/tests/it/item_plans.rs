@@ -29,12 +29,14 @@ fn requeue(
     try_plan(revision, &Action::Requeue(requeue))
 }
 
+/// Plans to move the item at `index` to the head of its queue.
 fn head(revision: &Revision, queue: &str, index: usize) -> Result<Plan, RefusalCode> {
     requeue(revision, queue, index, |requeue| {
         requeue.to = QueueEnd::Head;
     })
 }
 
+/// Returns the name that a plan gives the moved item, without its new sequence number.
 fn prefix(plan: &Plan) -> &str {
     let Some(Step::Move { prefix, .. }) = plan.work.steps.last() else {
         panic!("{:?}", plan.work.steps)
@@ -231,6 +233,7 @@ fn priority_and_time_are_written_like_the_recipe() {
     );
 
     let curator = fixture("curator-5.7-priority-queue");
+    // Curator writes a priority as a sign digit, which is 0 if it is negative and 1 otherwise, followed by eight hexadecimal digits.
     for (number, name) in [
         (-3, "queue-0FFFFFFFD"),
         (0, "queue-100000000"),
@@ -431,6 +434,7 @@ fn taken_item_is_returned_if_owner_is_gone_or_forced() {
 
         let plan = return_item(&with_connection(false), Same, false).unwrap();
         let item = item(&recorded, queue, 0).path;
+        // Curator's consumers watch only the items and not the claims, so the plan changes the queue's children to wake them.
         let wake_up = file.starts_with("curator").then(|| Step::RaiseCounter {
             path: at(queue),
             by: 1,

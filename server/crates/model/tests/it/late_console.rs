@@ -121,14 +121,17 @@ impl History {
         self
     }
 
+    /// Lets `count` clients take and release the free lock, one every `ms`.
     fn holds(&mut self, count: u32, ms: i64) -> &mut Self {
         self.repeat(count, ms, |lock| lock.join().leave(0))
     }
 
+    /// Adds `count` contenders whose sessions already exist, as the clients of a lock have.
     fn line_up(&mut self, count: u32) -> &mut Self {
         self.repeat(count, 500, Self::join)
     }
 
+    /// Starts `count` processes that each open a session and queue, as the candidates of an election do.
     fn daemons(&mut self, count: u32) -> &mut Self {
         self.repeat(count, 500, Self::start)
     }
@@ -141,6 +144,7 @@ impl History {
         self.repeat(count, ms, |election| election.leave_last().start())
     }
 
+    /// Lets a client queue and give up at once, `count` times.
     fn polls(&mut self, count: u32, ms: i64) -> &mut Self {
         self.repeat(count, ms, |lock| lock.join().leave_last())
     }
@@ -163,6 +167,7 @@ impl History {
         tree
     }
 
+    /// Returns the first revision of a console that starts now.
     fn first_look(&self, library: Library) -> Revision {
         live_revision(self.tree(library), Timestamp(self.now))
     }
@@ -375,6 +380,7 @@ fn new_container_tells_only_about_its_own_life() {
 #[test]
 fn counter_that_a_copy_has_raised_shows_no_lock() {
     let mut election = History::new(Ensemble::Quiet);
+    // Each child that comes and goes raises `cversion` by two, so this looks like 5,000 holds.
     election.directory.cversion = 2 * 5_000;
     election.pass(SECOND).daemons(3).assert_stays(UNSURE);
 }

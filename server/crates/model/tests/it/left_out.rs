@@ -194,6 +194,7 @@ fn left_out_claims_are_unknown_and_items_make_no_queue() {
     whole.dir("/q/entries/entry-100-0000000000");
     whole.ephemeral("/q/taken/entry-100-0000000000", 7);
 
+    // This returns the depth and the number of taken items of each queue, if `pattern` is left out.
     let figures = |pattern| {
         let queues = all_queues(&revision(&whole, &[pattern]));
         Vec::from_iter(queues.iter().map(|queue| (queue.depth, queue.in_flight)))

@@ -1,4 +1,4 @@
-//! Plans, masks, comparisons and searches beside subtrees that the mirror leaves out.
+//! Plans, masks, comparisons and searches beside subtrees that the mirror leaves out. The *top* of such a subtree is its only mirrored znode. *Marks* are the znodes by which an application is recognised.
 
 use zooscope_model::{LeaveOut, Revision, Tree};
 use zooscope_protocol::action::{Create, CreateMode, DeadLetter, SessionTarget, SetData};
@@ -101,6 +101,7 @@ fn secrets_stay_masked_if_their_marks_are_left_out() {
 
     let patterns = ["/kafka/brokers", "/ci/zuul/**", "/shop/logs"];
     let scanned = leaving_out(&whole.revision(), &patterns);
+    // `grown` gets the same tree as a change from an empty one, instead of from a first scan.
     let grown = with_tree(&with_tree(&scanned, Tree::default()), scanned.tree.clone());
 
     for revision in [scanned, grown] {

@@ -50,6 +50,7 @@ fn step() -> impl Strategy<Value = Step> {
     ]
 }
 
+/// Applies a step to the tree. `number` gives a new contender its sequence number and its session.
 fn take(zk: &mut TestTree, step: &Step, number: i64) {
     let child_count = |zk: &TestTree, lock: &str| zk.tree.get(&at(lock)).map(|it| it.child_count());
 

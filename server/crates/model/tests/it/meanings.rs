@@ -83,6 +83,7 @@ impl Watched {
         self.delete(&contender(number))
     }
 
+    /// Lets the mirror read all changes so far, and returns their meanings.
     fn meanings(&mut self) -> Meanings {
         self.read_zxid = self.zk.zxid;
         self.publish(self.zk.after(&self.revision))
@@ -123,6 +124,7 @@ impl Watched {
         std::mem::take(&mut self.pending)
     }
 
+    /// Lets the mirror read all changes so far, and returns the text of each event since the last call.
     fn rows(&mut self) -> Vec<String> {
         self.events().iter().map(words).collect()
     }
@@ -519,6 +521,7 @@ fn is_true(row: &str, line: &[u32], changed: u32) -> bool {
     let holder = rest.first().copied().unwrap_or(changed);
     let says = |words: &str| row.contains(words);
 
+    // Each pair says whether the row makes a claim, and whether that claim would be true.
     let claims = [
         (
             row.replace("no longer holds", "").contains(" holds"),

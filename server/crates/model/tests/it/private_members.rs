@@ -27,6 +27,7 @@ fn with_private(tree: &Tree, paths: &[ZnodePath], has_owners: bool, now: Timesta
 
 /// Returns the same revision as a console would see it that may read only the directories.
 fn with_private_leaves(revision: &Revision, has_owners: bool) -> Revision {
+    // The name of a member has a UUID, or ends in a sequence number.
     let is_member = |path: &ZnodePath| {
         path.name().len() >= 32 || path.name().ends_with(|c: char| c.is_ascii_digit())
     };
@@ -153,7 +154,7 @@ fn lock_with_a_private_directory_is_not_shown_as_free() {
 
 #[test]
 fn holder_that_becomes_private_keeps_its_tenure() {
-    // Directories of claims have such names too.
+    // `my-lock` could also name a directory of claims. The name of a claim may be reused, so the console must not take this holder for one.
     let mut tree = TestTree::default();
     tree.kazoo("/my-lock", &[1, 2]);
 

@@ -145,6 +145,7 @@ impl Run {
         views::queue(&self.now, &at("/q")).unwrap()
     }
 
+    /// Checks the state of the queue, and the severity of its problem. `None` means that there is no problem.
     #[track_caller]
     fn assert(&self, state: QueueState, severity: Option<Severity>) {
         let cause = views::causes(&self.now).pop();
@@ -153,6 +154,7 @@ impl Run {
         assert_eq!(problem, severity.map(|severity| (Some(state), severity)));
     }
 
+    /// Checks that the queue has never had a finding, and that each state so far was better than `FallingBehind`. States sort from worst to best.
     #[track_caller]
     fn assert_always_healthy(&self) {
         assert!(!self.had_finding, "{:?}", self.states);
@@ -220,6 +222,7 @@ fn return_of_a_hung_item_is_critical_only_if_nobody_takes_it() {
 #[test]
 fn ordinary_claim_outlasts_a_restart() {
     let mut run = Run::new(LOCKING);
+    // The learned limit is twice the second-longest claim, so it becomes 200 seconds.
     for claim_s in [400, 100] {
         run.work(1, claim_s);
         run.work(10, 2);
@@ -269,6 +272,7 @@ fn stop_of_a_busy_queue_warns_and_becomes_critical() {
 #[test]
 fn ordinary_pause_outlasts_a_restart() {
     let mut run = Run::busy(PLAIN);
+    // The learned limit is twice the second-longest pause, so it becomes about 200 seconds.
     for pause_s in [100, 400, 60] {
         run.wait(pause_s);
         run.flow(20, 1, 1);
@@ -337,6 +341,7 @@ fn purged_log_stays_an_info() {
 
 #[test]
 fn pause_on_a_timer_becomes_usual() {
+    // `alarms` is the number of pauses that are reported before the console accepts them as usual.
     for (mut run, pause_s, alarms) in [(Run::busy(PLAIN), 90, 2), (Run::new(PLAIN), 900, 3)] {
         for round in 0..5 {
             run.flow(20, 1, 1);
@@ -538,6 +543,7 @@ mod heavy {
 
     #[test]
     fn batches_are_healthy_whenever_the_console_starts() {
+        // Each batch lasts `batch_s` seconds and follows a pause of 90 seconds. The console starts `missed_s` seconds into the first batch.
         for (batch_s, capacity, missed_s) in [(1, 100, 0), (15, 7, 2), (15, 7, 9), (90, 2, 10)] {
             let mut run = Run::new(PLAIN);
             run.flow(90, 1, 0);

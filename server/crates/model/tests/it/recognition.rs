@@ -99,6 +99,7 @@ fn check_queue(name: &str, kind: QueueKind, recipe: &str) -> (Fixture, Queue) {
         views::items_after(&recorded.revision, &queue.path, Some(&items[0].name), 9).unwrap();
     assert_eq!(after_first, items[1..]);
 
+    // A page also continues correctly after an item that has been deleted.
     if let [_, deleted, rest @ ..] = items.as_slice() {
         let mut tree = recorded.revision.tree.clone();
         tree.remove(&deleted.path);

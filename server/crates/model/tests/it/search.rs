@@ -15,6 +15,7 @@ use crate::test_tree::TestTree;
 
 type Matches = fn(&ZnodePath, &Znode) -> bool;
 
+/// Each query is paired with a function that says which znodes it must find.
 const QUERIES: [(&str, Matches); 12] = [
     ("VERSION", |path, znode| {
         in_name(path, "version") || in_data(znode, "version")
@@ -269,6 +270,7 @@ fn large_data_is_read_only_if_it_decides() {
         (vec![at("/needle")], 2, 0)
     );
 
+    // Each case has a query, its matches, and the znodes whose whole data must be read.
     for (text, expected, reads) in [
         (
             "needle",

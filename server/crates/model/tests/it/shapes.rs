@@ -197,6 +197,7 @@ fn znode_with_holder_and_end_is_a_likely_lease() {
     };
 
     for path in ["/app/backup-lease", "/app/leases/backup"] {
+        // The clock of the test tree is at about 1,700,000,000 seconds.
         let valid = lock_at(&lease(path, 1_800_000_000), path);
         assert_eq!(
             (valid.kind, valid.confidence, valid.held_by),

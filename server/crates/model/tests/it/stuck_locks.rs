@@ -122,7 +122,7 @@ fn curator_waiter_without_a_lease_blocks() {
     assert_eq!(find(&now, FindingCode::BlockedSemaphore), None);
 }
 
-/// The revision after a report, and three more seconds.
+/// Returns the revision three seconds after a report that lists only these sessions.
 fn reported(now: &Revision, sessions: &[i64], lists_all_sessions: bool) -> Revision {
     let clients = sessions
         .iter()

@@ -43,6 +43,7 @@ impl DetectedLock {
             has_lock_word(path)
                 || label.and_then(|(label, _)| kind_of_label(label)) == Some(LockKind::Mutex)
         };
+        // The names of the znodes are "free" if the clients choose them, so that they identify no lock library.
         let has_free_names = match self.rule {
             HolderRule::First { members, .. } => !members.watches_predecessor(),
             rule => matches!(rule, HolderRule::Znode { .. } | HolderRule::FirstOfLabel),
@@ -126,7 +127,7 @@ pub(super) fn detect(
         None => None,
     };
 
-    // Locks that several sessions hold side by side look like the members of a group.
+    // Single-znode locks that several sessions hold side by side look like the members of a group. So a directory whose children are known to be such locks is not a group.
     if guess.is_some_and(|lock| lock.kind == LockKind::Group)
         && has_single_locks(directory.path, roles)
     {
@@ -139,6 +140,7 @@ pub(super) fn detect(
             apply(&RESOURCE_LOCKS, directory)?.confirmed(),
         ));
     }
+    // The learned role applies only while the znode still has a shape that fits this role.
     let Some(role) = role.filter(|role| possible_role(directory, guess).as_ref() == Some(role))
     else {
         return found;
@@ -219,6 +221,7 @@ fn apply(recipe: &Recipe, directory: &Directory<'_>) -> Option<DetectedLock> {
     }
 }
 
+/// Whether the console has learned that some children of the directory are single-znode locks.
 fn has_single_locks(directory: &ZnodePath, roles: &Roles) -> bool {
     const MAX_SCANNED: usize = 100;
 

@@ -78,6 +78,7 @@ pub(super) const EPHEMERAL_QUEUE: Recipe = Recipe {
         QueueLayout::WithClaims(MemberKind::Sequential),
     ),
     matches: |directory| {
+        // A label is the name of a child without its sequence number. Its last word says what the child is, as in `mail-job-`.
         let is_work = |label: &str| {
             let noun = words(label).into_iter().rfind(|word| !word.is_empty());
             noun.is_some_and(|noun| ITEM_WORDS.contains(&noun.as_str()))
@@ -185,6 +186,7 @@ fn is_group(directory: &Directory<'_>) -> bool {
         return false;
     }
 
+    // No session may own two children. The lengths show that within one kind of member, and the set shows it across the kinds.
     let mut sessions = BTreeSet::new();
     let mut all = kinds.filter_map(|kind| directory.members(kind));
     all.all(|members| {
@@ -253,6 +255,7 @@ pub(crate) fn may_be_watched_lock(path: &ZnodePath, znode: &Znode) -> bool {
         return znode.stat().children_created() == 0 && kind_of_name(name) == Some(LockKind::Mutex);
     }
 
+    // A colon or a percent sign suggests that the name is a `host:port` or an encoded URL.
     let is_registration = name.contains([':', '%'])
         || is_presence_name(name)
         || is_presence_name(parent_name)

@@ -18,6 +18,7 @@ use crate::tree::Znode;
 
 const MAX_SUCCESSORS: usize = 3;
 
+/// The changes of one directory, with the context that is needed to give each of them a meaning.
 pub(super) struct Line<'a> {
     directory: &'a ZnodePath,
     /// The changes in their order, each with the role of its znode.
@@ -97,6 +98,7 @@ impl<'a> Line<'a> {
     /// the changes add up to the count in the new revision.
     fn lengths(&self) -> Vec<Option<u32>> {
         let mut length = i64::from(self.length_in(self.before).unwrap_or(0));
+        // This is the net number of unread znodes that have arrived. They may be members, so the length is known only while all of them have left again.
         let mut unknown = 0;
 
         let mut lengths = Vec::with_capacity(self.changes.len());
@@ -215,6 +217,7 @@ impl<'a> Line<'a> {
         let is_lease = self.directory == path || self.directory.name() == "leases";
         let may_have_lease = contender.has_inner_lock() && !is_lease;
 
+        // The old revision says in which state the contender was. A waiter is known to have left as a waiter only if its deletion was the first one, because an earlier deletion may have made it the holder. Otherwise its state is reported as unknown.
         let is_first = first == index && (self.is_ordered || first == last);
         let is_waiter = matches!(member.state, MemberState::Waiting | MemberState::Pending);
         let state = Some(member.state).filter(|_| !may_have_lease && (!is_waiter || is_first));
@@ -262,6 +265,7 @@ impl<'a> Line<'a> {
         }
 
         let directory = self.before.directory(path);
+        // Each of the `index` earlier changes may have removed one waiter, so read that many more.
         let waiters =
             directory.map(|directory| lock.rule.waiters(&directory, index + MAX_SUCCESSORS));
         let waiters = waiters.into_iter().flatten().map(|waiter| waiter.path);

@@ -10,7 +10,7 @@ const MAX_CONTEXT_CHARS: usize = 30;
 
 /// Returns the beginning of the data, or `None` if the data is empty or binary.
 pub(super) fn start(data: &[u8]) -> Option<Value> {
-    // A character has at most four bytes, and the cut may fall in the middle of one.
+    // A character has at most four bytes, so this head has at least twice as many characters as are shown. The cut may fall in the middle of a character, so up to three invalid bytes at the cut do not make the data binary.
     let head = &data[..data.len().min(8 * MAX_CHARS)];
     let text = head.utf8_chunks().next()?.valid();
     let is_text =
@@ -27,7 +27,7 @@ pub(super) fn difference(old: &[u8], new: &[u8]) -> Option<Value> {
     let text = |data| str::from_utf8(data).ok().filter(|text| !is_binary(text));
     let (old, new) = (text(old)?, text(new)?);
 
-    // Fields can be compared one by one only if none was added or removed.
+    // A field is the text up to a comma or a line break. If no field was added or removed, only the first differing field is shown, and `others` counts the other differing ones. Otherwise the whole texts are compared.
     let fields = |text| str::split_inclusive(text, [',', '\n']);
     let (old, new, others) = if fields(old).count() == fields(new).count() {
         let mut differing = fields(old).zip(fields(new)).filter(|(old, new)| old != new);
@@ -37,6 +37,7 @@ pub(super) fn difference(old: &[u8], new: &[u8]) -> Option<Value> {
         (old, new, 0)
     };
 
+    // Strip the words that both versions have in common at the start and at the end.
     let (old, new) = (words(old), words(new));
     let is_equal = |(old, new): &(&&str, &&str)| old == new;
     let prefix = old.iter().zip(&new).take_while(is_equal).count();
@@ -101,6 +102,7 @@ fn words(text: &str) -> Vec<&str> {
     words
 }
 
+/// Returns the text that is shown before a difference: the end of `prefix`, from the start of its last field.
 fn context(prefix: &str) -> String {
     let field = prefix.rsplit([',', '\n', '{']).next().unwrap_or_default();
     let field = field.trim_start();

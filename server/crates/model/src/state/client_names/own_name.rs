@@ -13,6 +13,7 @@ use crate::recognize::members::{
 };
 use crate::recognize::recipes::DetectedLock;
 
+/// The number of other members with which a member's name is compared.
 const MAX_COMPARED: usize = 4;
 
 pub(super) fn find(
@@ -58,6 +59,7 @@ fn id_among_namesakes(
 ) -> Option<String> {
     const MAX_SEARCHED: usize = 32;
 
+    // This is a group that belongs to no known application.
     let is_own_group = lock.kind == LockKind::Group && lock.recipe.application.is_none();
     let is_address = || is_ip_address(name) || address_in(name.as_bytes()).is_some();
     let is_shared = names
@@ -88,6 +90,7 @@ fn id_among_namesakes(
         .find(|other| other.identity == member.identity)?;
 
     let distinct = |read: &dyn Fn(&Member) -> Option<String>| {
+        // An id is useful only if the namesake does not have the same one.
         read(member).filter(|id| read(&namesake).as_ref() != Some(id))
     };
     let in_data = |member: &Member| id_in_data(directory.znode.child(&member.name)?.data());
@@ -142,6 +145,7 @@ fn name_or_id(
     let first = LazyCell::new(|| other_members(names, directory, lock, member, 1));
     let others = LazyCell::new(|| other_members(names, directory, lock, member, MAX_COMPARED));
     let distinct = |read: &dyn Fn(&Member) -> Option<String>| {
+        // `read` extracts a possible name from a member. The result is dropped if all other members give the same one, because it then tells nobody apart.
         let own = read(member)?;
         let is_same = |other: &Member| read(other).as_ref() == Some(&own);
         let is_common =
