@@ -119,6 +119,7 @@ impl Node {
     }
 }
 
+/// Builds a graph for tests. Each edge is `(waiter, blocker, lock name)`.
 #[cfg(test)]
 fn graph_of_edges(edges: &[(i64, i64, &str)]) -> WaitGraph {
     use zooscope_protocol::finding::HarmLevel;

@@ -22,6 +22,7 @@ use crate::state::{Fetch, Rewind, use_fetch};
 use crate::timeline::{Steps, TimeRange};
 use crate::{api, text};
 
+/// The number of presses of an arrow key that move the cursor across the chart in a row.
 const ROW_KEY_STEPS: usize = 60;
 
 pub(crate) fn ensemble_mark(mark: &EnsembleMark) -> ChartMark {

@@ -11,6 +11,7 @@ use crate::format::Level;
 use crate::router::{Page, Router};
 use crate::text;
 
+/// The most locks of a deadlock that get a button to mark them as an election.
 const MAX_MARKS: usize = 4;
 
 /// Renders a card for each deadlock, or nothing if there are none.
@@ -29,6 +30,7 @@ fn deadlock_card(deadlock: &Deadlock) -> impl IntoView + use<> {
     }
 
     let cycle = view! { <p class="sentence">{clauses}</p> }.into_any();
+    // A cycle of two members is shown on the card itself. A longer one goes into the folded details.
     let (short_cycle, long_cycle) = match deadlock.members.len() {
         ..=2 => (Some(cycle), None),
         _ => (None, Some(cycle)),

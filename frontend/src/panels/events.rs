@@ -60,6 +60,7 @@ impl ShownContent {
     /// Whether this copy is too recent to be replaced on a busy page. A copy stays for one tick of
     /// the clock, or for two if it has replaced all rows.
     fn is_recent(&self, now: Timestamp) -> bool {
+        // A tick is one second. The time is rounded to the nearest tick, because the clock does not tick at exact intervals.
         let ticks = (now.0.abs_diff(self.copied_at.0) + 500) / 1_000;
         ticks < if self.new_count > SCREEN_ROWS { 2 } else { 1 }
     }
@@ -151,6 +152,7 @@ impl EventList {
             let loaded = current.events.iter().rev();
             let loaded = loaded.take_while(|event| !is_newest(event)).count();
 
+            // `loaded` counts the events after the newest shown one. If they fill the whole view, there may be more, and the totals give the number.
             match loaded < current.limit as usize {
                 true => loaded as u64,
                 false => current.total.saturating_sub(held.total).max(loaded as u64),
@@ -285,6 +287,7 @@ pub(crate) fn recent_events(top: ZnodePath, limit: u32) -> AnyView {
     when(move || clock.moment.with(Option::is_none), content).into_any()
 }
 
+/// Renders the note that says which events the console cannot see, if any.
 fn blind_spot_note() -> AnyView {
     let info = expect_context::<ClusterState>().info;
     let note = Memo::new(move |_| info.read().as_ref().and_then(text::missing_events));

@@ -105,6 +105,7 @@ impl GraphView {
         })
     }
 
+    /// Scales the diagram to fit the viewport, but not below `min_scale`. The viewport grows with the diagram up to [`MAX_HEIGHT`], so that height counts as available.
     fn fit(self, min_scale: f64) {
         let diagram = self.layout.with_untracked(diagram_size);
         let (_, diagram_height) = diagram;
@@ -125,6 +126,7 @@ impl GraphView {
             .update(|pan_zoom| *pan_zoom = pan_zoom.zoomed(factor, (width / 2.0, height / 2.0)));
     }
 
+    /// Pans the diagram until a node is visible.
     fn reveal(self, key: &Node) {
         // The page may have closed since the animation frame was requested.
         let Some(cell) = self
@@ -544,7 +546,7 @@ fn edge_view(graph: GraphView, edge: Edge) -> AnyView {
             .is_some_and(|nodes| !(nodes.contains(&edge.from) && nodes.contains(&edge.to)))
     });
 
-    // An edge to a group takes its level from the session that the group waits for.
+    // An edge has the lower level of its two sessions. A group has no level, so an edge to a group takes that of the session that the group waits for.
     let level = Memo::new(move |_| {
         let waits = graph.waits.read();
         let is_end = |node: &&WaitNode| [from, to].contains(&Some(node.session));
@@ -687,5 +689,6 @@ pub(crate) fn node_name(node: &WaitNode) -> String {
 
 /// Returns the zoom factor for one step of the wheel or of a pinch. A factor above 1 zooms in.
 fn wheel_zoom_factor(event: &web_sys::WheelEvent) -> f64 {
+    // Scrolling by 240 pixels zooms by a factor of e, and one step zooms by at most half of that distance. The exponential makes a step in and a step out cancel each other.
     (-event.delta_y() / 240.0).clamp(-0.5, 0.5).exp()
 }

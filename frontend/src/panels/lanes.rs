@@ -37,6 +37,7 @@ pub(crate) use self::row::session_fact;
 pub(crate) use self::state::LockState;
 pub(crate) use self::story::{Story, blocker_bars, marks_row};
 
+/// The number of presses of an arrow key that move the cursor across the chart.
 const KEY_STEPS: usize = 100;
 
 /// The options of a timeline panel, apart from the lock's own data.
@@ -74,6 +75,7 @@ pub(crate) fn lanes_panel(state: LockState, path: &ZnodePath, options: LanesOpti
         None => state.recording.timeline.last_value(release_marks),
     });
 
+    // The lanes normally follow the lock's line of holders and waiters. If that line changes too fast to read, they are sorted by name instead.
     let is_by_name = Memo::new(move |before: Option<&bool>| match &*state.lock.read() {
         _ if state.clock.moment.get().is_some() || !state.ends_at_line() => false,
         Some(lock) => is_line_fleeting(lock, lanes.read().len(), state.now()),
@@ -90,6 +92,7 @@ pub(crate) fn lanes_panel(state: LockState, path: &ZnodePath, options: LanesOpti
         }
 
         let blockers = blockers.get();
+        // The lanes of the blockers come first, and the others keep their order.
         keys.sort_by_key(|key| !blockers.iter().any(|(lane, _)| lane == key));
 
         match before.filter(|_| is_pointed.get() || has_focus.get()) {
@@ -228,6 +231,7 @@ fn panel_head(state: LockState, lanes: Memo<Vec<Lane>>, has_span_control: bool) 
             true => "Left before the first",
             false => "Failed attempt",
         };
+        // Each entry of the legend has a CSS class, a label, and whether it is needed.
         let entries = [
             ("key-hold", words.holding, true),
             (

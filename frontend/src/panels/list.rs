@@ -403,8 +403,7 @@ pub(crate) fn cells<R: Clone>(columns: &[Column<R>], row: R) -> Vec<AnyView> {
     columns.iter().map(cell).collect()
 }
 
-/// Returns the attributes of a row that opens on a click or on Enter. Links inside the row keep
-/// their own target.
+/// Returns the attributes of a row that opens on a click or on Enter. Links inside the row keep their own target. The ARIA index is `index + 2`, because it counts from 1 and includes the row of titles.
 pub(crate) fn row_attributes(
     testid: &'static str,
     index: Signal<usize>,
@@ -454,6 +453,7 @@ pub(crate) fn load_more_rows(
     Effect::new(move || {
         let RowCount { loaded, total } = count();
         let current = limit.get_untracked();
+        // The limit is raised only after the rows for the current limit have arrived.
         let has_more = loaded as u32 == current && total > current && current < MAX_ROWS;
 
         if has_more && handle.range.get().end + PRELOAD_ROWS > loaded {

@@ -59,7 +59,7 @@ pub(crate) struct ProfileChoice {
 struct Key {
     cluster: String,
     choice: ProfileChoice,
-    /// The parts of the URL on which the period depends.
+    /// The parts of the URL on which the period depends: the chosen span, the zoom, and the past moment that the page shows.
     span: (String, Option<TimeRange>, Option<Timestamp>),
 }
 
@@ -139,8 +139,7 @@ impl Profile {
         )))
     }
 
-    /// Returns a ranking with a stable order and stable colours for the names that `weights`
-    /// returns. The ranking does not change while `is_read` is true.
+    /// Returns a ranking with a stable order and stable colours for the names that `weights` returns. `is_read` says that the user is reading the list. The ranking then stays as it is, unless the [`ProfileChoice`] changes.
     pub(crate) fn ranking(
         self,
         weights: impl Fn(&ContentionProfile) -> Vec<(String, u64)> + Send + Sync + 'static,
@@ -196,6 +195,7 @@ fn load(choice: impl Fn() -> Option<ProfileChoice> + Send + Sync + 'static) -> F
         move || key.get(),
         move |key: Key| {
             let range = untrack(|| range_of(key.choice.period));
+            // On a page that shows the past, the figures end at that moment, unless the user has selected a period in the chart.
             let moment = key.span.2.filter(|_| key.choice.selection.is_none());
             let is_present =
                 untrack(|| range.to >= clock.present() && !shows_files()) && moment.is_none();
@@ -204,6 +204,7 @@ fn load(choice: impl Fn() -> Option<ProfileChoice> + Send + Sync + 'static) -> F
             request.selected_to = request.selected_to.or(moment.filter(|it| *it < range.to));
 
             async move {
+                // The first request is sent without the debounce delay.
                 if last_range.try_get_value().flatten().is_some() {
                     sleep(LOAD_DELAY).await;
                 }

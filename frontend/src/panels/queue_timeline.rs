@@ -24,6 +24,7 @@ use crate::timeline::{ConsumerLane, TimeRange, WaitScale, forced_releases};
 
 pub(crate) use self::state::{QueuePicture, SampledQueue};
 
+/// The number of presses of an arrow key that move the cursor across the chart.
 const KEY_STEPS: usize = 100;
 
 /// Renders the timeline of a queue for the page of a problem, with its own subscription and
@@ -96,6 +97,7 @@ pub(crate) fn timeline_panel(
 fn action_marks(picture: QueuePicture, dead_letters: Option<SampledQueue>) -> Memo<Vec<ChartMark>> {
     let recording = picture.recording;
     let dead_waits = dead_letters.map(|queue| {
+        // The flag stays set once the dead-letter queue was seen, so that its marks remain if it is deleted.
         let was_seen = Memo::new(move |before| {
             before == Some(&true) || picture.has_item_history.get() && queue.queue.read().is_some()
         });

@@ -36,6 +36,7 @@ pub(crate) fn in_use_at(clock: Clock) -> Timestamp {
 pub(crate) fn ranked_lines(ranking: &Ranking, profile: Profile) -> Vec<LockLine> {
     let lines = ranking.names.iter().filter_map(|name| {
         let path = ZnodePath::parse(name).ok()?;
+        // Only a family, a group of locks with a common pattern, has a count of keys. If the profile no longer has the row, the `*` of a pattern decides.
         let key_count =
             profile.with(|it| Some(it.locks.iter().find(|it| it.path == path)?.key_count));
         Some(
@@ -103,8 +104,7 @@ impl ChosenLocks {
         })
     }
 
-    /// Whether a lock is known not to exist. That cannot be known for a thinned moment, which lacks
-    /// the locks with short holds.
+    /// Whether a lock is known not to exist. That cannot be known for a thinned moment, where the recording has dropped the locks with short holds to save space.
     fn is_absent(self, path: &ZnodePath) -> bool {
         let is_asked = matches!(self.view.source(), Some((_, View::ChosenLocks { paths })) if paths.contains(path));
         is_asked && self.cluster.has_evidence.get() && self.cluster.thinned().is_none()
@@ -140,6 +140,7 @@ pub(crate) fn share_of(profile: Profile, path: &ZnodePath, shows_waiters: bool) 
 /// Renders a percentage with a bar. The bar takes its colour from the CSS variable `--series` of
 /// its row.
 pub(crate) fn share_bar(share: impl Fn() -> Option<f64> + Send + Sync + 'static) -> AnyView {
+    // The pair holds the text of the share and the width of its bar in percent.
     let percent =
         Memo::new(move |_| share().map(|share| (text::share(share), (share * 100.0).round())));
     let width = move || format!("{}%", percent.get().map_or(0.0, |it| it.1));

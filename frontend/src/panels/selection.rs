@@ -177,6 +177,7 @@ impl ZnodeSelection {
     fn deletion_disabled_reason(self, paths: &[ZnodePath]) -> Option<String> {
         let mut reason = None;
         for path in paths {
+            // The `?` returns `None` at the first path that may be deleted.
             reason = Some(
                 self.cluster
                     .action_disabled_reason(path.as_str(), Permission::Delete)?,

@@ -16,6 +16,7 @@ const TOLERANCE_MS: i64 = 250;
 #[derive(Clone, Copy)]
 pub(crate) struct Clock {
     present: RwSignal<i64>,
+    /// The server's time minus the browser's time, in milliseconds.
     offset: StoredValue<i64>,
     /// The moment in the past that the page shows.
     pub(crate) moment: Memo<Option<Timestamp>>,

@@ -113,8 +113,7 @@ impl ClusterState {
         Some(self.info.read().as_ref()?.opening.as_ref()?.stage)
     }
 
-    /// Returns which holds the recording has kept for the shown moment, if that moment was thinned
-    /// out. Reactive.
+    /// Returns which holds the recording has kept for the shown moment, if that moment was *thinned*: its short holds were removed to save space. Reactive.
     pub(crate) fn thinned(self) -> Option<KeptHolds> {
         match *self.status.read() {
             ConnectionStatus::Thinned(kept) => Some(kept),
@@ -134,11 +133,13 @@ impl ClusterState {
         matches!(*self.status.read(), ConnectionStatus::TooLarge(_))
     }
 
+    /// Whether the page has data to show, but only the last known state. Reactive.
     pub(crate) fn is_stale(self) -> bool {
         self.is_outdated() && !self.unavailable.get()
     }
 }
 
+/// Whether actions would be allowed once a temporary connection problem is over.
 fn allows_drafts(stream: Stream, user: CurrentUser, status: ConnectionStatus) -> bool {
     let once_connected = match status {
         ConnectionStatus::Offline

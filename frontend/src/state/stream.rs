@@ -466,6 +466,7 @@ impl Stream {
                 demo,
             }) => {
                 self.clock.synchronize(at);
+                // Only a data directory has this capability. A new connection may mean that the console has read more of its files, so all requests are sent again.
                 if self.capabilities.get_untracked().changes {
                     self.files_replaced.notify();
                 }
@@ -566,6 +567,7 @@ impl StreamInner {
         }
     }
 
+    /// Starts the conversation on a new socket: it acknowledges zero frames, and sends all subscriptions again.
     fn resubscribe(&self) {
         self.acknowledge();
 
@@ -786,6 +788,7 @@ fn report_outdated_moment(
     handle: Subscription,
     moment: impl Fn() -> Option<Timestamp> + Send + Sync + 'static,
 ) {
+    // The outer `Option` is `None` until content has been shown. The inner one is `None` for the present.
     let shown_moment = StoredValue::new(None);
     let outdated_views = handle.stream.outdated_views;
 

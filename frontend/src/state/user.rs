@@ -84,8 +84,9 @@ impl CurrentUser {
             .flatten()
     }
 
-    /// Milliseconds since the last step-up; `None` if it is never required. Reactive.
+    /// Returns the milliseconds since the last step-up, in which the user confirmed their identity again. Returns `None` if a step-up is never required. Reactive.
     pub(crate) fn ms_since_step_up(self) -> Option<u64> {
+        // Reading the clock makes the caller run again once a second.
         self.clock.present();
         let since = u64::try_from(browser_time_ms() - self.received_at.get()).unwrap_or(0);
         self.with(|session| session.proved_ms)

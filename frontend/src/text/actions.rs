@@ -81,6 +81,7 @@ pub fn result_message(kind: ActionKind, path: &str) -> String {
 
 /// Says what a completed action has not achieved. Returns `None` for a complete success.
 pub fn shortfall(result: &ExecutionResult, excluded: u32) -> Option<String> {
+    // `gone` says whether a holder that was asked to release its lock has done so.
     match result.gone {
         Some(false) => Some(STILL_HOLDS.to_owned()),
         _ => (excluded > 0).then(|| znodes_left_out(excluded)),

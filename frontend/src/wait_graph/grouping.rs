@@ -97,8 +97,11 @@ pub fn build_diagram(
 
 #[derive(Default)]
 struct Grouping<'a> {
+    /// The edges in which each session is the waiter.
     waits: EdgesBySession<'a>,
+    /// The edges in which each session is the blocker.
     blocks: EdgesBySession<'a>,
+    /// The sessions that must stay visible.
     pinned: BTreeSet<SessionId>,
     group_of: HashMap<SessionId, Node>,
 }
@@ -176,6 +179,7 @@ impl<'a> Grouping<'a> {
         }
     }
 
+    /// Puts all but the first [`MAX_VISIBLE`] of the `sessions` into `group`.
     fn add_group(&mut self, sessions: &[SessionId], group: &Node) {
         let rest = sessions.get(MAX_VISIBLE..).unwrap_or_default();
         // No group is formed if one of its sessions must stay visible.
@@ -192,6 +196,7 @@ mod tests {
     use super::*;
     use crate::wait_graph::graph_of_edges;
 
+    /// Builds a line of `length` waiters behind session 0. Each edge is `(waiter, blocker, lock name)`.
     fn chain(length: i64) -> WaitGraph {
         let edges: Vec<_> = (1..=length).map(|at| (at, at - 1, "a")).collect();
         graph_of_edges(&edges)
@@ -267,6 +272,7 @@ mod tests {
 
     #[test]
     fn deadlock_is_never_grouped() {
+        // Twelve sessions form a ring, in which each waits for the one before it.
         let mut cycle = graph_of_edges(
             &(0..12)
                 .map(|at| (at, (at + 11) % 12, "a"))

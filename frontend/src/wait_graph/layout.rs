@@ -35,6 +35,7 @@ pub fn compute_layout(diagram: &Diagram, previous: Option<&Layout>) -> Layout {
         }
     }
 
+    // The remaining nodes are placed in the row of their first blocker, or below it.
     let mut blocker: HashMap<&Node, &Node> = HashMap::new();
 
     for node in &preorder {
@@ -211,6 +212,7 @@ pub fn transitive_waiters(diagram: &Diagram, node: &Node) -> BTreeSet<Node> {
     found
 }
 
+/// Returns the node to which an arrow key moves. The distance along `direction` counts first, and the distance across it breaks ties.
 pub fn nearest_node(layout: &Layout, node: &Node, direction: Direction) -> Option<Node> {
     let current = *layout.cells.get(node)?;
     let distance = |cell: &Cell| {
@@ -240,10 +242,12 @@ mod tests {
     use super::*;
     use crate::wait_graph::{build_diagram, graph_of_edges};
 
+    /// Builds a diagram from edges of the form `(waiter, blocker, lock name)`.
     fn diagram(edges: &[(i64, i64, &str)]) -> Diagram {
         build_diagram(&graph_of_edges(edges), &BTreeSet::new(), None)
     }
 
+    /// Returns the column and the row of a session.
     fn cell(layout: &Layout, session: i64) -> (usize, usize) {
         let cell = layout.cells[&Node::Session(SessionId(session))];
         (cell.column, cell.row)
@@ -262,6 +266,7 @@ mod tests {
     #[test]
     fn nodes_never_overlap() {
         let mut edges = Vec::new();
+        // Each session waits for two others: at lock `a` for session 0, because the remainder is always 0, and at lock `b` for its parent in a binary tree.
         for at in 1..120_i64 {
             edges.push((at, at * 7 % at, "a"));
             edges.push((at, at / 2, "b"));

@@ -24,6 +24,7 @@ const RECENT_AGES_MS: Range<i64> = -2_000..30_000;
 const FRESH_MS: u64 = 5_000;
 /// The indentation of each level, in pixels. It must match the style sheet.
 const INDENT: usize = 16;
+/// The length of the counter that ZooKeeper appends to the name of a sequential znode.
 const SEQUENCE_DIGITS: usize = 10;
 
 #[derive(Clone, Copy)]
@@ -285,7 +286,7 @@ pub(super) fn tree_row(tree: TreeState, key: String, index: Signal<usize>) -> An
     .into_any()
 }
 
-/// The time since the znode was created or written, while that is recent.
+/// Returns the time since the znode was created or written, while that is recent. A creation (version 0) counts for [`FRESH_MS`], and a write for all of [`RECENT_AGES_MS`].
 fn follow_age(row: TreeRow, child: Memo<Option<Child>>) -> Memo<Option<u64>> {
     let clock = expect_context::<Stream>().clock;
     let is_live = !untrack(shows_files);
@@ -307,7 +308,7 @@ fn follow_age(row: TreeRow, child: Memo<Option<Child>>) -> Memo<Option<u64>> {
             (version > 0 || age < FRESH_MS).then_some(age)
         };
 
-        // Only rows that changed recently depend on the clock.
+        // The first call does not subscribe to the clock, and ends the memo for an old znode. Only rows that changed recently reach the second call, and so run again with each tick.
         untrack(recent_age)?;
         recent_age()
     })

@@ -73,13 +73,12 @@ fn changes_panel(activity: &FilesActivity) -> AnyView {
     };
     let rewind = expect_context::<Rewind>();
 
-    // The recording ends at the last good moment, so it lacks the gap after that moment. Empty bars
-    // in that gap are shown as unknown.
     let files = expect_context::<ClusterState>()
         .info
         .read()
         .as_ref()
         .and_then(|info| info.files);
+    // If the logs have a gap that ends the usable part of the files, `last_good` is the last moment before it. That gap is missing from `rewind.gaps()`, so it is added to the chart below. Empty bars inside it are shown as unknown.
     let last_good = files
         .filter(|files| files.ends_before_gap)
         .map(|files| files.until);
@@ -189,6 +188,7 @@ fn growth_row(growth: &Growth) -> AnyView {
         signed(lowest, format_number),
         signed(highest, format_number)
     );
+    // A sparkline cannot draw negative values, so the trend is shifted to make its lowest point 0.
     let trend: Vec<_> = growth
         .trend
         .iter()

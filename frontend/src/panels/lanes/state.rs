@@ -29,6 +29,7 @@ pub(crate) struct LockState {
     /// The lock of [`Self::line`] with its first holders and waiters. `None` if the path is not a
     /// lock.
     pub(crate) lock: Memo<Option<Lock>>,
+    /// The holders that cause the lock's problem, if it has one. They are called *blockers*.
     pub(crate) blame: Memo<Blame>,
     /// The kind of the lock. It keeps its value while the lock's directory is gone.
     pub(crate) kind: Memo<LockKind>,
@@ -68,6 +69,7 @@ impl LockState {
             }
         });
 
+        // After an action that has ended the problem, the automatic range shows that action. Otherwise it fits the current holds and waits.
         let auto = move |since, acted_at: Option<Timestamp>, now| {
             let acted_at = acted_at.filter(|_| blame.read().severity.is_none());
             range_after_action(acted_at, now).unwrap_or_else(|| match &*line.read() {

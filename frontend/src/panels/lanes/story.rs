@@ -24,6 +24,7 @@ pub(crate) fn marks_row(
     own: impl Fn() -> Option<Vec<ChartMark>> + Send + Sync + 'static,
 ) -> AnyView {
     let own = Memo::new(move |_| own().unwrap_or_default());
+    // The recording is told the time of the newest mark, because its automatic range depends on it.
     Effect::new(move || {
         let newest = own.read().iter().map(|mark| mark.at).max();
         if newest > recording.acted_at.get_untracked() {

@@ -1,4 +1,4 @@
-//! One lane for each consumer: its past claims, and the item that it has now.
+//! One lane for each consumer: its past claims, and the item that it has now. A *claim* lasts from the moment a consumer takes an item until it finishes or loses that item.
 
 use leptos::prelude::*;
 use zooscope_protocol::history::Incident;
@@ -20,6 +20,7 @@ use crate::timeline::{CHART_WIDTH, ConsumerLane, ConsumerSources, bars, consumer
 
 type LaneMemo = Memo<Option<ConsumerLane>>;
 
+/// Returns the name of the znode and the time of detection for each incident in which an item of `queue` was taken for too long.
 fn long_claims(incidents: &[Incident], queue: &ZnodePath) -> Vec<(String, Timestamp)> {
     incidents
         .iter()
@@ -92,6 +93,7 @@ pub(super) fn consumer_rows(
     let keys = Memo::new(move |_| {
         let lanes = lanes.read();
         let mut sorted: Vec<&ConsumerLane> = lanes.iter().collect();
+        // The consumers that caused the problem come first.
         sorted.sort_by_cached_key(|lane| blockers_of(story, lane).is_empty());
         sorted
             .iter()
@@ -133,6 +135,7 @@ fn consumer_row(picture: QueuePicture, lane: LaneMemo, story: Option<Story>) -> 
         None => Vec::new(),
     });
     let range = picture.recording.range;
+    // `item` holds the name of the consumer's current item and the start of its claim.
     let since = Memo::new(move |_| Some(lane.read().as_ref()?.item.as_ref()?.1));
     let is_stuck = Memo::new(move |_| lane.read().as_ref().is_some_and(|lane| lane.is_stuck));
 

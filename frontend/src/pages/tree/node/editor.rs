@@ -1,5 +1,6 @@
-//! The state of the editor of a znode. The user's text stays while the znode changes, and is merged
-//! with the changes.
+//! The state of the editor of a znode.
+//!
+//! The *draft* is the user's text, and an *edit* is a draft together with the version from which it started. If someone else writes the znode in the meantime, the draft stays and is merged with the new version. Saving opens the review dialog. The edit ends when the saved data comes back as a new version.
 
 mod conflict;
 mod pane;
@@ -55,7 +56,9 @@ pub(super) struct Editor {
     /// The merge of the user's edit with a newer version, or `None` if the znode has not changed
     /// since the edit began.
     merge: Memo<Option<Merge>>,
+    /// The version that the user has chosen for each conflict of the merge.
     choices: RwSignal<Vec<Choice>>,
+    /// The data that a save would write, which includes the merge.
     result: Memo<Result<Vec<u8>, SaveError>>,
     load_rest: Callback<()>,
 }
@@ -127,6 +130,7 @@ impl Editor {
         self.node.read().as_ref().is_some_and(|node| node.truncated)
     }
 
+    /// Reads the user's draft, or the unedited current version if there is no edit. Reactive.
     fn with_draft<T>(self, read: impl FnOnce(&Draft) -> T) -> Option<T> {
         match &*self.edit.read() {
             Some(edit) => Some(read(&edit.draft)),
@@ -144,6 +148,7 @@ impl Editor {
             return false;
         }
 
+        // Text is edited in a text format. Binary data is edited as the base64 of its stored bytes.
         match (self.with_draft(Draft::is_text), self.view.format.get()) {
             (Some(true), DataFormat::Text(_)) => true,
             (Some(false), DataFormat::Base64) => !self.view.is_decoded(),
@@ -163,7 +168,7 @@ impl Editor {
             return;
         }
 
-        // Text may happen to look like an encoded value, such as a protobuf message after a header.
+        // Text may happen to look like an encoded value, such as a protobuf message after a header. If the decoded view (`false`) cannot be edited, the data is therefore shown as it is stored (`true`).
         self.view.reset(false);
         if !self.shows_draft() {
             self.view.reset(true);
@@ -244,6 +249,7 @@ impl Editor {
             return Some(masked.unwrap_or_else(|| text::plain(text::NOT_READABLE)));
         }
 
+        // A member is a znode inside a lock or queue, as opposed to its directory.
         let is_member = node
             .part_of
             .as_ref()
@@ -364,6 +370,7 @@ fn data_to_save(draft: &Draft, current: Option<&Node>) -> Result<Vec<u8>, SaveEr
     }
 }
 
+/// Loads the name of the user who wrote the current version, while there is a merge. The audit log identifies a write by the version that it replaced, so the search is for the version before the current one.
 fn fetch_author(current: Memo<Option<Node>>, merge: Memo<Option<Merge>>) -> Fetch<Option<String>> {
     let router = expect_context::<Router>();
 

@@ -12,7 +12,7 @@ use crate::router::Router;
 use crate::state::{CurrentUser, Stream, use_view, views};
 use crate::{api, text};
 
-/// This limit must match the one on the server.
+/// The most znodes for which an export includes the ACLs by default. This limit must match the one on the server.
 const MAX_DEFAULT_ACLS: u64 = 10_000;
 
 pub(super) fn export_button(path: ZnodePath) -> impl IntoView {
@@ -34,6 +34,7 @@ pub(crate) fn export_dialog(path: &ZnodePath, close: impl Fn() + Copy + 'static)
     let router = expect_context::<Router>();
     let user = expect_context::<CurrentUser>();
     let subscribed_path = path.clone();
+    // Only the totals of the subtree are needed, so a single child is requested.
     let view = use_view(move || views::Children(ChildRange::first(subscribed_path.clone(), 1)));
 
     let size = move || view.read(export_size);

@@ -45,6 +45,7 @@ pub(super) fn values_section(
 
     let version = Memo::new(move |_| fetched.value(|node| node.stat.mzxid));
     let values = use_fetch(key, move |(cluster, path, _)| {
+        // Reading `version` here loads the values again after each write to the znode.
         version.with(|_| ());
         let request = EarlierValuesRequest { path, at: None };
         async move { api::read(&cluster, &request).await }
@@ -57,7 +58,7 @@ pub(super) fn values_section(
         open.write().clear();
     });
 
-    // Scroll only once, because the changes are rendered again when the znode changes.
+    // The page scrolls to the selected change only once, although the changes are rendered again when the znode changes. The effect returns the change that it has scrolled to, and gets it back as `shown` in its next run.
     Effect::new(move |shown: Option<Option<Zxid>>| {
         let selected = selected.get();
         if selected.is_none() || is_pending() {
@@ -105,6 +106,7 @@ struct Change<'a> {
 }
 
 impl Change<'_> {
+    /// Whether this change is the first one after `previous_zxid`, the last transaction that the console knew before the selected event.
     fn is_selected(self, previous_zxid: Option<Zxid>) -> bool {
         previous_zxid.is_some_and(|zxid| (self.before.mzxid..self.after.mzxid).contains(&zxid))
     }
