@@ -226,6 +226,7 @@ impl Change {
     /// Returns an upper bound for the size of this change in a request.
     fn request_bytes(&self, limit: RequestLimit) -> usize {
         let path = &self.path;
+        // A temporary znode, for a counter or a claim, is created and deleted again, which takes two operations.
         let temporary = |path| 2 * limit.write_bytes(path, 0, &[]) + OWN_ZNODE_BYTES;
 
         let own = match &self.kind {
@@ -320,6 +321,7 @@ pub fn batch_len<'a>(
     let mut bytes = 0;
     let mut previous = None;
     for change in changes {
+        // The size limit applies both to the request and to the old data that the audit log saves.
         bytes += change.request_bytes(limit).max(change.saved_bytes());
         if let Some(previous) = previous.replace(change) {
             let has_room = count < max_changes && bytes <= MAX_BATCH_BYTES;

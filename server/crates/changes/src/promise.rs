@@ -25,6 +25,7 @@ pub(crate) struct Promise {
     obstacle: Option<IrreversibleChange>,
     /// A warning that lists the directories whose sequence counters the undo cannot raise.
     counters: Option<Warning>,
+    /// Whether the changes delete a znode that the undo would create again.
     deletes: bool,
 }
 
@@ -200,6 +201,7 @@ impl Promise {
         }
 
         let mut effects = vec![Effect::CanBeRestored { saved }];
+        // A deleted znode may have been a container or have had a TTL, but it is restored as a plain persistent one. That is not worth mentioning for a queue item.
         let has_types = self.deletes && saved != SavedContent::Item;
         effects.extend(has_types.then_some(Effect::RestoredAsPersistent));
         (Vec::from_iter(self.counters), effects)
@@ -350,6 +352,7 @@ fn has_room_for_undo<'a>(
 }
 
 impl<P: Probe> UndoCheck<'_, P> {
+    /// Records the ACL that a change creates or sets. For a deletion or an ACL change, it also reads the present ACL, and stores in `change` what the undo needs of it. An ACL that cannot be read completely is an obstacle.
     async fn add_acl(&mut self, change: &mut Change) -> Result<(), Refusal> {
         let path = &change.path;
         let (expected, old_acl) = match &mut change.kind {
@@ -388,10 +391,12 @@ impl<P: Probe> UndoCheck<'_, P> {
         Ok(())
     }
 
+    /// Returns why this change could not be undone, if there is a reason.
     async fn obstacle(&mut self, change: &Change) -> Result<Option<IrreversibleChange>, Refusal> {
         let path = &change.path;
         let parent = || path.parent().unwrap_or_default();
 
+        // The arms that do not return yield the permission that the undo needs in the parent: CREATE to undo a deletion, and DELETE to undo a creation.
         let (directory, permission) = match &change.kind {
             ChangeKind::RaiseCounter { .. } | ChangeKind::Delete { acl: None, .. } => {
                 return Ok(None);
@@ -497,6 +502,7 @@ impl<P: Probe> UndoCheck<'_, P> {
 
         let mut shortfalls = Vec::new();
         for (path, stat) in saved() {
+            // A restored directory starts with a counter of 0, and each restored child raises it by one.
             let restored = children.get(path).copied().unwrap_or(0);
             let missing = stat.children_created().saturating_sub(restored);
             if missing == 0 {
@@ -516,6 +522,7 @@ impl<P: Probe> UndoCheck<'_, P> {
     }
 }
 
+/// Turns the answer of [`Probe::grants`] into an obstacle, unless the permission is known to be granted.
 fn lacks(
     is_granted: Option<bool>,
     path: &ZnodePath,

@@ -137,6 +137,7 @@ fn differences(
 
     let mut differences = Vec::new();
     compare_trees(from, to, EqualZnodes::All, &mut |mut znode| {
+        // For a znode that exists on both sides, the kind is decided again from the full data and the ACLs. `is_same_acl` is `None` if the console cannot read enough to tell.
         if let None | Some(DifferenceKind::Data | DifferenceKind::Counter) = znode.kind {
             let source_path = znode.path.rebased(to.top, from.top).unwrap();
             let is_same_data = source.ensemble.znodes[&source_path].data
@@ -204,6 +205,7 @@ impl<'a> Mirrored<'a> {
 }
 
 impl Ensemble {
+    /// Finds the path of a mirrored znode by its `czxid`, which is unique in this simulation.
     fn path_of(&self, znode: &Znode) -> &ZnodePath {
         let mut znodes = self.znodes.iter();
         let found = znodes.find(|(_, stored)| stored.stat.czxid == znode.stat().czxid);
