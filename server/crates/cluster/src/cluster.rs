@@ -98,6 +98,7 @@ impl Cluster {
         );
         let recorder = Recorder::start(&options, &mirror, &demand, retention, tasks, stop);
 
+        // The session poller and the ensemble watcher share one budget for their queries to the servers.
         let budget = Arc::default();
         let (poller, session_reports) = SessionPoller::new(
             &options,
@@ -200,6 +201,7 @@ impl Cluster {
         }
     }
 
+    /// Waits until one of the cluster's tasks fails. It then stops the mirror and reports the halt, so that outdated data is not shown as live.
     async fn halt_on_failure(self, tasks: Tasks, stop_mirror: CancellationToken) {
         let Some(task) = stop_mirror.run_until_cancelled(tasks.failed()).await else {
             return;
@@ -211,6 +213,7 @@ impl Cluster {
         run_blocking(move || self.monitor.report_halt()).await;
     }
 
+    /// Opens the cluster's recording. If the existing one must give way to a new one, it is set aside first.
     fn select_recording(
         options: &Options,
         services: &Services,
@@ -276,6 +279,7 @@ impl Cluster {
     /// to this ensemble.
     pub async fn same_ensemble_since(&self) -> Timestamp {
         let mut changes = self.mirror.changes();
+        // The mirror has no age until it has had a tree.
         while self.mirror.stats().stale_ms.is_none() {
             changes.changed(false).await;
         }

@@ -84,6 +84,7 @@ pub async fn test_connection(
         nearest.session.ask_server("cons"),
     );
 
+    // The console learns the addresses of clients from `cons`, which a server may not allow.
     let lacks_clients = clients.is_some_and(|answer| answer.contains("not in the whitelist"));
     checks.extend(login);
     checks.push(describe_tree(&revision));

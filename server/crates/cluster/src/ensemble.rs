@@ -62,6 +62,7 @@ const CONFIG_TIMEOUT: Duration = Duration::from_millis(500);
 /// The pause between two reads of the quotas grows by this much for each request that the last read
 /// needed. A cluster with many quotas is therefore polled less often.
 const PAUSE_PER_QUOTA_REQUEST: Duration = Duration::from_millis(50);
+/// The most marks, and the most states, that wait to be saved. Further ones are dropped.
 const MAX_UNSAVED: usize = 1_000;
 const DISK_INTERVAL: Duration = Duration::from_secs(60);
 /// How long the servers keep being queried for their client hosts after a caller has requested
@@ -81,6 +82,7 @@ struct State {
     quotas: Vec<Finding>,
     unsaved_marks: Vec<EnsembleMark>,
     unsaved_states: Vec<Arc<Ensemble>>,
+    /// The findings of [`EnsembleWatcher::watch_listings`], or the reason why it cannot check. `None` until its first attempt.
     unlisted: Option<Result<Vec<Finding>, CheckGap>>,
     hosts_requested_at: Option<Instant>,
     watches: WatchCounter,
@@ -252,6 +254,7 @@ impl EnsembleWatcher {
         }
     }
 
+    /// Decides which details the next round asks for. The size on disk is read at least ten times within the threshold for unpurged files.
     fn take_request(&self, options: &Options, now: ClockReading) -> DetailsRequest {
         let state = self.0.lock();
         DetailsRequest {
@@ -284,6 +287,7 @@ impl EnsembleWatcher {
             let revision = mirror.current();
             let (ClusterStatus::Live, Some(session)) = (revision.info.status, mirror.session())
             else {
+                // Without a session, earlier findings stay. An earlier clean result does not, because it proves nothing about the present.
                 let known = unlisted
                     .findings()
                     .ok()

@@ -12,6 +12,7 @@ use super::disk::DiskWatch;
 use super::round::Round;
 use crate::servers::Sample;
 
+/// How much of the evidence for a check is available. The gap says why the rest is missing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Coverage {
     Full,
@@ -19,6 +20,7 @@ enum Coverage {
     Nothing(CheckGap),
 }
 
+/// Returns the result of each check. `is_split_open` says that it is still undecided whether all servers belong to one ensemble.
 pub(super) fn checks(
     round: &Round,
     servers: &[EnsembleServer],
@@ -45,6 +47,7 @@ pub(super) fn checks(
             Err(gap) => Coverage::Nothing(gap),
         },
         _ => {
+            // All other checks need evidence from every server. If the list of members is unknown, there may be more servers, which counts as one more gap.
             let missing = Coverage::Nothing(CheckGap::ServersMissing);
             let known = servers.iter().zip(&round.samples);
             let known = known.filter(|(server, _)| server.role != ServerRole::Removed);
@@ -158,6 +161,7 @@ impl Coverage {
         }
     }
 
+    /// Combines the coverage of two servers. It is partial unless both are full or both are nothing.
     fn join(self, other: Self) -> Self {
         match (self, other) {
             (Self::Full, Self::Full) | (Self::Nothing(_), Self::Nothing(_)) => self,

@@ -25,6 +25,7 @@ pub(super) struct ServerCounters {
     throttling: ErrorCounter,
     console_refused: Streak,
     few_files: Streak,
+    /// Since when the server has refused connections, and whose.
     refused: Option<(Timestamp, RefusedHost)>,
 }
 

@@ -39,6 +39,7 @@ pub(super) struct Divergence {
 
 #[derive(Debug, Default)]
 struct Difference {
+    /// The znode count of the first server minus that of the second.
     znodes: i128,
     zxid: Zxid,
     /// The consecutive comparisons that found this same difference.
@@ -85,6 +86,7 @@ impl Divergence {
             } else {
                 difference.interrupted_at.get_or_insert(now);
             }
+            // While one of its servers has no count, an unconfirmed difference is dropped at once, and a confirmed one is kept for a while.
             difference.interrupted_at.is_none_or(|at| {
                 difference.confirmed_since.is_some() && now.duration_since(at) < MAX_UNVERIFIED_TIME
             })

@@ -103,6 +103,7 @@ impl Outage {
             }
         }
 
+        // No server was seen to serve, and the mirror has no working session that proves otherwise.
         let is_unserved = lacks_quorum && round.own.is_none();
         if self.fact.is_some() || is_unserved && (is_cut_off || roles.answering() > 0) {
             return Some(EnsembleHealth::Down);
@@ -120,6 +121,7 @@ impl Outage {
         let is_critical = self.too_few_running.since().is_some()
             || long_without_session_since(round).is_some()
             || since.millis_until(round.now.time) >= MAX_LEADERLESS_MS;
+        // An outage that has been critical once never becomes a warning again.
         self.is_warning = !is_critical && (self.fact.is_none() || self.is_warning);
 
         // A load balancer may never lead to the servers that have a quorum.
@@ -250,6 +252,7 @@ fn may_be_electing(round: &Round, servers: &[EnsembleServer], roles: Roles) -> b
     roles.outside_quorum > 0 && rule.is_quorum(|id| !is_silent(id))
 }
 
+/// Builds the fact about an outage. Its `doubt` is the reason why applications may still be served, and is `None` if nothing suggests that.
 fn explain(
     since: Timestamp,
     session: SessionState,

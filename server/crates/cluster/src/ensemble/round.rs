@@ -27,6 +27,7 @@ pub(super) struct Round {
     /// Whether the connect string contains a load balancer. Its address usually has no entry in
     /// `samples`.
     pub(super) has_balancer: bool,
+    /// The servers that were seen through a load balancer.
     pub(super) sightings: Sightings,
     pub(super) own: Option<OwnSession>,
     /// The address of the mirror's server, if that server is not answering the mirror's `sync`
@@ -39,6 +40,7 @@ pub(super) struct Round {
     /// The total number of queries in all rounds so far.
     pub(super) query_count: u64,
     pub(super) quotas: Vec<Finding>,
+    /// The findings about ephemeral znodes that are missing from their parent's list of children, or the reason why that was not checked.
     pub(super) unlisted: Result<Vec<Finding>, CheckGap>,
 }
 
