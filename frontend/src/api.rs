@@ -385,7 +385,8 @@ async fn successful_response(
     }
 
     let error = parse_error(&read_text(response).await?);
-    // The counts are equal only if no change of the session was running when this request began, and none has started since.
+    // The counts are equal only if no change of the session was running when this request began,
+    // and none has started since.
     if STARTED_SESSION_CHANGES.get() == earlier_changes {
         redirect_if_signed_out(&error);
     }

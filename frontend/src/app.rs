@@ -128,7 +128,8 @@ fn App() -> impl IntoView {
         unknown_cluster.read().is_none() && !is_redundant && !shows_oversize(router, cluster)
     };
 
-    // The "first start" is the state in which the console still waits for its first cluster to be added.
+    // The "first start" is the state in which the console still waits for its first cluster to be
+    // added.
     let has_cluster = || !is_first_start();
     let class = move || frame_class(cluster);
     let freeze_view = move || {
@@ -356,7 +357,8 @@ fn page_view(page: &Page) -> AnyView {
 
 /// Connects the stream to the cluster in the URL, and redirects from `/`, which names no cluster.
 ///
-/// The redirect opens the first reachable cluster. If none is reachable, it opens the first cluster: its settings for a user who may edit clusters, and its Overview for everyone else.
+/// The redirect opens the first reachable cluster. If none is reachable, it opens the first
+/// cluster: its settings for a user who may edit clusters, and its Overview for everyone else.
 fn connect_or_redirect(router: Router, stream: Stream, clusters: Fetch<Vec<ClusterInfo>>) {
     Effect::new(move || {
         let cluster = router.cluster();

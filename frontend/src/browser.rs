@@ -148,7 +148,8 @@ pub(crate) async fn sleep(delay: Duration) {
 pub(crate) fn throttled(run: impl Fn() + Copy + 'static) -> impl Fn() + Copy {
     let is_scheduled = StoredValue::new(false);
     let run_if_mounted = move || {
-        // `try_set_value` returns `None` on success, and hands the value back if the component has been removed.
+        // `try_set_value` returns `None` on success, and hands the value back if the component has
+        // been removed.
         if is_scheduled.try_set_value(false).is_none() {
             run();
         }

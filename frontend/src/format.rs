@@ -134,7 +134,8 @@ pub fn format_timestamp(epoch_millis: i64, offset_minutes: i64) -> String {
         .replace('Z', "")
 }
 
-/// Formats the time of day as `05:06:07.089`, by cutting the 11 characters of the date off a timestamp.
+/// Formats the time of day as `05:06:07.089`, by cutting the 11 characters of the date off a
+/// timestamp.
 pub fn format_time(epoch_millis: i64, offset_minutes: i64) -> String {
     format_timestamp(epoch_millis, offset_minutes).split_off(11)
 }
@@ -148,7 +149,8 @@ pub fn polyline_points(values: &[u32], width: f64, height: f64) -> String {
     let max = f64::from(values.iter().copied().max().unwrap_or(0).max(1));
     let step = width / (values.len() - 1) as f64;
     let point = |(index, value): (usize, &u32)| {
-        // The y axis of SVG points down. One unit stays free at the top and at the bottom, so that the stroke is not cut off.
+        // The y axis of SVG points down. One unit stays free at the top and at the bottom, so that
+        // the stroke is not cut off.
         let y = height - f64::from(*value) / max * (height - 2.0) - 1.0;
         format!("{:.1},{y:.1}", index as f64 * step)
     };

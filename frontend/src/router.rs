@@ -585,7 +585,8 @@ mod tests {
         let rules = include_str!("../../server/packaging/prometheus/zooscope.rules.yml")
             .replace("{{ $labels.cluster }}", "prod")
             .replace(r#"{{ . | first | value | printf "%.0f" }}"#, "7");
-        // Each alert either spells out its link after the console's URL, or shares the link of another alert through a YAML alias.
+        // Each alert either spells out its link after the console's URL, or shares the link of
+        // another alert through a YAML alias.
         let links: Vec<&str> = rules.split(r#"label "url" }}"#).skip(1).collect();
         let shared = rules.matches("runbook_url: *").count();
         assert_eq!(links.len() + shared, rules.matches("- alert:").count());

@@ -368,10 +368,12 @@ pub fn split_code(sentence: &str) -> Vec<&str> {
     parts
 }
 
-/// Splits a text after its first sentence, which keeps its full stop. Returns `None` if there is only one sentence.
+/// Splits a text after its first sentence, which keeps its full stop. Returns `None` if there is
+/// only one sentence.
 pub fn split_first_sentence(sentences: &str) -> Option<(&str, &str)> {
     let (lead, rest) = sentences.split_once(". ")?;
-    // An odd number of backticks means that the full stop is inside code. The text is not split then.
+    // An odd number of backticks means that the full stop is inside code. The text is not split
+    // then.
     (lead.matches('`').count() % 2 == 0).then(|| (&sentences[..=lead.len()], rest))
 }
 

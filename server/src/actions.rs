@@ -51,7 +51,8 @@ pub struct Actions {
     app: App,
     clusters: Arc<RwLock<Clusters>>,
     store: Arc<Store>,
-    /// A lock that lets only one job start at a time, so that two jobs cannot both find the same subtree free.
+    /// A lock that lets only one job start at a time, so that two jobs cannot both find the same
+    /// subtree free.
     job_start: Arc<tokio::sync::Mutex<()>>,
 }
 

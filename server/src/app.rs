@@ -273,7 +273,8 @@ impl MirroredCluster {
             .map(str::to_owned)
     }
 
-    /// Stops reporting the former holders of a lock that an operator has released by force, and whose sessions may still be alive.
+    /// Stops reporting the former holders of a lock that an operator has released by force, and
+    /// whose sessions may still be alive.
     pub fn dismiss_released_holders(&self, lock: &ZnodePath) {
         self.unredacted.mirror().dismiss_released_holders(lock);
     }

@@ -1,6 +1,9 @@
-//! The audit log: who did what, when and why. One entry, the *intent*, is on disk before an action starts, and another, the *outcome*, is written after it ends. A *snapshot* here is the saved copy of a znode that the action changes, from which it can be undone.
+//! The audit log: who did what, when and why. One entry, the *intent*, is on disk before an action
+//! starts, and another, the *outcome*, is written after it ends. A *snapshot* here is the saved
+//! copy of a znode that the action changes, from which it can be undone.
 //!
-//! The log is an append-only SQLite database. The hash of each entry covers the entry and the hash of the previous entry.
+//! The log is an append-only SQLite database. The hash of each entry covers the entry and the hash
+//! of the previous entry.
 
 mod archive;
 mod entry;
@@ -355,7 +358,8 @@ impl AuditLog {
         let sql = "SELECT * FROM log AS intent WHERE phase = 'intent' AND plan IS NOT NULL AND NOT EXISTS (
                        SELECT 1 FROM log WHERE audit_id = intent.audit_id AND seq > intent.seq
                        AND phase = 'outcome' AND (outcome <> 'unknown' OR fact = ?)) ORDER BY seq";
-        // The outcome `unknown` leaves an action open, unless its fact says that the console has given up finding out.
+        // The outcome `unknown` leaves an action open, unless its fact says that the console has
+        // given up finding out.
         let given_up = entry::fact_json(&AuditDetail::OutcomeUnknowable);
 
         // An action that was tried several times has several intents.

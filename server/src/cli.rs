@@ -566,7 +566,8 @@ async fn show(
                 },
                 source,
             )) => {
-                // The content is printed only if it or its status has changed. `has_reader` becomes false when the output is closed, as after `| head`.
+                // The content is printed only if it or its status has changed. `has_reader` becomes
+                // false when the output is closed, as after `| head`.
                 let state = Some((content.clone(), source.freshness.status));
                 let has_reader = shown == state || print_content(content, &source, flags)?;
                 if !flags.watch || !has_reader || failure.is_some() {
@@ -581,9 +582,11 @@ async fn show(
     }
 }
 
-/// Renders a view once, and returns it with the source of its data. Fails if `accepts` finds that source too stale.
+/// Renders a view once, and returns it with the source of its data. Fails if `accepts` finds that
+/// source too stale.
 ///
-/// A list that has a problem of the ensemble is returned even then, because that problem may be why the data is stale.
+/// A list that has a problem of the ensemble is returned even then, because that problem may be why
+/// the data is stale.
 async fn read(
     client: &Client,
     view: &ViewCommand,
@@ -607,7 +610,8 @@ async fn read(
     }
 }
 
-/// Prints a view and the freshness of its data. Returns `false` if the reader of the output is gone.
+/// Prints a view and the freshness of its data. Returns `false` if the reader of the output is
+/// gone.
 fn print_content(content: Content, source: &Source, flags: &ViewFlags) -> Result<bool, Failure> {
     const CLEAR_SCREEN: &[u8] = b"\x1b[H\x1b[2J";
 

@@ -102,7 +102,8 @@ impl ClusterManager {
         running.reserve_recordings(known.names());
 
         let wanted = known.wanted();
-        // Patterns from an old version of their file have no address yet, and get that of their cluster here.
+        // Patterns from an old version of their file have no address yet, and get that of their
+        // cluster here.
         if known.accepted.bind(&wanted) {
             self.store_accepted(known).ok();
         }
@@ -137,7 +138,8 @@ impl ClusterManager {
         }
     }
 
-    /// Stops a saved cluster that turns out to show the same znodes as a cluster earlier in the list, and saves that fact.
+    /// Stops a saved cluster that turns out to show the same znodes as a cluster earlier in the
+    /// list, and saves that fact.
     async fn stop_overlapping(&self, overlaps: &mut OverlapWatch) {
         let running = self.state.lock().await.running.candidates();
         let found = self
@@ -489,7 +491,8 @@ impl ClusterManager {
             .await
     }
 
-    /// Switches to the clusters of `known`, which `store` writes to the disk. Each of `details` is recorded in the audit log, as an intent before the switch and with its outcome afterwards.
+    /// Switches to the clusters of `known`, which `store` writes to the disk. Each of `details` is
+    /// recorded in the audit log, as an intent before the switch and with its outcome afterwards.
     async fn save_audited(
         &self,
         state: &mut State,

@@ -112,7 +112,8 @@ pub async fn compare(
     let has_acls = source.file.as_ref().is_none_or(|file| file.has_acls);
     let acls_compared = has_acls && with_acls.unwrap_or(is_small);
 
-    // The comparison has two stages. A thread walks both trees in memory, and lists the znodes that differ or are undecided. `complete` then reads from ZooKeeper what the trees lack.
+    // The comparison has two stages. A thread walks both trees in memory, and lists the znodes that
+    // differ or are undecided. `complete` then reads from ZooKeeper what the trees lack.
     let (sender, mut chunks) = mpsc::channel(1);
     let walk = compare_in_memory(&source, &target, acls_compared, sender);
     let mut listed = stream::poll_fn(move |waker| chunks.poll_recv(waker))
@@ -264,7 +265,8 @@ fn compare_in_memory(
     chunks: mpsc::Sender<Vec<ListedZnode>>,
 ) -> impl Future<Output = Result<u64, Refusal>> + use<> {
     let sides = [source, target].map(|side| (side.tree.clone(), side.top.clone()));
-    // `equal` selects the znodes that are listed although they look equal: all of them if ACLs must be read, and otherwise those whose data the tree has only in part.
+    // `equal` selects the znodes that are listed although they look equal: all of them if ACLs must
+    // be read, and otherwise those whose data the tree has only in part.
     let equal = if with_acls {
         EqualZnodes::All
     } else {
@@ -452,7 +454,8 @@ impl Side {
         top.map_or(0, |top| top.descendants() + 1)
     }
 
-    /// Whether this side is a file that has the znode only as a parent or for its ACL. The data of such a znode counts as equal to any data.
+    /// Whether this side is a file that has the znode only as a parent or for its ACL. The data of
+    /// such a znode counts as equal to any data.
     fn is_placeholder(&self, path: &ZnodePath) -> bool {
         let in_file = self.file.as_ref().zip(self.tree.get(path));
         in_file.is_some_and(|(file, znode)| file.is_placeholder(znode))

@@ -340,7 +340,8 @@ impl Config {
 
     /// Fails if clusters cannot be edited in the browser, and may come only from the configuration.
     pub fn check_cluster_editing(&self) -> Result<(), ClusterRefusal> {
-        // Rules, masks and `read_only` could be bypassed by adding the same ensemble under another name. They therefore turn editing off by default.
+        // Rules, masks and `read_only` could be bypassed by adding the same ensemble under another
+        // name. They therefore turn editing off by default.
         let has_rules = !(self.policy.rules.is_empty()
             && self.policy.masks.is_empty()
             && self.audit.masks.is_empty()

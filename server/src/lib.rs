@@ -292,7 +292,8 @@ async fn bind(key: &'static str, address: SocketAddr) -> Result<(TcpListener, So
 }
 
 async fn stop_on_signal_or_failure(app: App, terminal_closed: impl Future<Output = ()>) {
-    // After SIGTERM, the readiness probe fails but the console still serves for a while, so that a load balancer can move its traffic away.
+    // After SIGTERM, the readiness probe fails but the console still serves for a while, so that a
+    // load balancer can move its traffic away.
     let drain = async {
         signals::terminated().await;
         app.draining.cancel();

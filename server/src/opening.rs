@@ -90,7 +90,8 @@ pub(crate) fn read_files(
 }
 
 impl Stages<'_> {
-    /// Shows the newest files with their recent timelines first. Then loads the older files if there are any, and computes all timelines.
+    /// Shows the newest files with their recent timelines first. Then loads the older files if
+    /// there are any, and computes all timelines.
     fn run(&mut self) -> Result<(), OpeningError> {
         let mut directory = self.load_newest()?;
         self.show(self.compute(&directory, RECENT, |_, _| {})?);

@@ -1,6 +1,7 @@
 //! The `zooscope` program.
 //!
-//! Exit codes: 0 success, 1 a failure at run time, 2 wrong usage or configuration, 3 for `problems --fail-on` and `diff`, and 4 if a command has left znodes out.
+//! Exit codes: 0 success, 1 a failure at run time, 2 wrong usage or configuration, 3 for
+//! `problems --fail-on` and `diff`, and 4 if a command has left znodes out.
 
 use std::io::IsTerminal as _;
 use std::net::SocketAddr;
@@ -780,7 +781,8 @@ async fn serve_demo(flags: DemoFlags, listening: &CancellationToken) -> Result<(
 
     let serving = serve(Config::load(&flags)?, None, Box::new(ready));
     let mut workload = None;
-    // The clients start once the console listens and its mirror is live. This future never completes, so only the end of the server ends the `select!`.
+    // The clients start once the console listens and its mirror is live. This future never
+    // completes, so only the end of the server ends the `select!`.
     let working = async {
         if let Ok(Some(cluster)) = cluster.await {
             workload = Some(start_workload_when_live(cluster, options).await);

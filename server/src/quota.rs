@@ -45,7 +45,8 @@ impl<K: Clone + Eq + Hash> Quota<K> {
     }
 }
 
-/// Limits expensive requests in total and for each user, so that one user cannot use up the whole quota. The key `None` counts the total, and `Some(subject)` the requests of one user.
+/// Limits expensive requests in total and for each user, so that one user cannot use up the whole
+/// quota. The key `None` counts the total, and `Some(subject)` the requests of one user.
 #[derive(Debug, Default, Clone)]
 pub struct SharedQuota(Quota<Option<String>>);
 

@@ -350,7 +350,8 @@ mod tests {
     fn saved_recipes_survive_restart() {
         let folder = tempfile::tempdir().unwrap();
         let recipes = Recipes::open(folder.path(), configured()).unwrap();
-        // Each pair is the setting to replace and the one to save. So `b` replaces itself, and `c` replaces `a`.
+        // Each pair is the setting to replace and the one to save. So `b` replaces itself, and `c`
+        // replaces `a`.
         for (replaced, name) in [
             (None, "a"),
             (None, "b"),

@@ -19,7 +19,9 @@ const PASSWORD: &str = "canary-sesame";
 const HASH: &str = "nGFgh5SUBMI9b7HjAauG0/BQFdw=";
 const JOB_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// Builds an ACL entry. `permissions` is a sum of READ 1, WRITE 2, CREATE 4, DELETE 8 and ADMIN 16. The console needs READ and ADMIN, which is 17. The scheme `password` makes the console hash the password into a `digest` entry.
+/// Builds an ACL entry. `permissions` is a sum of READ 1, WRITE 2, CREATE 4, DELETE 8 and ADMIN 16.
+/// The console needs READ and ADMIN, which is 17. The scheme `password` makes the console hash the
+/// password into a `digest` entry.
 fn entry(scheme: &str, id: &str, permissions: u32) -> AclEntry {
     AclEntry {
         scheme: scheme.to_owned(),
@@ -358,7 +360,8 @@ async fn interrupted_change_gets_an_outcome() {
     let mut fixture = Fixture::start().await;
     let client = fixture.client().await;
     let acl = [entry("world", "anyone", 31), entry("ip", "10.0.0.7", 1)];
-    // The console crashes either before it sends the transaction or after the commit. `entries` is the length of the znode's ACL afterwards.
+    // The console crashes either before it sends the transaction or after the commit. `entries` is
+    // the length of the znode's ACL afterwards.
     for (point, outcome, entries) in [("read_again", "refused", 1), ("committed", "done", 2)] {
         let path = format!("/interrupted/{point}");
         zookeeper::put(&client, &path, b"").await;

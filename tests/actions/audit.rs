@@ -340,7 +340,8 @@ async fn altered_or_truncated_log_fails_verification() {
     let (code, output) = verify_log(&folder).await;
     assert_eq!(code, Some(0), "the restored files are valid: {output}");
 
-    // Deleting the write-ahead log loses the newest entries. `audit.head` reveals that loss. Without that file, only a hash that was kept elsewhere reveals it.
+    // Deleting the write-ahead log loses the newest entries. `audit.head` reveals that loss.
+    // Without that file, only a hash that was kept elsewhere reveals it.
     std::fs::remove_file(&files[1]).unwrap();
     std::fs::remove_file(folder.join("audit.db-shm")).ok();
 

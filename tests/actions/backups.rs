@@ -84,7 +84,8 @@ async fn incomplete_result_has_its_own_exit_code() {
             "2 of 2, 1 znode is left out",
         ),
     ] {
-        // Each command runs twice, with a new target in place of `NAME`: first it fails, and then the flag accepts the same result.
+        // Each command runs twice, with a new target in place of `NAME`: first it fails, and then
+        // the flag accepts the same result.
         let output = expect(console, &command.replace("NAME", "a"), 4, "/private").await;
         assert!(
             output.lines().last().unwrap().contains(last_line) && !output.contains("Done"),

@@ -119,7 +119,8 @@ async fn subtrees_and_files_are_compared_within_rules() {
     let of_ann = upload(&ann, &file).await.unwrap().id;
     let query = format!("upload={of_ann}&path=/b");
     assert_eq!(differences(&bob, &query).await, for_admin);
-    // The uploaded file is the administrator's export, so it also shows the operator the hidden znode.
+    // The uploaded file is the administrator's export, so it also shows the operator the hidden
+    // znode.
     let mut expected = for_operator;
     expected.insert(1, ("hidden".to_owned(), OnlyInSource));
     assert_eq!(differences(&ann, &query).await, expected);
@@ -201,7 +202,8 @@ async fn commands_export_compare_copy_and_undo() {
 
     let first_line =
         |output: String| -> Value { serde_json::from_str(output.lines().next().unwrap()).unwrap() };
-    // `confirmed` plans a command in a dry run, and returns the command with the confirmation that the plan asks for. `change` also runs it, and returns the digest of its job.
+    // `confirmed` plans a command in a dry run, and returns the command with the confirmation that
+    // the plan asks for. `change` also runs it, and returns the digest of its job.
     let confirmed = async |command: &str| {
         let plan = first_line(run(&format!("{command} --dry-run --json"), 0).await);
         let confirm = plan["confirm"]["expected"].as_str().unwrap();

@@ -74,7 +74,8 @@ async fn role_change_ends_session() {
         "the refused reload is logged too: {text}"
     );
 
-    // Cut vic's table out of the file. The search for the next table starts a few bytes into vic's own header, so that it does not find that header again.
+    // Cut vic's table out of the file. The search for the next table starts a few bytes into vic's
+    // own header, so that it does not find that header again.
     let without_vic: String = {
         let start = viewer.find("[[auth.user]]\nname = 'vic'").unwrap();
         let end = viewer[start + 5..]
@@ -130,7 +131,8 @@ async fn demotion_ends_job_and_sign_out_does_not() {
             .unwrap();
         console.wait_for_failpoint().await;
 
-        // The first batch of 50 items was already authorised when the job paused, so it succeeds. After a demotion, the second batch fails, and the last 20 items are never tried.
+        // The first batch of 50 items was already authorised when the job paused, so it succeeds.
+        // After a demotion, the second batch fails, and the last 20 items are never tried.
         if demoted {
             console.reload_config(&config_with_ann_as_viewer(&before));
             console.wait_for_log("configuration reloaded", 1).await;
@@ -199,7 +201,8 @@ async fn new_deny_rule_applies_to_open_streams() {
         .await;
 
     let limit = Duration::from_secs(60);
-    // Keep reading the stream until the writers have caused 1,000 events, which fill the journal view.
+    // Keep reading the stream until the writers have caused 1,000 events, which fill the journal
+    // view.
     let mut before = first;
     while before < first + 1_000 {
         assert!(
@@ -263,7 +266,8 @@ async fn new_deny_rule_applies_to_open_streams() {
     load.abort();
 }
 
-/// Keeps overwriting the 40 children of `/secretive`, from four sessions with 16 concurrent writes each. Runs until the task is aborted.
+/// Keeps overwriting the 40 children of `/secretive`, from four sessions with 16 concurrent writes
+/// each. Runs until the task is aborted.
 async fn write_canaries(connect: String) {
     let writers = (0..4).map(|_| async {
         let client = zookeeper::client(&connect).await;

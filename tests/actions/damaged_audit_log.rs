@@ -101,7 +101,8 @@ async fn damaged_log_disables_actions_until_it_is_set_aside() {
     );
 }
 
-/// Waits until the console reports a damaged log, and asserts that `audit set-aside` starts a new log whose first entry records the loss.
+/// Waits until the console reports a damaged log, and asserts that `audit set-aside` starts a new
+/// log whose first entry records the loss.
 async fn assert_fixed_by_command(console: &Console) {
     console
         .wait_for_json("/session", |user: &UserBody| user.audit_damage.is_some())
@@ -164,7 +165,8 @@ async fn full_disk_does_not_set_the_new_log_aside_too() {
     overwrite_second_page(&console);
     console.restart().await;
 
-    // The file `audit.set-aside` asks the running console to set its log aside. The size limit makes its first attempts fail.
+    // The file `audit.set-aside` asks the running console to set its log aside. The size limit
+    // makes its first attempts fail.
     console.limit_file_size(Some(16_384));
     fs::write(console.data_dir().join("audit.set-aside"), "").unwrap();
     console
@@ -233,7 +235,8 @@ async fn lost_entries_are_recorded_before_any_other() {
 
         let entries = console.audit().await.items;
         let losses = entries.iter().filter(|entry| entry.kind == AuditKind::Loss);
-        // The loss must be the first entry after those that have survived. Only the older copy has any.
+        // The loss must be the first entry after those that have survived. Only the older copy has
+        // any.
         let first = if loss == "older copy" {
             kept as u64 + 1
         } else {

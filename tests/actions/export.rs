@@ -67,7 +67,8 @@ fn data(line: &Value) -> Vec<u8> {
     }
 }
 
-/// Returns bytes that look random, but are the same in each call. The factor is that of Knuth's multiplicative hash.
+/// Returns bytes that look random, but are the same in each call. The factor is that of Knuth's
+/// multiplicative hash.
 fn noise(length: u32) -> Vec<u8> {
     (0..length)
         .map(|number| (number.wrapping_mul(2_654_435_761) >> 24) as u8)
@@ -189,7 +190,8 @@ async fn export_has_exact_data_of_every_znode() {
 
 #[tokio::test]
 async fn change_during_export_is_marked() {
-    // At five requests a second, the export needs some seconds for the 15 znodes that sort first. That leaves time to change the others.
+    // At five requests a second, the export needs some seconds for the 15 znodes that sort first.
+    // That leaves time to change the others.
     let slow = "requests_per_second = 5\nadaptive_rate = false\n";
     let fixture = Fixture::start_with_users("", "", slow).await;
     let client = fixture.client().await;
@@ -355,7 +357,8 @@ async fn download_has_exact_data() {
     }
 }
 
-/// A hidden change is one that sends the console no watch event. Here it is the creation of a znode that the console may not read.
+/// A hidden change is one that sends the console no watch event. Here it is the creation of a znode
+/// that the console may not read.
 #[tokio::test]
 async fn export_and_opened_znode_see_hidden_changes_of_leaves() {
     const LEAVES: usize = 30_000;

@@ -1,6 +1,7 @@
 //! Tests of jobs, which apply one action to many items.
 //!
-//! A job changes 50 items in each batch, and each batch is one transaction. The expected counts follow from that.
+//! A job changes 50 items in each batch, and each batch is one transaction. The expected counts
+//! follow from that.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -74,7 +74,8 @@ async fn approver_sees_the_data_that_the_job_holds() {
         (held.clone(), false)
     );
 
-    // After the source has changed, the approver still sees the planned value, marked as outdated. The job later skips this znode.
+    // After the source has changed, the approver still sees the planned value, marked as outdated.
+    // The job later skips this znode.
     put_all(&client, "/team/draft", &["/limit=11"]).await;
     assert_eq!(
         reviewed(&eve, &request.id, "/two/app/limit").await,
@@ -187,7 +188,8 @@ async fn plan_and_comparison_keep_secrets_of_their_reader() {
             ]),
         )
         .await;
-    // Each pair has the number of equal znodes, and the number of znodes for which the result is unknown.
+    // Each pair has the number of equal znodes, and the number of znodes for which the result is
+    // unknown.
     for (user, expected) in [(&ann, (0, 1)), (&bob, (1, 0))] {
         let comparison: Comparison = user
             .get_json("/clusters/test/compare?source=/acl/guess&path=/acl/real")
@@ -285,7 +287,8 @@ async fn imported_application_is_protected_once_it_is_used() {
     }
 }
 
-/// Limits the subtree at `path` to `count` znodes, by writing the znodes in which ZooKeeper keeps a quota.
+/// Limits the subtree at `path` to `count` znodes, by writing the znodes in which ZooKeeper keeps a
+/// quota.
 async fn set_hard_quota(client: &Client, path: &str, count: u32) {
     let limits =
         format!("/zookeeper_limits=count=-1,bytes=-1=;byteHardLimit=-1;countHardLimit={count}");
@@ -388,7 +391,8 @@ async fn one_user_cannot_use_up_comparisons_or_exports() {
         "/clusters/test/compare?source=/small&path=/other",
     ] {
         fixture.zookeeper.pause().unwrap();
-        // One user may have two of these requests open, so two of the four are refused at once. Another user is still served.
+        // One user may have two of these requests open, so two of the four are refused at once.
+        // Another user is still served.
         let mut replies = (0..4)
             .map(|_| vic.get(url))
             .collect::<FuturesUnordered<_>>();

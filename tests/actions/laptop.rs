@@ -17,7 +17,8 @@ fn permissions(path: &Path) -> u32 {
     path.metadata().unwrap().permissions().mode() & 0o777
 }
 
-/// Asserts that a second start has found the console that runs at `url`, and has exited. Returns its output.
+/// Asserts that a second start has found the console that runs at `url`, and has exited. Returns
+/// its output.
 async fn assert_found(second: Terminal, url: &str) -> String {
     let (code, output) = second.wait_for_exit().await;
     assert_eq!(code, Some(0), "{output}");
@@ -197,7 +198,8 @@ async fn key_is_not_for_an_own_tunnel_at_the_old_address() {
     let url = console.wait_until_serving().await;
     console.interrupt().await;
 
-    // Another program of the same user, such as an SSH tunnel, now listens at the address of the stopped console.
+    // Another program of the same user, such as an SSH tunnel, now listens at the address of the
+    // stopped console.
     let _tunnel = TcpListener::bind(url.trim_start_matches("http://")).unwrap();
     let (code, output) = laptop.start("link").wait_for_exit().await;
     assert!(
@@ -212,7 +214,8 @@ async fn second_start_opens_only_the_same_console() {
     let console = laptop.start(&format!("{SERVE} --no-browser"));
     let url = console.wait_until_serving().await;
 
-    // A second start with other settings is refused. The first two cases change the port of ZooKeeper and the name of the cluster.
+    // A second start with other settings is refused. The first two cases change the port of
+    // ZooKeeper and the name of the cluster.
     for (arguments, expected) in [
         (SERVE.replace(":1 ", ":2 "), "(`cluster.0.zookeeper`)"),
         (SERVE.replace("test=", "prod="), "(`cluster.0.name`)"),

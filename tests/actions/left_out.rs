@@ -43,7 +43,8 @@ async fn left_out_znodes_are_never_taken_for_absent() {
     let console = Console::start_configured(&config(&connect, "")).await;
     console.wait_until_live(TIMEOUT).await;
     let copy = |to| transfer("copy", "/shop/a", to, json!({}));
-    // Both copies are made while nothing is left out. The patterns will then cover `/shop/old/logs`, but nothing in `/old`.
+    // Both copies are made while nothing is left out. The patterns will then cover
+    // `/shop/old/logs`, but nothing in `/old`.
     let undo_inside = console.perform(&copy("/shop/old")).await;
     let undo_outside = console.perform(&copy("/old")).await;
 
@@ -75,7 +76,8 @@ async fn left_out_znodes_are_never_taken_for_absent() {
     check_kafka(&connect).await;
 }
 
-/// Checks `export`, `diff`, `import` and `copy`. Exit code 4 means that znodes were left out, and 3 that `diff` has found a znode that is different or unknown.
+/// Checks `export`, `diff`, `import` and `copy`. Exit code 4 means that znodes were left out, and 3
+/// that `diff` has found a znode that is different or unknown.
 async fn check_commands(console: &Console, client: &Client, file: &Path) {
     let file = file.to_str().unwrap();
     let export = format!("export /shop/a -o {file}");

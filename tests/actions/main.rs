@@ -1,7 +1,8 @@
 //! `make test-actions`: plans, approvals, jobs, undo, the audit log and the command line, with one
 //! ZooKeeper server and kazoo.
 //!
-//! Tests with sign-in have four users: `vic` is a viewer, `ann` an operator, `bob` an administrator, and `eve` an operator who may approve.
+//! Tests with sign-in have four users: `vic` is a viewer, `ann` an operator, `bob` an
+//! administrator, and `eve` an operator who may approve.
 
 mod acls;
 mod actions;

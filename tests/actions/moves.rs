@@ -74,7 +74,8 @@ async fn changed_and_consumed_sources_are_skipped() {
     let clusters = TwoClusters::start(options()).await;
     let console = &clusters.console;
 
-    // Case `a` moves within a cluster, `b` moves from the other cluster, and `c` copies. In each case, clients change the source between the review and the job.
+    // Case `a` moves within a cluster, `b` moves from the other cluster, and `c` copies. In each
+    // case, clients change the source between the review and the job.
     for (name, kind, source) in [
         ("a", "move", &clusters.own),
         ("b", "move", &clusters.other),
@@ -308,7 +309,8 @@ async fn second_name_of_an_ensemble_is_recognized() {
     )
     .await;
 
-    // The console knows one ensemble under two names: `test` has the chroot `/jail`, and `whole` has none.
+    // The console knows one ensemble under two names: `test` has the chroot `/jail`, and `whole`
+    // has none.
     let names = [
         format!("{CLUSTER}={}/jail", server.connect()),
         format!("whole={}", server.connect()),
@@ -392,7 +394,8 @@ async fn undo_on_another_ensemble_only_creates_znodes() {
         .await;
     let undo_deletion = console.run(&console.review_deletion("/old").await).await;
 
-    // Point the same cluster name at another ensemble, and then at another chroot. Both have a `/to/a` that the undo of the copy must not delete.
+    // Point the same cluster name at another ensemble, and then at another chroot. Both have a
+    // `/to/a` that the undo of the copy must not delete.
     for connect in [second.connect(), format!("{}/jail", first.connect())] {
         console
             .restart_with(&[&format!("{CLUSTER}={connect}")], &[])
@@ -486,7 +489,8 @@ async fn batch_is_halved_after_a_refusal() {
     console.arm_failpoint("read_again", 1);
     start(console, &review).await;
     console.wait_for_failpoint().await;
-    // This write makes the only transaction of the job fail. The job then moves the other 39 znodes in two smaller ones.
+    // This write makes the only transaction of the job fail. The job then moves the other 39 znodes
+    // in two smaller ones.
     put(&client, "/from/49", b"new").await;
     console.disarm_failpoint();
 
@@ -518,7 +522,8 @@ async fn opposite_moves_of_two_consoles_lose_nothing() {
     }
 
     let first = &clusters.console;
-    // The second console has the two clusters swapped, so the same request moves in the opposite direction.
+    // The second console has the two clusters swapped, so the same request moves in the opposite
+    // direction.
     let second = harness::two_clusters::start_console(&addresses[1], &addresses[0]).await;
     harness::two_clusters::wait_until_all_live(&second, TIMEOUT).await;
     let request = transfer_from_other("move", "/both", "/both");

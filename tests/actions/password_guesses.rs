@@ -41,7 +41,8 @@ async fn all_plans_share_one_limit_of_password_guesses() {
         with_options(set_acl(&logins), target.clone())
     };
 
-    // Each ACL entry counts as one guess, but repeating an entry does not count again. Five different rounds of ten entries use up the limit of 50.
+    // Each ACL entry counts as one guess, but repeating an entry does not count again. Five
+    // different rounds of ten entries use up the limit of 50.
     for round in [0, 0, 0, 1, 2, 3, 4] {
         assert_eq!(dry_run(&ann, &guesses("console", round)).await, None);
     }

@@ -257,7 +257,8 @@ async fn item_changed_before_transaction_is_kept() {
         ("read_again", false),
     ];
 
-    // If `recreated` is set, the znode is deleted and created again. Otherwise only its data changes.
+    // If `recreated` is set, the znode is deleted and created again. Otherwise only its data
+    // changes.
     for (item, (point, recreated)) in items.iter().zip(changes) {
         let path = item.path.as_str();
         assert_refused_after(console, &Action::Delete(item.into()), point, async || {

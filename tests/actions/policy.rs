@@ -16,7 +16,8 @@ use zooscope_protocol::action::{ExecutionResult, Restore};
 use zooscope_protocol::api::{ExecuteRequest, PermissionsBody, UserBody};
 use zooscope_protocol::{Action, Outcome, Plan, RefusalCode, Role, Target};
 
-/// Acquires a lock, and returns the action that releases it by force. In the kazoo peer, the lock is named after its path, with `-` for each `/`.
+/// Acquires a lock, and returns the action that releases it by force. In the kazoo peer, the lock
+/// is named after its path, with `-` for each `/`.
 async fn hold_lock(kazoo: &Peer, user: &ApiClient, path: &str) -> Action {
     let name = path.replace('/', "-");
     kazoo.hold_lock(&name, path).await;
@@ -593,7 +594,8 @@ async fn dry_run_is_neither_stored_nor_audited() {
     }
 }
 
-/// An action is final if it cannot be undone. The user must then type the name of its znode to confirm it.
+/// An action is final if it cannot be undone. The user must then type the name of its znode to
+/// confirm it.
 #[tokio::test]
 async fn only_final_actions_need_a_typed_name() {
     let rules = "[[policy]]\npath = '/final/**'\ndeny = { admin = ['restore'] }\n";
@@ -683,7 +685,8 @@ async fn setting_cannot_lift_the_second_person() {
     let console = Console::start_with_config(harness::console::NO_ZOOKEEPER, &(users + rule)).await;
     let admin = console.sign_in("ann").await;
 
-    // A setting that changes how `/pay/ledger` is recognised could get around the approval for its release, so it is refused. A mere time limit is allowed, and so is another path.
+    // A setting that changes how `/pay/ledger` is recognised could get around the approval for its
+    // release, so it is refused. A mere time limit is allowed, and so is another path.
     for (setting, status) in [
         (json!({"path": "/pay/ledger", "kind": "none"}), 403),
         (json!({"path": "/*/ledger", "kind": "queue"}), 403),

@@ -37,7 +37,8 @@ fn advised_config(refusal: &str) -> String {
     let mut config = String::new();
     let mut table = String::new();
 
-    // Every second piece is a text between backticks. `table` collects the header and the keys of a rule, and each path adds one copy of that rule to the configuration.
+    // Every second piece is a text between backticks. `table` collects the header and the keys of a
+    // rule, and each path adds one copy of that rule to the configuration.
     for code in advice.split('`').skip(1).step_by(2) {
         match code {
             "[[policy]]" => table = code.to_owned(),

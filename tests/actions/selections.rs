@@ -81,7 +81,8 @@ async fn selection_follows_the_rules_of_each_path() {
     let upload = bob
         .upload(export(&bob, &["/app/a", "/app/masked"]).await)
         .await;
-    // The file lacks the znodes that were not selected, so its import must not delete them as surplus.
+    // The file lacks the znodes that were not selected, so its import must not delete them as
+    // surplus.
     let mirroring = import(&upload, "/app", json!({"surplus": "delete"}));
     let refusal = bob.try_review(&mirroring).await.unwrap_err();
     assert!(
@@ -175,7 +176,8 @@ async fn left_over_locks_are_deleted_unless_used_meanwhile() {
         ]
     );
 
-    // After the plan, one lock is acquired, and another is acquired and released. The job must keep both directories.
+    // After the plan, one lock is acquired, and another is acquired and released. The job must keep
+    // both directories.
     kazoo.hold("taken").await;
     kazoo.hold("used").await;
     kazoo.release("used").await.unwrap();

@@ -14,7 +14,8 @@ use zooscope_protocol::{Bytes, RefusalCode};
 
 const SECRET: &str = "canary";
 
-/// Gives the znode an ACL that is open to anyone, with a second entry that grants `permissions` to [`OWNER`]. Different permissions make the ACLs of two znodes differ.
+/// Gives the znode an ACL that is open to anyone, with a second entry that grants `permissions` to
+/// [`OWNER`]. Different permissions make the ACLs of two znodes differ.
 fn secured(znode: ExactZnode, permissions: u32) -> ExactZnode {
     znode.with_acl([anyone(ALL), digest_entry(OWNER, permissions)])
 }
@@ -126,7 +127,9 @@ async fn options_decide_about_different_and_surplus_znodes() {
     ];
 
     for request in &requests {
-        // These znodes must remain at the source. An import or a copy leaves all of them. A move leaves those that differ from their target, unless its option `different` is set, which here means that it replaces them.
+        // These znodes must remain at the source. An import or a copy leaves all of them. A move
+        // leaves those that differ from their target, unless its option `different` is set, which
+        // here means that it replaces them.
         let left: &[&str] = match (&request["type"] == "move", request.get("different")) {
             (false, _) => &["", "/acl", "/data", "/new", "/new/long"],
             (true, None) => &["", "/acl", "/data"],
@@ -170,7 +173,8 @@ async fn ephemerals_stay_and_second_run_completes_stopped_one() {
     .await;
 
     trees.wait_for_mirror(console).await;
-    // Stop a copy after its first transaction. A second run completes it, and a third has nothing to write.
+    // Stop a copy after its first transaction. A second run completes it, and a third has nothing
+    // to write.
     let request = transfer("copy", "/shop/from", "/copy", json!({}));
     let review = console.review(&request).await;
     console.arm_failpoint("committed", 1);
@@ -300,7 +304,8 @@ async fn rules_of_source_and_target_apply_to_move_and_undo() {
     let problem = ann.try_review(&request).await.unwrap_err();
     assert_eq!(problem.code, RefusalCode::Forbidden);
 
-    // The first pass is the move. The second pass is its undo, whose request `run_with` has returned. Both need the ticket and the approval.
+    // The first pass is the move. The second pass is its undo, whose request `run_with` has
+    // returned. Both need the ticket and the approval.
     for (source, target) in [("/from", "/to"), ("/to", "/from")] {
         let review = bob.review(&request).await;
         let refused = bob.try_run(&review, &review.confirmation()).await;

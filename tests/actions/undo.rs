@@ -72,7 +72,9 @@ async fn plans_count_bytes_of_data_paths_and_acls() {
     let console = &fixture.console;
     let trees = TreeClient::start(&fixture.zookeeper.connect()).await;
 
-    // Each tree has about 1 MB: the first in its ACLs, the second in its names, and the third in its data. The format widths pad the user names to 300 characters, and the znode names to 3,800.
+    // Each tree has about 1 MB: the first in its ACLs, the second in its names, and the third in
+    // its data. The format widths pad the user names to 300 characters, and the znode names to
+    // 3,800.
     let users = (0..7).map(|user| digest_entry(&format!("{user:0300}:x"), ALL));
     let acl: Vec<_> = users.chain([anyone(ALL)]).collect();
     let with_acl = |number| (format!("/{number}"), ExactZnode::null().with_acl(&*acl));
@@ -126,7 +128,8 @@ async fn undos_keep_null_data_and_work_in_any_sequence() {
 
     let data = Bytes(b"new".to_vec());
     let edit = json!(Action::SetData(SetData { target, data }));
-    // After the edit, delete the znode. The undo of the edit must still work once the deletion is undone, although the znode was created anew.
+    // After the edit, delete the znode. The undo of the edit must still work once the deletion is
+    // undone, although the znode was created anew.
     let undo_edit = perform(console, &trees, edit).await;
     let undo_deletion = perform(console, &trees, deletion(console, "/u").await).await;
     perform(console, &trees, undo_deletion.clone()).await;
@@ -178,7 +181,8 @@ async fn restored_queue_puts_new_items_after_old_ones() {
 
     // The rule covers only a part of the job, and applies to the undo too.
     let mut request = json!(job_deletion(console.wait_for_target("/app").await));
-    // The first pass deletes `/app`, and the second pass is the undo. `children` is the number of children that `/app` has afterwards, or `None` if it is gone.
+    // The first pass deletes `/app`, and the second pass is the undo. `children` is the number of
+    // children that `/app` has afterwards, or `None` if it is gone.
     for children in [None, Some(2)] {
         let review = console.review(&request).await;
         assert!(

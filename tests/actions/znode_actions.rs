@@ -283,7 +283,8 @@ async fn subtree_is_deleted_only_as_reviewed() {
         RefusalCode::NotEmpty
     );
 
-    // This server has no extended types, so it refuses a znode with a TTL. The refusal names the setting.
+    // This server has no extended types, so it refuses a znode with a TTL. The refusal names the
+    // setting.
     let ttl = console
         .plan(&create("/app/ttl", CreateMode::Ttl(1_000)))
         .await

@@ -56,7 +56,9 @@ impl Shell {
         printed
     }
 
-    /// Runs the line in a terminal, which the program `script` provides. When the command asks its question, this awaits `meanwhile`, and then types `answer`. Returns the exit code and the screen up to the question.
+    /// Runs the line in a terminal, which the program `script` provides. When the command asks its
+    /// question, this awaits `meanwhile`, and then types `answer`. Returns the exit code and the
+    /// screen up to the question.
     async fn answer(
         &self,
         line: &str,

@@ -22,7 +22,9 @@ const SAMPLE_INTERVAL: Duration = Duration::from_millis(500);
 /// any fault.
 const VERDICT_TIMEOUT: Duration = Duration::from_secs(70);
 
-/// Scores one application. A trial is one experiment in which the application is known to be healthy or to have a fault. It counts only the alarms that mention its `scope`, which is a part of a path.
+/// Scores one application. A trial is one experiment in which the application is known to be
+/// healthy or to have a fault. It counts only the alarms that mention its `scope`, which is a part
+/// of a path.
 pub(crate) struct Judge {
     samples: watch::Receiver<Vec<Alarm>>,
     score: Mutex<Score>,

@@ -121,7 +121,8 @@ async fn score(library: Library, start_peer: impl AsyncFnOnce(&str) -> Peer) {
         trials.stuck_among_siblings().boxed_local(),
         trials.deadlock().boxed_local(),
     ];
-    // The trials of elections run once with the recipe that looks like a lock, and once more with the latch, if the library has one.
+    // The trials of elections run once with the recipe that looks like a lock, and once more with
+    // the latch, if the library has one.
     let latch = trials.library.latch_kind.map(|kind| (kind, "/services"));
     for (kind, root) in [(kind, root)].into_iter().chain(latch) {
         let elections = Elections { kind, root };
@@ -248,7 +249,8 @@ impl Trials {
         self.judge.expect_silence(&trial, &scope, work).await;
     }
 
-    /// The leader waits for a lock that its standby holds. That looks like a wait cycle, but a standby is not blocked.
+    /// The leader waits for a lock that its standby holds. That looks like a wait cycle, but a
+    /// standby is not blocked.
     async fn leader_waits_for_standby(&self, Elections { kind, root }: Elections) {
         let scope = format!("/shared-by-{kind}");
         let election = format!("{root}{scope}");
@@ -288,7 +290,8 @@ impl Trials {
             .await;
     }
 
-    /// Earlier short holds show that the path is a lock and not an election, so the verdict is certain.
+    /// Earlier short holds show that the path is a lock and not an election, so the verdict is
+    /// certain.
     async fn stuck_after_short_holds(&self) {
         let path = self.lock_path("invoices");
         let [client] = self.connect("invoices").await;

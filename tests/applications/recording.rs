@@ -68,7 +68,8 @@ pub(crate) struct Trial {
     pub(crate) held: Vec<ZnodePath>,
 }
 
-/// The changes of one second: the znodes that were written and removed, and the new answers of the servers, if there are any.
+/// The changes of one second: the znodes that were written and removed, and the new answers of the
+/// servers, if there are any.
 #[derive(Debug, Deserialize)]
 struct Frame {
     at: i64,
@@ -234,7 +235,8 @@ impl ServerAnswers {
     /// Builds a session report with the watches of all locks. A real console asks for the watches
     /// of a lock only when it has a reason to.
     fn report(&self, revision: &Revision, at: Timestamp) -> SessionReport {
-        // The highest possible zxid says that the report is recent enough for every znode of the session.
+        // The highest possible zxid says that the report is recent enough for every znode of the
+        // session.
         let reported = self
             .clients
             .keys()

@@ -67,7 +67,8 @@ fn copy(source: &Tree, from: &ZnodePath, target: &mut Tree, to: &ZnodePath, sess
     }
 }
 
-/// Returns what the console shows in this revision. The applications are included only at the end of a trial, where they are scored.
+/// Returns what the console shows in this revision. The applications are included only at the end
+/// of a trial, where they are scored.
 fn answer(recording: &Recording, revision: &Revision) -> Answer {
     let at = revision.at.0;
     let is_end = recording.trials.iter().any(|trial| trial.to == at);
@@ -394,7 +395,8 @@ fn standby_that_cannot_fence_is_no_leader() {
     let recording = Recording::named("hdfs");
     let trial = recording.trial("fencing fails");
 
-    // Collect the key and the code of the problem in each second. One entry must remain without the repetitions, which shows that it stays the same problem.
+    // Collect the key and the code of the problem in each second. One entry must remain without the
+    // repetitions, which shows that it stays the same problem.
     let mut keys = Vec::new();
     recording.replay(|revision| {
         if !(trial.from..=trial.to).contains(&revision.at.0) {

@@ -60,7 +60,8 @@ impl Score {
         self.false_alarms.is_empty() && self.missed_faults.is_empty() && self.wrong_names.is_empty()
     }
 
-    /// Scores a healthy trial. Any problem during it is a false alarm, but only the first is listed.
+    /// Scores a healthy trial. Any problem during it is a false alarm, but only the first is
+    /// listed.
     fn add_healthy(&mut self, trial: &Trial, answers: &[&Answer]) {
         self.healthy_trials += 1;
 

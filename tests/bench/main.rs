@@ -15,7 +15,8 @@ fn main() -> ExitCode {
         .enable_all()
         .build()
         .expect("a runtime");
-    // The benchmark starts itself with these arguments, to time a plain read of a tree in a process of its own.
+    // The benchmark starts itself with these arguments, to time a plain read of a tree in a process
+    // of its own.
     if let [word, connect, root] = arguments.as_slice()
         && word == rows::WALK_COMMAND
     {

@@ -70,7 +70,8 @@ async fn every_screen_fits_and_is_accessible() {
     check_search_for_broken_words(&browser).await;
 
     let (item, session) = create_sample_data(&connect, &kazoo).await;
-    // Each screen has its URL, the name of its screenshots, and a text that appears once it has loaded.
+    // Each screen has its URL, the name of its screenshots, and a text that appears once it has
+    // loaded.
     for (screen, name, text) in [
         ("overview", "overview", "waiting for each other"),
         ("locks", "locks", "billing"),
@@ -261,7 +262,8 @@ async fn create_sample_data(connect: &str, kazoo: &Peer) -> (String, String) {
             .await;
     }
 
-    // This closes the deadlock: worker-1 holds `billing` and waits for `index`, and worker-2 does the opposite.
+    // This closes the deadlock: worker-1 holds `billing` and waits for `index`, and worker-2 does
+    // the opposite.
     kazoo.start_acquiring("worker-1 index").await;
     zookeeper::wait_for_children(&observer, &lock("index"), 2).await;
 

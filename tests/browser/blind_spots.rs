@@ -57,7 +57,8 @@ async fn private_znodes_are_locked_without_invented_values() {
         .await;
 
     browser.click("tab-stat").await;
-    // The panel must not present an empty stat as real: no "Persistent" or "persistent", no time in 1970, and no size of zero.
+    // The panel must not present an empty stat as real: no "Persistent" or "persistent", no time in
+    // 1970, and no size of zero.
     let panel = browser
         .wait_for_text("[data-testid=node-panel]", "ZooKeeper withholds")
         .await;
@@ -115,7 +116,8 @@ async fn private_znodes_are_locked_without_invented_values() {
 
 #[tokio::test]
 async fn fallback_is_shown_with_the_age_of_its_scan() {
-    // This watch manager has no recursive watches, so the console falls back to scanning the tree again and again.
+    // This watch manager has no recursive watches, so the console falls back to scanning the tree
+    // again and again.
     let manager =
         "-Dzookeeper.watchManagerName=org.apache.zookeeper.server.watch.WatchManagerOptimized";
     let fixture = Fixture::start_with(

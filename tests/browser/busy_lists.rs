@@ -110,7 +110,8 @@ async fn only_change_after_pause_is_highlighted() {
     browser.script(PAUSE_CLOCK).await;
     browser.script(COUNT_HIGHLIGHTS).await;
 
-    // A change is highlighted only if the previous one is at least 600 ms old. `highlights` is the total so far.
+    // A change is highlighted only if the previous one is at least 600 ms old. `highlights` is the
+    // total so far.
     for (depth, pause_ms, highlights) in [
         ("2", 600, 1),
         ("3", 0, 1),

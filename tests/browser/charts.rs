@@ -202,7 +202,8 @@ async fn pages_say_which_queries_would_harm_the_server() {
     let client = zookeeper::long_session_client(&server.connect()).await;
     harness::history::block_lock(&[client.clone(), client.clone()], "/lock").await;
 
-    // The stand-in sits between the console and the server. It reports too many watches to list them safely, and never answers `dirs`.
+    // The stand-in sits between the console and the server. It reports too many watches to list
+    // them safely, and never answers `dirs`.
     let stand_in = StandIn::start(&server.connect(), server.admin_port()).await;
     stand_in.report_watches(30_000);
     stand_in.answer("dirs", Answer::Silence);

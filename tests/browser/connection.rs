@@ -111,7 +111,8 @@ async fn lost_connection_is_shown_and_recovers() {
     browser.close().await;
 }
 
-/// Checks that the editor accepts text during an outage and keeps it, but saves only while the data is live.
+/// Checks that the editor accepts text during an outage and keeps it, but saves only while the data
+/// is live.
 async fn type_without_live_data(browser: &Browser, proxy: &Proxy) {
     const SAVE: &str = "[data-testid=editor-review]";
 

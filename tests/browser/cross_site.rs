@@ -186,7 +186,8 @@ async fn malicious_page_cannot_use_operator_session() {
             short_pause().await;
             assert!(results.is_object(), "{what}: {results}");
 
-            // Each attempt must have failed, or have a response that the page cannot read. `true` means that the window which the page opened counts as closed.
+            // Each attempt must have failed, or have a response that the page cannot read. `true`
+            // means that the window which the page opened counts as closed.
             for (name, result) in results.as_object().unwrap() {
                 let result = result.as_str().unwrap();
                 assert!(

@@ -28,7 +28,8 @@ fn gzip_bomb() -> Vec<u8> {
     const HEADER_BYTES: usize = 10;
     let mut encoder = GzEncoder::new(Vec::new(), Compression::best());
     encoder.write_all(&vec![b'a'; 16_000_000]).unwrap();
-    // A flush ends the compressed blocks at a byte boundary, so they can be repeated. That is much faster than compressing 10 GB.
+    // A flush ends the compressed blocks at a byte boundary, so they can be repeated. That is much
+    // faster than compressing 10 GB.
     encoder.flush().unwrap();
     let (header, blocks) = encoder.get_ref().split_at(HEADER_BYTES);
     [header, &blocks.repeat(10_000_000 / blocks.len())].concat()

@@ -300,7 +300,8 @@ async fn wait_for_workload(console: &Console) -> String {
                 .iter()
                 .find(|body| body.lock.path.as_str() == "/app/locks/account-a")
                 .and_then(|body| body.lock.holders.first()?.session);
-            // The demo is ready with at least 14 locks below `/app`, five queues and one confirmed deadlock.
+            // The demo is ready with at least 14 locks below `/app`, five queues and one confirmed
+            // deadlock.
             match (session, counts) {
                 (Some(session), (14.., 5.., 1..)) => Ok(session.to_string()),
                 _ => Err(counts),

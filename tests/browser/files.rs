@@ -121,14 +121,16 @@ async fn old_deletion_appears_and_is_downloaded() {
 
     let server = long_data_directory().await;
     let data = server.directory().join("data");
-    // With this invalid log, ZooKeeper could not start on the directory, which the overview must report.
+    // With this invalid log, ZooKeeper could not start on the directory, which the overview must
+    // report.
     std::fs::write(
         data.join("version-2/log.ffff"),
         "no header of a transaction log",
     )
     .unwrap();
 
-    // The console pauses once it shows the newest files, before it reads the older ones that have the deletion.
+    // The console pauses once it shows the newest files, before it reads the older ones that have
+    // the deletion.
     let console = Console::begin_opening(&[&data], "", Some("files-shown")).await;
     let browser = Browser::start().await;
     console.wait_for_failpoint().await;

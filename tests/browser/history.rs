@@ -35,7 +35,8 @@ async fn start() -> (Fixture, Peer, Browser) {
     (fixture, kazoo, browser)
 }
 
-/// Lets ann release the lock to bob after a few seconds. Returns an earlier moment, at which ann held the lock and bob waited.
+/// Lets ann release the lock to bob after a few seconds. Returns an earlier moment, at which ann
+/// held the lock and bob waited.
 async fn hand_over(kazoo: &Peer, browser: &Browser) -> Timestamp {
     tokio::time::sleep(Duration::from_secs(2)).await;
     let moment = Timestamp(

@@ -106,7 +106,8 @@ async fn finder_does_not_open_a_lock_of_an_earlier_query() {
     browser.type_keys("late-finder").await;
     browser.wait_for_texts("#found", &[FIRST, WANTED]).await;
 
-    // Hold back what the page sends on the stream, so that Enter is pressed while the finder still shows the results of the shorter query.
+    // Hold back what the page sends on the stream, so that Enter is pressed while the finder still
+    // shows the results of the shorter query.
     let hold_messages = "const send = WebSocket.prototype.send;
         window.held = [];
         WebSocket.prototype.send = function (message) { held.push([this, message.slice()]); };
@@ -145,7 +146,8 @@ async fn sign_out_finishes_although_the_stream_ends_first() {
 
     browser.click("person").await;
     hold_response(&browser, "/logout", browser.click("sign-out")).await;
-    // The sign-out has ended the stream, so the page asks for its user and gets a 401. It must stay where it is until the response to the sign-out arrives.
+    // The sign-out has ended the stream, so the page asks for its user and gets a 401. It must stay
+    // where it is until the response to the sign-out arrives.
     let is_refused = "return window.isRefused || !window.deliver";
     browser.wait_for_script(is_refused, json!(true)).await;
     short_pause().await;
@@ -211,7 +213,8 @@ async fn recipe_is_removed_after_leaving_the_page() {
     browser.close().await;
 }
 
-/// Starts the release of a lock that needs a step-up, which means that the user must enter the password again. Types the password, but does not submit it.
+/// Starts the release of a lock that needs a step-up, which means that the user must enter the
+/// password again. Types the password, but does not submit it.
 async fn start_step_up() -> (Fixture, Peer, Browser) {
     let rules = "[[policy]]\npath = '/**'\nrequire = { step_up = '4s' }\n";
     let fixture = start_with_users(rules).await;

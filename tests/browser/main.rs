@@ -1,6 +1,9 @@
 //! Tests of the frontend in Chromium.
 //!
-//! Tests with sign-in have four users: `vic` is a viewer, `ann` an operator, `bob` an administrator, and `eve` an operator who may approve. In selectors, `.bone` is the placeholder for content that is still loading, `.rail` is the sidebar, and `#found` lists the results of the finder, which is the search in the top bar.
+//! Tests with sign-in have four users: `vic` is a viewer, `ann` an operator, `bob` an
+//! administrator, and `eve` an operator who may approve. In selectors, `.bone` is the placeholder
+//! for content that is still loading, `.rail` is the sidebar, and `#found` lists the results of the
+//! finder, which is the search in the top bar.
 
 use harness::SharedFixture;
 

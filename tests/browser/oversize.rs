@@ -117,7 +117,8 @@ async fn large_tree_stops_until_its_suggestion_is_accepted() {
     // The restarted console has not served a browser yet, so it needs less memory than before.
     console.wait_until_live(SCAN_TIMEOUT).await;
     let used_mib = idle_mib.min(console.resident_kib().unwrap() * 1_024 / MIB);
-    // At more than a MiB each, the tables take the console above 90 % of its limit. A live mirror stops at 85 %.
+    // At more than a MiB each, the tables take the console above 90 % of its limit. A live mirror
+    // stops at 85 %.
     let mut scene = Scene {
         console,
         client,

@@ -352,7 +352,8 @@ async fn assert_links_show_the_hold(
 ) {
     const MARGIN_MS: i64 = 60_000;
 
-    // ZooKeeper's logs have session ids without leading zeros, and so do the links. The period of a link has a margin at both ends.
+    // ZooKeeper's logs have session ids without leading zeros, and so do the links. The period of a
+    // link has a margin at both ends.
     let in_logs = session.trim_start_matches(['0', 'x']);
     let to = at.0 + MARGIN_MS;
     let start = format!("https://logs.example/?q=%220x{in_logs}%22&to={to}&from=");

@@ -148,7 +148,8 @@ async fn browser_keeps_no_secrets() {
     browser.click("prove-execute").await;
     wait_until_done(&browser).await;
     secrets.push(session_id(&browser).await);
-    // The first two secrets are the passwords. These are the session ids before and after the step-up.
+    // The first two secrets are the passwords. These are the session ids before and after the
+    // step-up.
     assert_ne!(secrets[2], secrets[3], "the session id has changed");
 
     browser.click("person").await;
@@ -301,7 +302,8 @@ async fn oidc_sign_in_leaves_no_code_in_browser() {
     browser.close().await;
 }
 
-/// Asserts that no secret is in the browser's storage or console, and that no request had a Referer. Values of fewer than eight characters are skipped, because they could occur by chance.
+/// Asserts that no secret is in the browser's storage or console, and that no request had a
+/// Referer. Values of fewer than eight characters are skipped, because they could occur by chance.
 async fn assert_browser_kept_no_secret(browser: &Browser, secrets: &[(&str, String)]) {
     let stored = browser.stored_data().await;
     let lines = browser.console_lines().await;

@@ -79,7 +79,8 @@ async fn selection_is_exported_deleted_and_restored() {
     browser.wait_for_exact_text(COUNT, "3 selected").await;
 
     let right_click = "new MouseEvent('contextmenu', {bubbles: true, cancelable: true, clientX: 300, clientY: 200})";
-    // The context menu of an unselected row offers to delete that znode, and that of a selected row the whole selection.
+    // The context menu of an unselected row offers to delete that znode, and that of a selected row
+    // the whole selection.
     for (path, choice) in [
         ("/chosen/d", "znode-delete"),
         ("/chosen/b", "menu-delete-selection"),

@@ -20,7 +20,8 @@ const FORM: &str = "[data-testid=setting-form]";
 const LESSON: &str = "[data-testid=problem-lesson]";
 const SAVE_BUTTON: &str = "[data-testid=setting-save]";
 
-/// The operator marks a long hold as normal, which raises the limit of the lock and ends the alert. A later holder that exceeds the new limit still causes an alert, also after a restart.
+/// The operator marks a long hold as normal, which raises the limit of the lock and ends the alert.
+/// A later holder that exceeds the new limit still causes an alert, also after a restart.
 #[tokio::test]
 async fn operator_ends_a_false_alarm_and_a_hang_still_pages() {
     const LOCK: &str = "/billing/export";

@@ -56,7 +56,8 @@ async fn start_workers(fixture: &Fixture, slow_hold_ms: &Arc<AtomicU64>) -> Join
             workers.spawn(async move {
                 loop {
                     take_turn(&client, lock, &name, hold_ms.load(Ordering::Relaxed)).await;
-                    // Each worker rests for a different time, so that the workers do not fall into step.
+                    // Each worker rests for a different time, so that the workers do not fall into
+                    // step.
                     tokio::time::sleep(Duration::from_millis(400 + 37 * number)).await;
                 }
             });

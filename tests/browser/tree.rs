@@ -126,7 +126,8 @@ async fn check_changes(browser: &Browser, client: &Client) {
 async fn check_decoded_item(browser: &Browser, client: &Client) {
     let item = "/workers/jobs/queue-0000000000";
     let data = b"{\"to\": \"ana\"}";
-    // Curator's framing is a version of four bytes, the opcode 1 for an item, its length and data, and the opcode 2 for the end.
+    // Curator's framing is a version of four bytes, the opcode 1 for an item, its length and data,
+    // and the opcode 2 for the end.
     let length = u32::try_from(data.len()).unwrap().to_be_bytes();
     zookeeper::put(
         client,
@@ -348,7 +349,8 @@ async fn link_reveals_and_focuses_znode_in_large_directory() {
     let linked = row_selector("tree", "/wide/n015000");
     open_screen(&browser, &fixture.console, "tree?path=/wide/n015000").await;
     wait_for_focus(&browser, &linked).await;
-    // The linked row is number 15,001 of its directory. This child sorts first, and moves it down by one.
+    // The linked row is number 15,001 of its directory. This child sorts first, and moves it down
+    // by one.
     zookeeper::put(&client, "/wide/a-new-child", b"").await;
     browser
         .wait_for_attribute(&linked, "aria-posinset", "15002")

@@ -350,7 +350,8 @@ async fn page_and_server_escape_the_same_characters() {
     let browser = Browser::start().await;
     open_screen(&browser, &fixture.console, "overview").await;
 
-    // The page replaces invisible characters in every text that it puts into the DOM. This script lists the characters that it replaces.
+    // The page replaces invisible characters in every text that it puts into the DOM. This script
+    // lists the characters that it replaces.
     let script = "
         const found = [];
         for (let code = 0; code <= 0x10ffff; code++) {
@@ -367,7 +368,8 @@ async fn page_and_server_escape_the_same_characters() {
         .collect();
     assert_eq!(page, server);
 
-    // All DOM interfaces escape the text. The script returns the number of different results, the first result, and whether a `data-` attribute has kept the raw text.
+    // All DOM interfaces escape the text. The script returns the number of different results, the
+    // first result, and whether a `data-` attribute has kept the raw text.
     let scripts = "
         const text = document.createTextNode(''), box = document.createElement('p'), c = 'a\\u202eb', before = document.title;
         const shown = [document.createTextNode(c).data];

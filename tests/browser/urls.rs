@@ -50,7 +50,8 @@ async fn url_restores_its_screen() {
 
     let path = encode_query("/addresses/ü&=?#");
 
-    // `expected` is a part of the state that `SCREEN_STATE` reads. There, a row is its path followed by whether it is selected.
+    // `expected` is a part of the state that `SCREEN_STATE` reads. There, a row is its path
+    // followed by whether it is selected.
     for (screen, expected) in [
         ("overview", "Overview"),
         (

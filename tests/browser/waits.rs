@@ -120,7 +120,8 @@ async fn graph_can_close_during_a_drag_or_a_frame() {
         .await;
     open_screen(&browser, &fixture.console, "waits").await;
 
-    // The script below holds back all animation frames. They run only after the graph has closed, and so does the rest of the drag.
+    // The script below holds back all animation frames. They run only after the graph has closed,
+    // and so does the rest of the drag.
     let node = format!("[data-testid=wait-node][data-session='{}']", sessions[0]);
     browser.find(&node).await;
     browser

@@ -10,7 +10,8 @@ use serde_json::{Value, json};
 use zooscope_protocol::tree::lock::{Lock, LockSort};
 use zooscope_protocol::{Content, View};
 
-/// The locks of the test, each as its name, its kind and its number of contenders. The empty kind is a mutex.
+/// The locks of the test, each as its name, its kind and its number of contenders. The empty kind
+/// is a mutex.
 const LOCKS: [(&str, &str, usize); 4] = [
     ("mutex", "", 4),
     ("busy", "", 3),
@@ -94,7 +95,8 @@ async fn console_matches_clients_after_churn() {
     let id = stream.subscribe(view).await;
     churn_queues(&kazoo, &mut stream).await;
 
-    // After `settle`, the clients stop taking turns: holders keep their lock, and waiters keep waiting.
+    // After `settle`, the clients stop taking turns: holders keep their lock, and waiters keep
+    // waiting.
     kazoo.command(json!({"do": "settle"})).await;
     curator.command(json!({"do": "settle"})).await;
 

@@ -127,7 +127,8 @@ async fn start_operation(
     None
 }
 
-/// Pauses the console when it reaches a failpoint for the nth time. `in_flight` is no real failpoint, so it uses the last one before the transaction is sent.
+/// Pauses the console when it reaches a failpoint for the nth time. `in_flight` is no real
+/// failpoint, so it uses the last one before the transaction is sent.
 pub(crate) fn arm(console: &Console, point: &str, nth: u32) {
     console.arm_failpoint(
         if point == "in_flight" {
@@ -139,7 +140,9 @@ pub(crate) fn arm(console: &Console, point: &str, nth: u32) {
     );
 }
 
-/// Waits until the console is at `point`. For `in_flight`, it lets the console continue, and returns up to 6 ms later. The delay differs in each round, so that the kill hits different moments of the transaction.
+/// Waits until the console is at `point`. For `in_flight`, it lets the console continue, and
+/// returns up to 6 ms later. The delay differs in each round, so that the kill hits different
+/// moments of the transaction.
 pub(crate) async fn wait_for_failpoint(console: &Console, point: &str, round: u32) {
     console.wait_for_failpoint().await;
     if point == "in_flight" {
@@ -160,7 +163,8 @@ async fn wait_for_outcomes(console: &Console, what: &str) {
     .await;
 }
 
-/// Returns the ids of the actions that the audit log has announced, but whose outcome is missing or unknown.
+/// Returns the ids of the actions that the audit log has announced, but whose outcome is missing or
+/// unknown.
 async fn open_intents(console: &Console) -> Vec<String> {
     let items = console.audit().await.items;
     let has_outcome = |id: &str| {
@@ -257,7 +261,9 @@ async fn crash(fixture: &mut Fixture, round: u32) {
     let done = entries.iter().filter(|entry| {
         entry.path.as_deref().is_some_and(in_queue) && entry.outcome == Some(AuditOutcome::Done)
     });
-    // Count what has happened according to the tree. A requeue has happened if its item, the second of the queue, no longer has its old name. A job has one audit entry for each batch of 50 items.
+    // Count what has happened according to the tree. A requeue has happened if its item, the second
+    // of the queue, no longer has its old name. A job has one audit entry for each batch of 50
+    // items.
     let moved = match operation {
         Operation::Requeue => usize::from(
             !child_names(&client, &queue)

@@ -19,7 +19,8 @@ use serde_json::Value;
 use zooscope_protocol::action::{SetAcl, SetData, WarningCode};
 use zooscope_protocol::{AclEntry, Action, ActionKind, Bytes, RefusalCode, Target};
 
-/// The console's two ZooKeeper logins, as `USER:PASSWORD`. It reads as `MIRROR`, and executes actions as `ACTOR`.
+/// The console's two ZooKeeper logins, as `USER:PASSWORD`. It reads as `MIRROR`, and executes
+/// actions as `ACTOR`.
 const MIRROR: &str = "mirror:reads";
 const ACTOR: &str = "actor:writes";
 const READ: u32 = 1;
@@ -296,7 +297,8 @@ impl Campaign {
     }
 }
 
-/// Returns whether the console may create and delete children of this znode, which is how it raises the sequence counter.
+/// Returns whether the console may create and delete children of this znode, which is how it raises
+/// the sequence counter.
 fn may_raise_counter(znode: &ExactZnode) -> bool {
     let actor = digest_entry(ACTOR, ALL).id;
     let lacks_rights = |entry: &AclEntry| {
@@ -359,7 +361,8 @@ async fn promised_undo_gives_back_identical_tree() {
     let counts = format!("undone: {undone:?}, not promised: {not_promised}, refused: {refused}");
     print_line(&format!("{NAME}: {counts}"));
 
-    // The run proves something only if most actions were undone, and all four kinds of actions were among them.
+    // The run proves something only if most actions were undone, and all four kinds of actions were
+    // among them.
     let kept: u32 = undone.values().sum();
     assert!(kept > not_promised + refused, "{counts}");
     assert!(kept >= 2 * rounds && undone.len() == 4, "{counts}");

@@ -56,7 +56,8 @@ async fn hidden_changes_are_found_in_time_with_few_reads() {
     assert!(idle - before < leaves, "{} bytes", idle - before);
 
     scenario.find(Change::ChildOfLeaf, LEAF_LIMIT).await;
-    // This is the traffic that it took to find the change. It must be far less than reading the 200 bytes of each leaf.
+    // This is the traffic that it took to find the change. It must be far less than reading the 200
+    // bytes of each leaf.
     let explained = reply_bytes(&scenario.seeded.zookeeper).await - idle;
     assert!(explained < leaves * 50, "{explained} bytes");
     scenario.find(Change::ChildOfDirectory, QUIET_LIMIT).await;

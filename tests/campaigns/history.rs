@@ -179,7 +179,8 @@ async fn every_contender_is_recorded_under_load() {
     let limit = harness::TIMEOUT * 6;
     let recorded = harness::eventually("each contender is recorded", limit, async || {
         let mut recorded = 0;
-        // Each handover is two changes, and removes one contender. The loop adds the contenders that still exist.
+        // Each handover is two changes, and removes one contender. The loop adds the contenders
+        // that still exist.
         let mut created = changes / 2;
         for LockBody { lock, .. } in console.locks().await {
             let url = format!("/clusters/test/history/lock?path={}&limit=1", lock.path);

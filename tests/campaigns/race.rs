@@ -32,7 +32,8 @@ async fn random_pause(below_ms: u64) {
     tokio::time::sleep(Duration::from_millis(random_below(below_ms))).await;
 }
 
-/// Releases the current holder by force again and again. `remaining` is the number of attempts that all locks together have left. Stops when it is 0, or at `end`.
+/// Releases the current holder by force again and again. `remaining` is the number of attempts that
+/// all locks together have left. Stops when it is 0, or at `end`.
 async fn release_repeatedly(
     console: &Console,
     path: &str,
@@ -174,7 +175,8 @@ async fn release_deletes_only_planned_znodes() {
     zookeeper::put(&observer, "/race/forged-semaphore", b"1").await;
     zookeeper::put(&observer, "/race/forged-semaphore-__lock__", b"").await;
 
-    // On these two paths, the test itself imitates kazoo's contenders. The flag says whether their znodes are sequential.
+    // On these two paths, the test itself imitates kazoo's contenders. The flag says whether their
+    // znodes are sequential.
     let simulated = [
         ("/race/forged-lock", true),
         ("/race/forged-semaphore", false),
@@ -251,7 +253,8 @@ async fn release_deletes_only_planned_znodes() {
     );
 }
 
-/// Waits until the children of the lock have changed at least five more times, which shows that it still changes hands.
+/// Waits until the children of the lock have changed at least five more times, which shows that it
+/// still changes hands.
 async fn wait_for_handovers(observer: &Client, path: &str) {
     let directory = if path.ends_with("curator-semaphore") {
         format!("{path}/leases")

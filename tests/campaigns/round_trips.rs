@@ -56,7 +56,9 @@ fn recorded_trees() -> ExactTree {
             }
 
             let text = recorded.data_utf8.map(|text| Bytes(text.into_bytes()));
-            // `cversion` counts creations and deletions of children, and the number of children is their difference. So half of the sum is the number of creations, which is the sequence counter.
+            // `cversion` counts creations and deletions of children, and the number of children is
+            // their difference. So half of the sum is the number of creations, which is the
+            // sequence counter.
             let znode = ExactZnode {
                 data: text.or(recorded.data_base64),
                 counter: (recorded.cversion + recorded.children) / 2,
@@ -81,7 +83,8 @@ async fn generate(client: &Client, root: &str, znodes: usize) {
 
         for number in 0..1_000 {
             let path = format!("{parent}/{number}");
-            // One child has more data than the mirror keeps, a third have binary data, and the rest have text that needs escaping.
+            // One child has more data than the mirror keeps, a third have binary data, and the rest
+            // have text that needs escaping.
             let data = match number {
                 7 => path.repeat(500).into_bytes(),
                 _ if number % 3 == 0 => [b"\xff\0", path.as_bytes()].concat(),

@@ -112,7 +112,8 @@ async fn library_caches_match_mirror() {
     let connect = seeded.zookeeper.connect();
     let curator = require(caches::time_curator_cache(&connect, ROOT).await);
     let kazoo = require(caches::time_kazoo_cache(&connect, ROOT).await);
-    // The tree has 1,000 leaves, five directories and their parent. The mirror also has the root and ZooKeeper's own three znodes.
+    // The tree has 1,000 leaves, five directories and their parent. The mirror also has the root
+    // and ZooKeeper's own three znodes.
     assert_eq!((curator.znodes, kazoo.znodes), (1_006, 1_006));
     let scanned = scan::measure(&seeded, Budget::Default, SCAN_TIMEOUT).await;
     assert!(scanned.scan_duration < scanned.since_start, "{scanned:?}");

@@ -25,7 +25,8 @@ use crate::crashes::RECOVERY_TIMEOUT;
 const WORKERS: usize = 3;
 const SETTINGS: usize = 24;
 const ITEMS: usize = 12;
-/// The console knows the first ensemble under two cluster names. This is the chroot of the second name.
+/// The console knows the first ensemble under two cluster names. This is the chroot of the second
+/// name.
 const JAIL: &str = "/jail";
 
 /// A cluster of the console, with direct clients of its ensemble. The clients use no chroot.
@@ -308,7 +309,8 @@ impl Round<'_> {
             return self.count("not planned");
         };
         let at_plan = self.log.borrow().clone();
-        // In three of four rounds, a client changes the source: a few times between the plan and the start, and then for as long as the job runs.
+        // In three of four rounds, a client changes the source: a few times between the plan and
+        // the start, and then for as long as the job runs.
         let is_busy = campaign.pick(4) > 0;
         for _ in 0..if is_busy { campaign.pick(6) } else { 0 } {
             self.act().await;
@@ -363,7 +365,8 @@ impl Round<'_> {
         }
     }
 
-    /// Checks that no copy is older than the value that its source had when the job started. Values start with the number of their write, so an older one compares as less.
+    /// Checks that no copy is older than the value that its source had when the job started. Values
+    /// start with the number of their write, so an older one compares as less.
     fn check_nothing_is_outdated(&self, at_start: &Log, arrived: &BTreeMap<String, Vec<u8>>) {
         for (name, value) in &at_start.values {
             if arrived.get(name).is_some_and(|copy| copy < value) {

@@ -24,7 +24,8 @@ struct BusyQueue {
     peer: &'static Peer,
     kind: &'static str,
     path: String,
-    /// Whether a consumer claims an item with a separate znode, and deletes the item only when it has finished. Without claims, taking an item deletes it.
+    /// Whether a consumer claims an item with a separate znode, and deletes the item only when it
+    /// has finished. Without claims, taking an item deletes it.
     has_claims: bool,
     /// The items as they were before the consumer started.
     items: Vec<Item>,
@@ -189,7 +190,8 @@ async fn moved_items_arrive_once_and_removed_ones_never() {
         assert_eq!(refusal_code(console, &edit).await, RefusalCode::NotAllowed);
         queue.execute(dead_letter_action(queue.item("g"))).await;
 
-        // `d` was deleted and `g` is a dead letter. The restored `e` has its old place, whereas the requeued `b` and the replayed `c` went to the tail.
+        // `d` was deleted and `g` is a dead letter. The restored `e` has its old place, whereas the
+        // requeued `b` and the replayed `c` went to the tail.
         assert_eq!(queue.drain().await, "efbc", "{kind}");
     }
 }
@@ -214,7 +216,8 @@ async fn item_moved_to_head_is_taken_next() {
 
 #[tokio::test]
 async fn urgent_item_is_taken_next_unless_the_plan_warns() {
-    // Each case makes `c` urgent. `expected` is the order in which the consumer then gets the items.
+    // Each case makes `c` urgent. `expected` is the order in which the consumer then gets the
+    // items.
     for (kind, expected) in [
         ("Queue", "bcd"),
         ("LockingQueue", "cbd"),

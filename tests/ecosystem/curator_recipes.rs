@@ -381,7 +381,8 @@ async fn read_write_lock_orders_readers_and_writers() {
     assert_eq!(contender_names(&lock), names);
 
     let first_writer = lock.waiters[0].path.clone();
-    // The waiters are a writer, a reader, a writer and a reader. Both readers wait for the first writer.
+    // The waiters are a writer, a reader, a writer and a reader. Both readers wait for the first
+    // writer.
     for reader in [1, 3] {
         let reader = &lock.waiters[reader];
         assert_eq!(

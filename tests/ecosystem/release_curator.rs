@@ -45,7 +45,8 @@ async fn released_semaphore_lease_passes_to_next() {
                 .plan(&release_action(waiter))
                 .await
                 .unwrap_err();
-            // Only the first waiter has a lease znode, which is pending. The others wait at the semaphore's inner lock, whose znodes may not be released at all.
+            // Only the first waiter has a lease znode, which is pending. The others wait at the
+            // semaphore's inner lock, whose znodes may not be released at all.
             let inner = waiter.state == MemberState::Waiting;
             let code = if inner {
                 RefusalCode::NotAllowed

@@ -121,7 +121,8 @@ impl<'a> Application<'a> {
         peer.hold("holder").await;
     }
 
-    /// Continues after [`Self::begin`] on the restored or copied znodes. Asserts that new items come after the old ones, and that the sequence numbers of the lock continue.
+    /// Continues after [`Self::begin`] on the restored or copied znodes. Asserts that new items
+    /// come after the old ones, and that the sequence numbers of the lock continue.
     async fn go_on(&self) {
         let next = CONSUMED + LEFT;
         for kind in self.queue_kinds() {

@@ -12,7 +12,8 @@ async fn plain_kazoo_lock_holds_beside_a_reader() {
     peer.connect_client("reader").await;
     peer.connect_client("writer").await;
 
-    // Both paths get the same znodes. A `WriteLock` waits for the reader, but kazoo's plain `Lock` ignores readers, so it holds the lock too.
+    // Both paths get the same znodes. A `WriteLock` waits for the reader, but kazoo's plain `Lock`
+    // ignores readers, so it holds the lock too.
     for (path, kind) in [("/twin", "WriteLock"), ("/both", "Lock")] {
         let reader = create_object(&peer, "reader", "ReadLock", path, json!({})).await;
         let writer = create_object(&peer, "writer", kind, path, json!({})).await;

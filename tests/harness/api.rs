@@ -337,7 +337,8 @@ impl ApiClient {
         .await
     }
 
-    /// Waits until the mirror has the znode, and returns what identifies it as the target of an action.
+    /// Waits until the mirror has the znode, and returns what identifies it as the target of an
+    /// action.
     pub async fn wait_for_target(&self, path: &str) -> Target {
         let Node { path, stat, .. } = self.wait_for_znode(path).await;
         Target {

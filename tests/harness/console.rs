@@ -48,7 +48,8 @@ impl Console {
         console
     }
 
-    /// Starts a console for `ensembles`, each given as `NAME=CONNECT_STRING`, with further command-line `flags`.
+    /// Starts a console for `ensembles`, each given as `NAME=CONNECT_STRING`, with further
+    /// command-line `flags`.
     pub async fn start_with(ensembles: &[&str], flags: &[&str]) -> Self {
         Self::start_with_client(serve_arguments(ensembles, flags), "", HTTP.clone()).await
     }
@@ -260,9 +261,14 @@ impl Console {
         self.restart().await;
     }
 
-    /// Makes the console pause when it reaches a failpoint for the nth time, until [`Self::disarm_failpoint`]. A failpoint is a named place in the console's code. Release builds have no failpoints.
+    /// Makes the console pause when it reaches a failpoint for the nth time, until
+    /// [`Self::disarm_failpoint`]. A failpoint is a named place in the console's code. Release
+    /// builds have no failpoints.
     ///
-    /// An action passes `intent` once the audit log has announced it, `read` after it has read its znodes, `kept` after it has saved their old state, `read_again` right before its transaction, and `committed` right after. A job also passes `batch` before each of its transactions.
+    /// An action passes `intent` once the audit log has announced it, `read` after it has read its
+    /// znodes, `kept` after it has saved their old state, `read_again` right before its
+    /// transaction, and `committed` right after. A job also passes `batch` before each of its
+    /// transactions.
     pub fn arm_failpoint(&self, point: &str, nth: u32) {
         std::fs::write(self.directory.path().join("arm"), format!("{point} {nth}"))
             .expect("a file");

@@ -100,7 +100,8 @@ impl UsedFolder {
     }
 }
 
-/// Makes the console store a failed sign-in, a recipe, a cluster with a password, an invitation and a freeze.
+/// Makes the console store a failed sign-in, a recipe, a cluster with a password, an invitation and
+/// a freeze.
 async fn save_settings(console: &Console) {
     console.try_sign_in("bob", "wrong").await.unwrap_err();
     let (admin, ..) = USERS
@@ -157,7 +158,8 @@ impl Trial {
     pub async fn start(&mut self, failpoint: Option<(&str, u32)>) -> (Start, Duration) {
         self.kill();
         let directory = self.directory.path();
-        // The file `arm` names the failpoint, and the console creates the file `reached` when it gets there. An earlier start may have left both.
+        // The file `arm` names the failpoint, and the console creates the file `reached` when it
+        // gets there. An earlier start may have left both.
         for name in ["arm", "reached"] {
             fs::remove_file(directory.join(name)).ok();
         }

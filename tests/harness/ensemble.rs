@@ -82,7 +82,9 @@ impl Ensemble {
                 ]);
             }
 
-            // Each server gets `server.N` lines of its own. With proxies, these lines name the ports of the proxies from this server to the others, so that each link can be cut separately.
+            // Each server gets `server.N` lines of its own. With proxies, these lines name the
+            // ports of the proxies from this server to the others, so that each link can be cut
+            // separately.
             for to in 0..SIZE {
                 let mut ports = peer_ports;
                 if topology.proxied && from != to {

@@ -194,13 +194,16 @@ impl TreeClient {
         self.read(root).await
     }
 
-    /// Raises the sequence counter of a znode to `counter`. ZooKeeper cannot set a counter, so this creates and deletes a child once for each missing number.
+    /// Raises the sequence counter of a znode to `counter`. ZooKeeper cannot set a counter, so this
+    /// creates and deletes a child once for each missing number.
     async fn raise_counter(&self, path: &str, counter: u32) {
         const PAIRS_PER_TRANSACTION: u32 = 2_000;
 
         let stat = self.client.check_stat(path).await.expect("a reply");
         let stat = stat.expect("the znode exists");
-        // The counter is the number of children that were ever created. `cversion` is creations plus deletions, and `num_children` is creations minus deletions, so their sum is twice the counter.
+        // The counter is the number of children that were ever created. `cversion` is creations
+        // plus deletions, and `num_children` is creations minus deletions, so their sum is twice
+        // the counter.
         let current = (stat.cversion + stat.num_children).cast_unsigned() / 2;
         let child = format!("{path}/raise");
 

@@ -48,7 +48,8 @@ static KEYS: LazyLock<Keys> = LazyLock::new(|| Keys {
     wrong_rsa: rsa_key(),
 });
 
-/// What an authorization code stands for: the PKCE challenge that its redeemer must meet, and the id token to return.
+/// What an authorization code stands for: the PKCE challenge that its redeemer must meet, and the
+/// id token to return.
 #[derive(Debug, Clone)]
 struct Grant {
     challenge: String,
@@ -179,7 +180,8 @@ impl IdentityProvider {
         };
 
         let encode = |value: &Value| URL_SAFE_NO_PAD.encode(value.to_string());
-        // `jku` tells the reader of a token where to fetch the keys. The console must ignore it, so it points to a port on which nothing listens.
+        // `jku` tells the reader of a token where to fetch the keys. The console must ignore it, so
+        // it points to a port on which nothing listens.
         let header =
             json!({"alg": alg, "kid": kid, "typ": "JWT", "jku": "http://127.0.0.1:1/keys"});
         let text = format!("{}.{}", encode(&header), encode(claims));

@@ -91,7 +91,8 @@ impl LockFixture {
             async || {
                 let lock = matching_lock(self.console(), &self.peer, path).await;
                 let watches = self.watches().await;
-                // Both maps lead from the session of each waiter to the paths that it watches. `expected` is what the console shows, and `actual` is what the server reports.
+                // Both maps lead from the session of each waiter to the paths that it watches.
+                // `expected` is what the console shows, and `actual` is what the server reports.
                 let expected: BTreeMap<_, _> = lock
                     .waiters
                     .iter()
@@ -173,7 +174,8 @@ impl LockFixture {
         taken
     }
 
-    /// Lets one client close a barrier while another waits at it, and checks that the console shows no lock there. A barrier is one znode that clients watch, and it has no holder.
+    /// Lets one client close a barrier while another waits at it, and checks that the console shows
+    /// no lock there. A barrier is one znode that clients watch, and it has no holder.
     pub async fn verify_barrier(&self, path: &str, kind: &str) {
         let names = self.create_contenders(path, &[kind; 2], json!({})).await;
         self.peer
@@ -339,7 +341,9 @@ impl LockFixture {
             .await
     }
 
-    /// Executes an action that removes `old_holders` from the locks at `paths`, and returns its plan. Asserts that the deleted znodes no longer hold, that exactly the sessions which the plan names acquire, and that the old holders still believe they hold.
+    /// Executes an action that removes `old_holders` from the locks at `paths`, and returns its
+    /// plan. Asserts that the deleted znodes no longer hold, that exactly the sessions which the
+    /// plan names acquire, and that the old holders still believe they hold.
     async fn assert_planned_effects(
         &self,
         paths: &[&str],

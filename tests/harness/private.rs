@@ -99,7 +99,8 @@ pub async fn assert_hand_overs_follow(
         delays.push(wait_for_order(console, lock, &order).await);
     }
 
-    // Directories are polled every 400 ms, and the whole tree every 4 s. Other tests may delay single changes, so only the median of the seven delays is checked.
+    // Directories are polled every 400 ms, and the whole tree every 4 s. Other tests may delay
+    // single changes, so only the median of the seven delays is checked.
     delays.sort_unstable();
     assert!(delays[3] < Duration::from_secs(2), "{delays:?}");
 }

@@ -32,7 +32,8 @@ pub fn example(name: &str, replacements: &[(&str, String)]) -> String {
 }
 
 pub fn start_nginx(server: &str) -> Service {
-    // nginx creates a temporary folder for each of these kinds, by default in a place that only root may write to.
+    // nginx creates a temporary folder for each of these kinds, by default in a place that only
+    // root may write to.
     let folders = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"]
         .map(|kind| format!("{kind}_temp_path .;"))
         .concat();

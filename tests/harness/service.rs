@@ -95,7 +95,8 @@ impl Service {
 /// chance before it is used.
 pub fn unused_port() -> u16 {
     static COUNT: AtomicU16 = AtomicU16::new(0);
-    // The process id chooses one of 100 starting points, so that test processes which run at the same time rarely try the same ports.
+    // The process id chooses one of 100 starting points, so that test processes which run at the
+    // same time rarely try the same ports.
     let first = 20_000 + (std::process::id() % 100) as u16 * 100;
     let mut ports = std::iter::repeat_with(|| first + COUNT.fetch_add(1, Ordering::Relaxed));
 

@@ -108,7 +108,8 @@ impl StandIn {
     }
 
     async fn serve(self, mut client: TcpStream) -> io::Result<()> {
-        // The first four bytes tell the protocols apart. They are the start of an HTTP request, a four-letter word, or the length of a session's first request.
+        // The first four bytes tell the protocols apart. They are the start of an HTTP request, a
+        // four-letter word, or the length of a session's first request.
         let mut start = [0; 4];
         client.read_exact(&mut start).await?;
         if &start == b"GET " {

@@ -76,7 +76,8 @@ struct LogState {
     open_sessions: BTreeSet<i64>,
 }
 
-/// The transaction types `create` and `create2`. All these numbers come from ZooKeeper's `ZooDefs.OpCode`.
+/// The transaction types `create` and `create2`. All these numbers come from ZooKeeper's
+/// `ZooDefs.OpCode`.
 const CREATE: [i32; 2] = [1, 15];
 /// The types `createContainer` and `createTTL`, whose znodes are never ephemeral.
 const CREATE_PERSISTENT: [i32; 2] = [19, 21];
@@ -105,7 +106,8 @@ impl LogState {
             reader.take(1)?;
 
             let mut transaction = Reader(transaction);
-            // The header of a transaction has the session, the client's request number, the zxid, the time and the type.
+            // The header of a transaction has the session, the client's request number, the zxid,
+            // the time and the type.
             let session = transaction.long()?;
             transaction.int()?;
 
@@ -127,7 +129,8 @@ impl LogState {
         zxid: i64,
     ) -> Option<()> {
         match kind {
-            // A creation has the path, the data, the ACL entries (each with permissions, scheme and id), and the flag for an ephemeral znode.
+            // A creation has the path, the data, the ACL entries (each with permissions, scheme and
+            // id), and the flag for an ephemeral znode.
             _ if CREATE.contains(&kind) => {
                 let path = body.text()?;
                 body.bytes()?;

@@ -54,7 +54,9 @@ pub async fn acquire_in(
     zookeeper::wait_for_children(&observer, directory, members).await;
 }
 
-/// Asserts that the wait graph has exactly the edges in `waiting`, and no deadlock. Each edge is the session of a waiter and the session that blocks it. The check is repeated after a later change.
+/// Asserts that the wait graph has exactly the edges in `waiting`, and no deadlock. Each edge is
+/// the session of a waiter and the session that blocks it. The check is repeated after a later
+/// change.
 pub async fn assert_no_deadlock(fixture: &Fixture, waiting: &[(&str, &str)]) {
     let expected: BTreeSet<_> = waiting
         .iter()

@@ -111,7 +111,9 @@ pub async fn silent_session(connect: &str, host: &str, timeout: Duration) -> Opt
     socket.bind(format!("{host}:0").parse().unwrap()).unwrap();
     let mut stream = socket.connect(connect.parse().unwrap()).await.ok()?;
 
-    // The fields of the connect request are its length, the protocol version and the last zxid (together 12 bytes), the timeout, the session id, the length of the session's password, and that password.
+    // The fields of the connect request are its length, the protocol version and the last zxid
+    // (together 12 bytes), the timeout, the session id, the length of the session's password, and
+    // that password.
     let timeout = u32::try_from(timeout.as_millis()).unwrap().to_be_bytes();
     let request: [&[u8]; 6] = [
         &44_u32.to_be_bytes(),
@@ -273,7 +275,8 @@ pub async fn walk(client: &Client, root: &str) -> BTreeMap<String, WalkedZnode> 
 #[derive(Debug)]
 pub struct ProtectedZooKeeper {
     pub server: PrivateZooKeeper,
-    /// The server's address, with the host `127.2`. The resolver expands this short form to 127.0.0.2, but to the console it looks like the name of another machine.
+    /// The server's address, with the host `127.2`. The resolver expands this short form to
+    /// 127.0.0.2, but to the console it looks like the name of another machine.
     pub address: String,
 }
 

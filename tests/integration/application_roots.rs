@@ -31,7 +31,8 @@ async fn put_ephemeral(client: &Client, directory: &str, name: &str) {
     client.create(&path, b"", &EPHEMERAL).await.unwrap();
 }
 
-/// Creates znodes by which the console recognises a ClickHouse table at `/a/t` and a Spark master at `/b`. Asserts that changes there are refused, while the unrelated `/app` can be changed.
+/// Creates znodes by which the console recognises a ClickHouse table at `/a/t` and a Spark master
+/// at `/b`. Asserts that changes there are refused, while the unrelated `/app` can be changed.
 async fn check_protection(console: &Console, client: &Client) {
     for path in [
         "/a/t/block_numbers",
@@ -90,7 +91,9 @@ async fn check_protection(console: &Console, client: &Client) {
 }
 
 async fn check_findings(console: &Console, client: &Client) {
-    // Each twin has a Patroni cluster (`db`), an ElasticJob job (`job`), a Dubbo service (`orders`) and a DDL queue of ClickHouse (`ddl`). Create the healthy twin first, so that any false finding about it would appear before the expected ones.
+    // Each twin has a Patroni cluster (`db`), an ElasticJob job (`job`), a Dubbo service (`orders`)
+    // and a DDL queue of ClickHouse (`ddl`). Create the healthy twin first, so that any false
+    // finding about it would appear before the expected ones.
     for twin in ["/healthy", "/broken"] {
         let at = |path: &str| format!("{twin}/{path}");
         let is_healthy = twin == "/healthy";

@@ -144,7 +144,8 @@ async fn failed_sign_ins_are_throttled_alike_for_all_names() {
         sequences.push(statuses);
     }
 
-    // An existing and an unknown name get the same statuses: first 401, and in the end 429. The two attempts around the start of the throttle are not checked.
+    // An existing and an unknown name get the same statuses: first 401, and in the end 429. The two
+    // attempts around the start of the throttle are not checked.
     assert_eq!(sequences[0], sequences[1]);
     assert_eq!(sequences[0][..5], [401; 5]);
     assert_eq!(sequences[0][7..], [429; 2]);
@@ -361,7 +362,8 @@ async fn user_lists_and_ends_own_sessions() {
 
 #[tokio::test]
 async fn user_idle_timeout_overrides_default() {
-    // `wall` is the account of a wall display. Only its `[[auth.user]]` table is needed, and the line `idle` is appended to that table.
+    // `wall` is the account of a wall display. Only its `[[auth.user]]` table is needed, and the
+    // line `idle` is appended to that table.
     let display =
         users_config(&[("wall", Role::Viewer, false)]).replace("[auth]\nmode = 'static'\n", "");
     let console = start_without_zookeeper(&format!("{display}idle = '7h'\n")).await;

@@ -56,7 +56,8 @@ fn builds_use_lock_file() {
 
 #[test]
 fn only_the_host_crate_and_the_demo_differ_by_system() {
-    // This matches code that depends on the operating system: a `cfg` for one, its modules in the standard library, `rustix`, and paths in `/proc`, `/sys` and `/dev`.
+    // This matches code that depends on the operating system: a `cfg` for one, its modules in the
+    // standard library, `rustix`, and paths in `/proc`, `/sys` and `/dev`.
     let specific = r#"cfg\w*!?\(.*\b(unix|windows|target_os|target_family)\b|::(unix|windows)::|os::fd|rustix|"/(proc|sys|dev)/"#;
     let specific = Regex::new(specific).unwrap();
     let server = package_file("../server");

@@ -63,7 +63,8 @@ fn assert_done(reply: &Reply) {
     assert_eq!(reply.status, 204, "{}", reply.text);
 }
 
-/// Asserts that a reply is a refusal with this code and text. The reply must not contain `canary`, the word that marks the secrets of these tests.
+/// Asserts that a reply is a refusal with this code and text. The reply must not contain `canary`,
+/// the word that marks the secrets of these tests.
 #[track_caller]
 fn assert_refused(reply: &Reply, code: RefusalCode, text: &str) {
     assert!(
@@ -113,7 +114,8 @@ async fn failure(console: &Console, form: &Value) -> ConnectCause {
     }
 }
 
-/// Counts the old recordings of the cluster `test`. When a name starts to refer to another tree, the console renames the folder of its history to `test~…`.
+/// Counts the old recordings of the cluster `test`. When a name starts to refer to another tree,
+/// the console renames the folder of its history to `test~…`.
 fn recordings_set_aside(console: &Console) -> usize {
     let folders = fs::read_dir(console.data_dir().join("history"))
         .unwrap()
@@ -431,7 +433,8 @@ async fn configuration_must_say_that_it_drops_saved_clusters() {
         .await
     };
 
-    // Each of these configurations would drop the saved cluster without saying so. A reload keeps the cluster, and `check-config` fails with advice.
+    // Each of these configurations would drop the saved cluster without saying so. A reload keeps
+    // the cluster, and `check-config` fails with advice.
     for (config, advice) in [
         ("mask = [{ path = '/a' }]\n".to_owned(), "edit_clusters"),
         (
@@ -453,7 +456,8 @@ async fn configuration_must_say_that_it_drops_saved_clusters() {
         assert!(console.log().contains(advice));
     }
 
-    // These configurations are accepted. `is_on` says whether saved clusters are still used and can be edited.
+    // These configurations are accepted. `is_on` says whether saved clusters are still used and can
+    // be edited.
     for (config, is_on) in [
         ("mask = [{ path = '/a' }]\nedit_clusters = true", true),
         ("", true),
@@ -548,7 +552,8 @@ async fn flag_hides_saved_clusters_for_one_run() {
 
 #[tokio::test]
 async fn hidden_protected_cluster_gets_no_second_name() {
-    // This console gets its cluster from `--zookeeper`, so the saved cluster is hidden after the restart.
+    // This console gets its cluster from `--zookeeper`, so the saved cluster is hidden after the
+    // restart.
     let mut console = Console::start("127.0.0.1:3").await;
     let protected =
         json!({"settings": {"name": "prod", "address": NO_ZOOKEEPER, "read_only": true}});
@@ -735,7 +740,8 @@ async fn open_action_is_not_resolved_in_another_tree() {
         .wait_for_plan(&Action::Release((&holder).into()))
         .await;
 
-    // The console dies between ZooKeeper's commit and the record of the outcome, which leaves the action open. The cut proxy then keeps it from finding the outcome in the original tree.
+    // The console dies between ZooKeeper's commit and the record of the outcome, which leaves the
+    // action open. The cut proxy then keeps it from finding the outcome in the original tree.
     console.arm_failpoint("committed", 1);
     let body = confirmation(&plan.confirm.expected, "interrupted");
     tokio::spawn(console.execution_request(&plan.digest, &body).send());

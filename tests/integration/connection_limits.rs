@@ -42,7 +42,8 @@ async fn excess_connections_are_refused() {
     assert_served(&mut healthy).await;
     let before = console.resident_kib();
 
-    // Use the other 99 connections. Half of them send an unfinished request, and the rest send nothing.
+    // Use the other 99 connections. Half of them send an unfinished request, and the rest send
+    // nothing.
     let mut idle = Vec::new();
     for number in 0..99 {
         let mut socket = TcpStream::connect(console.address()).await.unwrap();
@@ -139,7 +140,8 @@ async fn client_that_stops_reading_is_disconnected() {
         "the stalled clients use all connections"
     );
 
-    // Read slowly from one connection until the console has dropped the stalled ones, which shows in a new request being served.
+    // Read slowly from one connection until the console has dropped the stalled ones, which shows
+    // in a new request being served.
     let mut received = Vec::new();
     let start = Instant::now();
     while try_request(&console).await.is_err() {

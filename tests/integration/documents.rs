@@ -161,7 +161,8 @@ fn readme_of_the_protocol_lists_its_modules() {
 
     let mut listed = BTreeMap::new();
     for row in readme.lines().filter(|line| line.starts_with("| `")) {
-        // The first column has a folder, and the third has its modules in backticks. `cells[0]` is the empty text before the first bar.
+        // The first column has a folder, and the third has its modules in backticks. `cells[0]` is
+        // the empty text before the first bar.
         let cells: Vec<&str> = row.split('|').map(str::trim).collect();
         let modules = cells[3].split('`').skip(1).step_by(2).map(str::to_owned);
         listed.insert(cells[1].trim_matches('`').to_owned(), modules.collect());

@@ -69,7 +69,8 @@ async fn commands_show_any_moment_of_files() {
     let diff = run("diff /shop --at 0x15e --target-at 0s", 3).await;
     assert_has_line(&diff, &["/shop/config/service-3/limits"]);
 
-    // The files end at zxid 0x16e and span less than two days, so one moment is too late and the other too early.
+    // The files end at zxid 0x16e and span less than two days, so one moment is too late and the
+    // other too early.
     for at in ["0x16f", "2d"] {
         let refusal = run(&format!("ls --at {at}"), 2).await;
         assert_has_line(&refusal, &["the files don't have this moment", "0x16e"]);

@@ -106,7 +106,8 @@ async fn stuck_locks_without_a_queue_are_found() {
     let kazoo = fixture.kazoo().await;
     let client = fixture.client().await;
 
-    // The semaphore `/slots` has two free leases, but a forgotten contender holds its inner lock, so the worker cannot get one.
+    // The semaphore `/slots` has two free leases, but a forgotten contender holds its inner lock,
+    // so the worker cannot get one.
     zookeeper::put(&client, "/slots", b"2").await;
     zookeeper::put(&client, "/slots-__lock__", b"").await;
     let prefix = format!("/slots-__lock__/{}__lock__", "5e".repeat(16));
@@ -116,7 +117,8 @@ async fn stuck_locks_without_a_queue_are_found() {
         .await;
     kazoo.start_acquiring("worker").await;
 
-    // Both locks are held for long and have no waiters. Only `/wanted` is a problem, because a client keeps trying to get it without queueing.
+    // Both locks are held for long and have no waiters. Only `/wanted` is a problem, because a
+    // client keeps trying to get it without queueing.
     kazoo.hold_lock("holder", "/wanted").await;
     kazoo.hold_lock("alone", "/quiet").await;
     kazoo

@@ -47,7 +47,8 @@ async fn slow_client_gets_the_newest_state_and_its_age() {
         .await;
     assert_eq!(fast.counts.snapshots, 1, "abandoned views are not sent");
 
-    // The first acknowledgement turns flow control on for this client. The client then does not acknowledge its snapshot.
+    // The first acknowledgement turns flow control on for this client. The client then does not
+    // acknowledge its snapshot.
     let mut slow = StreamClient::open(&fixture.console).await;
     acknowledge_all(&mut slow).await;
     let slow_id = slow.load(view).await;

@@ -87,7 +87,8 @@ async fn cluster_routes_report_status_and_age() {
     let outage = Instant::now();
     expect_status_everywhere(&console, "stale").await;
 
-    // The first round of requests has only let time pass. In the second, the data must be at least that old, apart from a millisecond of rounding.
+    // The first round of requests has only let time pass. In the second, the data must be at least
+    // that old, apart from a millisecond of rounding.
     let min_age = outage.elapsed().as_millis().saturating_sub(1);
     let ages = expect_status_everywhere(&console, "stale").await;
     assert!(

@@ -350,7 +350,8 @@ async fn slow_or_long_headers_do_not_block_others() {
         assert!(line.contains(" 431 ") || line.is_empty(), "{what}: {line}");
     }
 
-    // These requests have no host, two hosts, and a foreign host in the target. The last two are the first bytes of HTTP/2 and of TLS.
+    // These requests have no host, two hosts, and a foreign host in the target. The last two are
+    // the first bytes of HTTP/2 and of TLS.
     for request in [
         &b"GET / HTTP/1.1\r\n\r\n"[..],
         b"GET / HTTP/1.1\r\nHost: localhost\r\nHost: localhost\r\nConnection: close\r\n\r\n",
@@ -412,7 +413,8 @@ async fn sign_in_flood_uses_bounded_memory() {
 
     if let (Some(before), Some(after)) = (before, console.resident_kib()) {
         let cores = std::thread::available_parallelism().map_or(1, usize::from) as u64;
-        // Each core may compute one Argon2 hash at a time, which takes 19,456 KiB. The further 48 MiB are for everything else.
+        // Each core may compute one Argon2 hash at a time, which takes 19,456 KiB. The further 48
+        // MiB are for everything else.
         let max_kib = before + cores * 19_456 + 48 * 1024;
         assert!(after < max_kib, "{before} KiB before, {after} KiB after");
     }

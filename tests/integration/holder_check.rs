@@ -65,7 +65,9 @@ fn holder_warnings(plan: &Plan) -> Vec<&str> {
 async fn misread_lock_is_not_released() {
     let fixture = fixture().await;
     let other = fixture.base.kazoo().await;
-    // In the recipe `Takeover` the newest contender holds, but its znodes look like those of a lock. The console therefore shows `old` as the holder, and only the watches reveal that `old` waits.
+    // In the recipe `Takeover` the newest contender holds, but its znodes look like those of a
+    // lock. The console therefore shows `old` as the holder, and only the watches reveal that `old`
+    // waits.
     let path = "/misread/takeover";
     for (peer, client) in [
         (&fixture.peer, "old"),

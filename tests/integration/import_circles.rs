@@ -47,7 +47,8 @@ struct Crate(BTreeMap<Names, Module>);
 /// Splits Rust code into tokens. `proc-macro2` could do this, but as a dependency of the tests it
 /// makes Cargo build all macros and their users a second time.
 fn tokenize(code: &str) -> Vec<Token> {
-    // The patterns match, in this order: a comment, a raw string, a string or a character, and a word, `::` or any other single character.
+    // The patterns match, in this order: a comment, a raw string, a string or a character, and a
+    // word, `::` or any other single character.
     static TOKEN: LazyLock<Regex> = LazyLock::new(|| {
         let tokens = [
             r"//[^\n]*",
@@ -252,7 +253,8 @@ impl Crate {
         for (user, module) in &self.0 {
             for path in &module.paths {
                 let used = self.resolve(user, user.clone(), path, 0);
-                // The first segment in which the two paths differ names the two siblings. There is none if one module contains the other.
+                // The first segment in which the two paths differ names the two siblings. There is
+                // none if one module contains the other.
                 if let Some(level) = user.iter().zip(&used).position(|(one, other)| one != other) {
                     let siblings = graph.entry(user[..=level].to_vec()).or_default();
                     siblings.insert(used[..=level].to_vec());

@@ -88,7 +88,8 @@ async fn invitation_ends_with_the_role_of_its_author() {
 
     let open = invite(&bob).await;
     let guest = accept(&console, &invite(&bob).await).await.unwrap();
-    // A reload without a change keeps the guest signed in. The next reload takes the admin role from the author.
+    // A reload without a change keeps the guest signed in. The next reload takes the admin role
+    // from the author.
     console.add_rules("").await;
     assert_eq!(guest.get("/session").await.status, 200);
 

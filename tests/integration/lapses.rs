@@ -62,7 +62,8 @@ async fn plans_and_executions_outwait_a_short_lapse() {
     send_during_lapse(console, OTHER_CLUSTER, &other, requests.collect()).await;
 }
 
-/// Stalls the proxy until the mirror of `cluster` is stale, and then sends the requests. None of them may end before the proxy is healed, and all must succeed afterwards.
+/// Stalls the proxy until the mirror of `cluster` is stale, and then sends the requests. None of
+/// them may end before the proxy is healed, and all must succeed afterwards.
 async fn send_during_lapse(
     console: &Console,
     cluster: &str,

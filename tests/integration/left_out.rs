@@ -59,7 +59,8 @@ async fn left_out_subtree_is_counted_but_never_read() {
     wait_for_count(&console, "/tables/a", BLOCK_COUNT).await;
 
     check_changes(&console, &client).await;
-    // The test has created two equal sets of blocks, and the replies to that count too. The rest went to the console, and must be far less than one listing of the blocks.
+    // The test has created two equal sets of blocks, and the replies to that count too. The rest
+    // went to the console, and must be far less than one listing of the blocks.
     let to_console = sent().await.saturating_sub(2 * cost_of_creating);
     assert!(
         to_console < BLOCK_COUNT * BLOCK_BYTES / 2,

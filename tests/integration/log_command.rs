@@ -203,7 +203,9 @@ async fn second_attempt_to_delete_offers_the_whole_subtree() {
     for path in children.into_iter().chain(["/app-twin/a"]) {
         zookeeper::put(&first, path, b"").await;
     }
-    // The first client empties `/app`, but cannot delete it, because a new child appears. When the second client finishes the job, `/app` has only that child, so the report must also offer the `peak`: the earlier moment with the most znodes.
+    // The first client empties `/app`, but cannot delete it, because a new child appears. When the
+    // second client finishes the job, `/app` has only that child, so the report must also offer the
+    // `peak`: the earlier moment with the most znodes.
     for path in children {
         first.delete(path, None).await.unwrap();
     }

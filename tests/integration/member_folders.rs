@@ -13,10 +13,12 @@ use zooscope_replay::{DirectoryListing, check_start};
 fn write_config_snapshot(member: &Path, config: &str) {
     let field = |text: &str| [&(text.len() as i32).to_be_bytes()[..], text.as_bytes()].concat();
 
-    // The header has the magic number and the version 2. The 16 zeros are the database id and the counts of sessions and ACLs.
+    // The header has the magic number and the version 2. The 16 zeros are the database id and the
+    // counts of sessions and ACLs.
     let mut bytes = [&b"ZKSN\0\0\0\x02"[..], &[0; 16]].concat();
     for (path, data) in [("", ""), ("/zookeeper", ""), ("/zookeeper/config", config)] {
-        // Each znode has its path, its data, the ACL reference -1 for an open ACL, and a stat of 60 bytes.
+        // Each znode has its path, its data, the ACL reference -1 for an open ACL, and a stat of 60
+        // bytes.
         bytes.extend([field(path), field(data), vec![0xff; 8], vec![0; 60]].concat());
     }
     // The path `/` ends the list of znodes, and follows the checksum once more.

@@ -107,7 +107,8 @@ fn set_claim(claims: &mut Value, name: &str, value: &Value) {
     }
 }
 
-/// Returns the session cookie that a reply sets. The cookie whose name ends with `-oidc` is skipped, because it only belongs to the sign-in attempt.
+/// Returns the session cookie that a reply sets. The cookie whose name ends with `-oidc` is
+/// skipped, because it only belongs to the sign-in attempt.
 fn session_cookie(reply: &Reply) -> Option<String> {
     let mut cookies = reply
         .headers

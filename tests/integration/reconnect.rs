@@ -34,7 +34,8 @@ async fn write_until_stopped(connect: String, stop: Arc<AtomicBool>) {
         }
 
         n += 1;
-        // The writes circle through 400 names. Each step creates one znode and deletes the one opposite to it, so about half of them exist at any time.
+        // The writes circle through 400 names. Each step creates one znode and deletes the one
+        // opposite to it, so about half of them exist at any time.
         let path = |n: u64| format!("/load/n{}", n % 400);
         let done = tokio::time::timeout(Duration::from_secs(2), async {
             zk.create(&path(n), b"x", &PERSISTENT).await.ok();
@@ -259,7 +260,8 @@ async fn invalid_reply_length_ends_session() {
 
     let proxy = Proxy::start(&connect).await;
     let console = Console::start_live(&proxy.connect()).await;
-    // Each of these is sent to the console as the length of a reply. The last one is one byte above the default limit of 64 MiB.
+    // Each of these is sent to the console as the length of a reply. The last one is one byte above
+    // the default limit of 64 MiB.
     for (number, length) in [i32::MAX, i32::MIN, -2, -1, 0, 64 * 1024 * 1024 + 1]
         .into_iter()
         .enumerate()

@@ -320,7 +320,8 @@ async fn routes_enforce_roles() {
 
         for (role, user) in callers {
             let (status, code) = request(user, method, path, body).await;
-            // A caller must be turned away exactly if its role is too low. Any other status, even an error, shows that the request has passed the access check.
+            // A caller must be turned away exactly if its role is too low. Any other status, even
+            // an error, shows that the request has passed the access check.
             let is_protected = matches!(
                 (role, status, code),
                 (RequiredAccess::Public, 401, Some(RefusalCode::NotSignedIn))

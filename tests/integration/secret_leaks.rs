@@ -213,7 +213,9 @@ async fn assert_restart_closes_actions(console: &mut Console) {
 #[tokio::test]
 async fn restart_keeps_sign_in_throttle() {
     let mut console = start_without_zookeeper("").await;
-    // Seven sign-ins fail, each followed by a pause of this many seconds. The first five attempts are not throttled. After that the throttle demands delays of 5, 10 and 20 seconds. The pauses outlast the first two, and the last one is still running after the restart.
+    // Seven sign-ins fail, each followed by a pause of this many seconds. The first five attempts
+    // are not throttled. After that the throttle demands delays of 5, 10 and 20 seconds. The pauses
+    // outlast the first two, and the last one is still running after the restart.
     for pause in [0, 0, 0, 0, 6, 11, 0] {
         assert_eq!(
             console

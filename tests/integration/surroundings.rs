@@ -128,7 +128,9 @@ async fn other_sites_may_link_to_pages_but_not_read_the_api() {
 #[tokio::test]
 async fn accepted_patterns_stay_with_their_ensemble() {
     let mut console = Console::start(NO_ZOOKEEPER).await;
-    // The first version of this file did not store the addresses of a cluster. The first start below ties the patterns to its address. They then apply only if the cluster has that server and the same chroot.
+    // The first version of this file did not store the addresses of a cluster. The first start
+    // below ties the patterns to its address. They then apply only if the cluster has that server
+    // and the same chroot.
     let first_version = json!({"version": 1, "content": {"test": ["/logs"]}});
     write_private_file(
         &console.data_dir(),

@@ -129,14 +129,18 @@ async fn transaction_limit_is_exact() {
         ]
     };
     let overhead: usize = writes(0).iter().map(|write| write.size(limit)).sum();
-    // `ceiling` is the most data for `/large` that the console would send, and `room` is the most that the server accepts.
+    // `ceiling` is the most data for `/large` that the console would send, and `room` is the most
+    // that the server accepts.
     let ceiling = limit.max_bytes - overhead;
 
     // The console allows requests of 16 MiB, but a server with default settings accepts only
     // 1,048,575 bytes.
     let room = ceiling - (16 * 1024 * 1024 - 1_048_575);
 
-    // Add up the size of the request as `zookeeper.jute` defines it. With its length and the chroot, the path `/a` takes 12 bytes and `/large` 16. Data takes 4 bytes plus its size, the ACL 27, and a version or the flags 4. The multi adds a header of 9 bytes for each of the five writes and one for its end, and the request has a header of 8 bytes.
+    // Add up the size of the request as `zookeeper.jute` defines it. With its length and the
+    // chroot, the path `/a` takes 12 bytes and `/large` 16. Data takes 4 bytes plus its size, the
+    // ACL 27, and a version or the flags 4. The multi adds a header of 9 bytes for each of the five
+    // writes and one for its end, and the request has a header of 8 bytes.
     let arguments = (12 + 4 + 27 + 4) + (12 + 14 + 4) + 2 * (12 + 4) + (16 + 4 + room + 27 + 4);
     assert_eq!(arguments + 6 * 9 + 8, 1_048_575);
 
@@ -195,7 +199,8 @@ async fn odd_names_are_opened_and_deleted() {
 async fn long_path_is_listed_and_deleted_with_its_parent() {
     let mut fixture = Fixture::start().await;
     let client = fixture.client().await;
-    // The console finds one of these names in the scan after its restart, and the other through its watch.
+    // The console finds one of these names in the scan after its restart, and the other through its
+    // watch.
     let [scanned, watched] = ["a", "b"].map(|letter| letter.repeat(200_000));
     zookeeper::put(&client, &format!("/long/{scanned}"), b"needle").await;
     fixture.console.restart().await;

@@ -184,7 +184,8 @@ async fn folder_of_a_release_keeps_history_alerts_and_freeze() {
 #[tokio::test]
 async fn upgrade_completes_after_a_kill_in_each_step() {
     for folder in old_folders() {
-        // Each pass stops a console in one step of the upgrade, kills it, and starts another on the same folder. A console that listens has no such step left, which ends the loop.
+        // Each pass stops a console in one step of the upgrade, kills it, and starts another on the
+        // same folder. A console that listens has no such step left, which ends the loop.
         for step in 1.. {
             let mut trial = Trial::new(&folder, &config(UNUSED_ADDRESS));
             if let (Start::Listens(_), _) = trial.start(Some(("upgrade", step))).await {
@@ -288,7 +289,8 @@ fn add_keys(value: &Value, path: &str, depth: u32, keys: &mut BTreeSet<String>) 
     }
 }
 
-/// Returns the version of a database, and the lines that describe its format: the SQL of its schema, and the top-level keys in the columns that hold JSON.
+/// Returns the version of a database, and the lines that describe its format: the SQL of its
+/// schema, and the top-level keys in the columns that hold JSON.
 fn database_shape(file: &Path) -> (i64, BTreeSet<String>) {
     let database = Connection::open(file).unwrap();
     let texts = |sql: &str| {

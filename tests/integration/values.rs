@@ -29,7 +29,8 @@ async fn earlier_values_are_kept_until_znode_is_created_again() {
     }
 
     let values = earlier_values(console, "/config").await;
-    // Each entry has the version, whether its data is complete, and the number of bytes that are kept. The long value is cut to 4,096 bytes.
+    // Each entry has the version, whether its data is complete, and the number of bytes that are
+    // kept. The long value is cut to 4,096 bytes.
     let expected = [(2, false, 4_096), (1, true, 3), (0, true, 4)];
     let shown = values
         .iter()
@@ -93,7 +94,8 @@ async fn event_identifies_its_change_among_the_values() {
     let changes: Vec<_> = changes.zip(1..).collect();
     assert_eq!(changes.len(), CHANGES as usize);
 
-    // The console has only some of the versions. An event's `previous_zxid` must pick the two neighbouring known versions between which its change lies.
+    // The console has only some of the versions. An event's `previous_zxid` must pick the two
+    // neighbouring known versions between which its change lies.
     for (event, version) in changes {
         let previous = event.previous_zxid.unwrap();
         let after = versions

@@ -25,7 +25,9 @@ const RULES: &str = "[thresholds]\nheld_s = [1, 2, 3]\n\
                      [[policy]]\npath = '/hidden/**'\ndeny = { viewer = ['view'] }\n\
                      [[mask]]\npath = '/masked/**'\nunless = 'operator'\n";
 
-/// Returns the first sign of a hidden path or of masked data in a text. Masked data contains the word `canary`. That word is also searched in base64, where it has three spellings, depending on its position.
+/// Returns the first sign of a hidden path or of masked data in a text. Masked data contains the
+/// word `canary`. That word is also searched in base64, where it has three spellings, depending on
+/// its position.
 fn find_leak(text: &str) -> Option<&'static str> {
     // The placeholder for a hidden path reveals nothing.
     let text = text.replace("(hidden)", "");

@@ -6,7 +6,8 @@ use harness::requirements::package_file;
 
 use crate::documents::files_below;
 
-/// Returns the steps of all workflows and actions that contain `text`. The YAML is not parsed, but cut at each list item.
+/// Returns the steps of all workflows and actions that contain `text`. The YAML is not parsed, but
+/// cut at each list item.
 fn steps_with(text: &str) -> Vec<String> {
     let folders = ["../.github/workflows", "../.github/actions"].map(package_file);
     let files = folders.iter().flat_map(|folder| files_below(folder));

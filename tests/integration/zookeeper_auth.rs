@@ -52,7 +52,8 @@ async fn connect_as(connect: &str, user: &str, password: &str) -> Client {
         .unwrap()
 }
 
-/// Returns the id under which a digest user appears in ACLs. The server computes it, for a znode that only its creator may use.
+/// Returns the id under which a digest user appears in ACLs. The server computes it, for a znode
+/// that only its creator may use.
 async fn auth_id(connect: &str, user: &str, password: &str) -> AuthId {
     let client = connect_as(connect, user, password).await;
     let path = format!("/id-{user}");

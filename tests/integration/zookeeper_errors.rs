@@ -59,7 +59,9 @@ async fn refusal(console: &Console, action: &Action) -> Refusal {
     result.refusal.unwrap()
 }
 
-/// Releases a new lock while the console cannot write its marker, the znode below `/zooscope/ops` that proves an action's outcome. The audit log must have no doubt about the outcome anyway, because ZooKeeper has confirmed the transaction.
+/// Releases a new lock while the console cannot write its marker, the znode below `/zooscope/ops`
+/// that proves an action's outcome. The audit log must have no doubt about the outcome anyway,
+/// because ZooKeeper has confirmed the transaction.
 async fn assert_releases_without_marker(console: &Console, client: &Client, path: &str) {
     hold_lock(client, path, &EPHEMERAL_SEQUENTIAL).await;
     let (_, result) = console
@@ -254,7 +256,8 @@ impl Throttler {
         let length = client.read(&mut first).await?;
         server.write_all(&first[..length]).await?;
 
-        // The last byte of a `ConnectRequest` says whether the client accepts a read-only server. The mirror does, so its session is passed through. The session of an action does not.
+        // The last byte of a `ConnectRequest` says whether the client accepts a read-only server.
+        // The mirror does, so its session is passed through. The session of an action does not.
         if !first[..length].ends_with(&[0]) {
             return tokio::io::copy_bidirectional(&mut client, &mut server)
                 .await
@@ -269,7 +272,8 @@ impl Throttler {
             let request = read_frame(&mut client).await?;
             let operation = i32::from_be_bytes(request[4..8].try_into().unwrap());
 
-            // Pings (11) and the end of a session (-11) are never throttled. The reply to a dropped request has the request's id, a zxid of zero and the error code.
+            // Pings (11) and the end of a session (-11) are never throttled. The reply to a dropped
+            // request has the request's id, a zxid of zero and the error code.
             let reply = if operation.abs() != 11 && dropped < self.drops.load(Ordering::SeqCst) {
                 dropped += 1;
                 self.dropped_transactions

@@ -33,7 +33,8 @@ async fn learned_queue_is_requeued_after_a_restart() {
     let requeue = requeue_action(&items[12]);
     assert!(console.plan(&requeue).await.is_err());
 
-    // The consumer claims 13 items and finishes all but the last. From this the console learns where the claims of the queue are, which it needs before it allows a requeue.
+    // The consumer claims 13 items and finishes all but the last. From this the console learns
+    // where the claims of the queue are, which it needs before it allows a requeue.
     for (index, item) in items[..=12].iter().enumerate() {
         let claim = format!("{CLAIMS}/{}", item.name);
         client.create(&claim, b"", &EPHEMERAL).await.unwrap();

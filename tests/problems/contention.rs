@@ -48,7 +48,8 @@ async fn take_turns(fixture: &Fixture) {
     }
 }
 
-/// Asserts the figures of [`take_turns`]: each round has two acquisitions, one client that gives up, and a wait of about 200 ms.
+/// Asserts the figures of [`take_turns`]: each round has two acquisitions, one client that gives
+/// up, and a wait of about 200 ms.
 fn assert_turns(profile: &ContentionProfile) {
     let figures = &profile.figures;
     assert_eq!(

@@ -231,7 +231,9 @@ async fn delete_recipe(console: &Console) {
 
 async fn assert_recipe_changes_are_logged(console: &Console) {
     let audit = console.audit().await.items;
-    // Each change has two entries, its intent and its outcome. Oldest first, the six changes are the save, the refused second save, the narrower path, the new name, the old name again, and the removal.
+    // Each change has two entries, its intent and its outcome. Oldest first, the six changes are
+    // the save, the refused second save, the narrower path, the new name, the old name again, and
+    // the removal.
     let entries: Vec<_> = audit
         .iter()
         .rev()

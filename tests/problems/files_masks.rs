@@ -50,7 +50,8 @@ async fn secrets_are_masked_in_files_even_after_their_deletion() {
     // creation.
     while client.set_data("/lock", b"", None).await.unwrap().mtime == stat.ctime {}
 
-    // The console recognises Kafka by `controller_epoch`. This secret must stay masked even after that znode is deleted.
+    // The console recognises Kafka by `controller_epoch`. This secret must stay masked even after
+    // that znode is deleted.
     let left_behind = "/kafka/config/users/bob";
     put(&client, left_behind, b"canary").await;
     put(&client, "/shop/plain", b"canary").await;

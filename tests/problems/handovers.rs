@@ -131,7 +131,8 @@ async fn handwritten_locks_are_found_and_released() {
     }
 }
 
-/// A lock that is one znode has no queue, so only watches show who waits. A watch of an earlier holder counts as waiting and makes the problem critical, but that of a mere observer does not.
+/// A lock that is one znode has no queue, so only watches show who waits. A watch of an earlier
+/// holder counts as waiting and makes the problem critical, but that of a mere observer does not.
 #[tokio::test]
 async fn hung_lock_of_one_znode_pages_once_a_past_holder_watches() {
     const WANTED: &str = "/orders/lock";

@@ -338,7 +338,9 @@ async fn large_multis_shorten_the_lookback() {
     let directory = DataDirectory::load(&listing, &LoadOptions::default(), &mut progress).unwrap();
 
     let last = directory.last();
-    // `go_back` goes back a number of transactions, but allows only three changes for each, and every part of a multi is a change. With 10, it passes the three small transactions and ends after the first large multi. The largest count goes back to the start.
+    // `go_back` goes back a number of transactions, but allows only three changes for each, and
+    // every part of a multi is a change. With 10, it passes the three small transactions and ends
+    // after the first large multi. The largest count goes back to the start.
     let distances = [2, 10, usize::MAX].map(|count| last.0 - directory.go_back(last, count).0);
     assert_eq!(distances, [2, 4, last.0]);
 }

@@ -306,7 +306,8 @@ async fn wait_for_child_watches(fixture: &Fixture, expected: usize) {
 
 #[tokio::test]
 async fn many_locks_get_watches_that_survive_a_new_acl() {
-    /// The console polls at most this many lock directories. The remaining ones get a watch on their children.
+    /// The console polls at most this many lock directories. The remaining ones get a watch on
+    /// their children.
     const POLLED: usize = 100;
     const WATCHED: usize = 20;
 

@@ -41,7 +41,8 @@ async fn kazoo_queues_show_all_ten_states() {
     // kazoo has no delay queue. This is an item of Curator that is due in 2039.
     let client = fixture.client().await;
     client.mkdir("/later", &PERSISTENT).await.unwrap();
-    // This is Curator's encoding of the one-byte item `x`: the format version, the code for an item, the length, the data, and the code for the end.
+    // This is Curator's encoding of the one-byte item `x`: the format version, the code for an
+    // item, the length, the data, and the code for the end.
     let data = [0, 1, 0, 1, 1, 0, 0, 0, 1, b'x', 2];
     client
         .create("/later/queue-|2000000000A|", &data, &PERSISTENT_SEQUENTIAL)
@@ -71,7 +72,9 @@ async fn kazoo_queues_show_all_ten_states() {
     }
 }
 
-/// Runs the producers and consumers that bring each queue into the state that its name says. After [`HEALTHY_PERIOD`], the consumer of `/stuck` no longer finishes its item, and that of `/stopped` no longer takes any.
+/// Runs the producers and consumers that bring each queue into the state that its name says. After
+/// [`HEALTHY_PERIOD`], the consumer of `/stuck` no longer finishes its item, and that of `/stopped`
+/// no longer takes any.
 async fn work(kazoo: &Peer) {
     let start = Instant::now();
     let mut last_batch = start;

@@ -73,7 +73,8 @@ async fn unknown_layouts_are_found_by_their_shape() {
         .unwrap();
     let _watch = waiter.check_and_watch_stat("/cache/lock").await.unwrap();
 
-    // Create two queues with the layout of txzookeeper's `ReliableQueue`, one with persistent items and one with ephemeral ones.
+    // Create two queues with the layout of txzookeeper's `ReliableQueue`, one with persistent items
+    // and one with ephemeral ones.
     for (path, options) in [
         ("/kept", &PERSISTENT_SEQUENTIAL),
         ("/orders", &EPHEMERAL_SEQUENTIAL),

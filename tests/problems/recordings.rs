@@ -135,7 +135,8 @@ async fn running_console_tells_lost_data_from_another_ensemble() {
 
     first.kill9();
     wait_until_lost().await;
-    // An empty server at the same address is the same ensemble after a loss of its data, so the recording continues.
+    // An empty server at the same address is the same ensemble after a loss of its data, so the
+    // recording continues.
     let mut emptied = zookeeper::start(at_port_of(&first)).await;
     assert_eq!(recorded_since(&console).await, since);
     zookeeper::put(&zookeeper::client(&emptied.connect()).await, "/new", b"").await;

@@ -128,7 +128,8 @@ async fn operator_changes_only_the_limits_of_own_locks() {
             .status,
         403
     );
-    // An operator's deletion removes only the limit. The fields that the administrator has set stay.
+    // An operator's deletion removes only the limit. The fields that the administrator has set
+    // stay.
     assert_eq!(ann.delete(&format!("/recipes/{name}")).await.status, 200);
     let rest = setting_at(&ann, "/locks/pay").await.saved.unwrap();
     assert_eq!(

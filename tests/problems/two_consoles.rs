@@ -235,7 +235,8 @@ async fn only_one_of_two_releases_succeeds_and_both_consoles_know_it() {
     let plan = slow
         .wait_for_plan(&release_action(&slow.wait_for_holder(LOCK).await))
         .await;
-    // While the slow console waits at this failpoint, the fast one releases the holder and a healthy client takes the lock. The slow console must not remove that new holder.
+    // While the slow console waits at this failpoint, the fast one releases the holder and a
+    // healthy client takes the lock. The slow console must not remove that new holder.
     slow.arm_failpoint("read_again", 1);
     let overtake = async {
         slow.wait_for_failpoint().await;
@@ -320,7 +321,9 @@ async fn marker_of_another_transaction_proves_nothing_and_blocks_nothing() {
 
     block_lock(&clients, "/ordinary").await;
     let holder = console.wait_for_holder("/ordinary").await;
-    // Forge markers that name this holder, one before and one after its ordinary release. Neither is in the transaction of the deletion, so the console must not take the release for a forced one.
+    // Forge markers that name this holder, one before and one after its ordinary release. Neither
+    // is in the transaction of the deletion, so the console must not take the release for a forced
+    // one.
     let marker = json!({"removed": holder.czxid, "action": "release"}).to_string();
     put(&clients[1], "/zooscope/ops/before", marker.as_bytes()).await;
     clients[0].delete(holder.path.as_str(), None).await.unwrap();

@@ -39,7 +39,8 @@ async fn only_a_fixed_lock_is_resolved() {
     assert_eq!(console.post("/recipes", &recipe).await.status, 200);
     receiver.wait_for_messages(4, TIMEOUT * 2).await;
 
-    // Only `/fixed` is really fixed. The console loses sight of the other three: one becomes unreadable, one loses its recipe, and the last goes with its cluster.
+    // Only `/fixed` is really fixed. The console loses sight of the other three: one becomes
+    // unreadable, one loses its recipe, and the last goes with its cluster.
     let holder = console.wait_for_holder("/fixed").await;
     clients[0].delete(holder.path.as_str(), None).await.unwrap();
     private::tighten(&clients[0], "/hidden").await;

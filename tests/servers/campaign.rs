@@ -506,7 +506,8 @@ async fn holders_and_numbers_are_right_in_each_shape() {
     let log = campaign.complete_log().await;
 
     let mut failures = Vec::new();
-    // Each part has the share of samples, in percent, that must be live, and a statement that every console must have made.
+    // Each part has the share of samples, in percent, that must be live, and a statement that every
+    // console must have made.
     for (part, all, min_live_percent, required) in [
         ("without faults", calm, 75, Statement::Serving(3)),
         ("with faults", troubled, 25, Statement::Down),

@@ -189,7 +189,8 @@ async fn assert_idle_tree_is_not_read(fixture: &Fixture) {
     };
 
     let mut has_seen_scan = false;
-    // `last` has the time of the last scan and the traffic counters at that time. Each later scan ends an interval, whose traffic is then checked.
+    // `last` has the time of the last scan and the traffic counters at that time. Each later scan
+    // ends an interval, whose traffic is then checked.
     let mut last = (scanned_at().await, traffic().await);
     eventually("a scan is confirmed without reads", TIMEOUT, async || {
         let at = scanned_at().await;

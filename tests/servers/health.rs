@@ -51,16 +51,20 @@ async fn wait_for(console: &Console, what: &str, check: impl Fn(&Report) -> bool
     .await
 }
 
-/// Waits until `check` passes, and fails the test if that takes more than [`MAX_ROUNDS`] rounds of the console's queries.
+/// Waits until `check` passes, and fails the test if that takes more than [`MAX_ROUNDS`] rounds of
+/// the console's queries.
 ///
-/// A round counts only if the console sees at least `serving` servers serve and has a session. With `serving` 0, every round counts. Any other round restarts the count, because the length of a late answer, an election or a reconnect depends on the machine.
+/// A round counts only if the console sees at least `serving` servers serve and has a session. With
+/// `serving` 0, every round counts. Any other round restarts the count, because the length of a
+/// late answer, an election or a reconnect depends on the machine.
 async fn wait_for_verdict<T, R: Debug>(
     console: &Console,
     what: &str,
     serving: usize,
     check: impl AsyncFn(Report) -> Result<T, R>,
 ) -> T {
-    // A round is identified by the time of its report, so reading the same report again adds nothing.
+    // A round is identified by the time of its report, so reading the same report again adds
+    // nothing.
     let mut rounds = BTreeSet::new();
     eventually(what, REPORT_TIMEOUT, async || {
         let report: Report = console.get_json(REPORT).await;
@@ -144,7 +148,8 @@ async fn wait_for_confirmed_recovery(console: &Console) {
     .await;
 }
 
-/// Returns the row of the server with this id. The id is the server's index in the [`Ensemble`] plus one.
+/// Returns the row of the server with this id. The id is the server's index in the [`Ensemble`]
+/// plus one.
 fn row(report: &Report, id: usize) -> &EnsembleServer {
     let mut servers = report.servers.iter();
     servers
@@ -291,7 +296,8 @@ async fn assert_stays_without_lag(console: &Console) {
     }
 }
 
-/// Asserts that the charts of the past have marks for the faults of the test: an election, an outage, and at least two losses of `lost_server`.
+/// Asserts that the charts of the past have marks for the faults of the test: an election, an
+/// outage, and at least two losses of `lost_server`.
 async fn assert_marks(console: &Console, lost_server: &str) {
     let url = format!("/clusters/test/history/lock?path={LOCK}");
     // The console may save a mark between the two requests.

@@ -85,7 +85,8 @@ async fn clients_are_summed_up_by_host() {
 
         assert_eq!(clients.watches, None, "nobody has asked for a count");
 
-        // The first host has 300 watches of the leaker, two of its twin, and one of the console's mirror.
+        // The first host has 300 watches of the leaker, two of its twin, and one of the console's
+        // mirror.
         let counted = count_watches(&console).await;
         let watches: Vec<_> = counted.hosts.iter().map(|host| host.watches).collect();
         assert_eq!(watches, [Some(303), Some(0)]);

@@ -94,7 +94,8 @@ async fn stuck_lock_is_released_without_listing_many_watches() {
         assert!(stand_in.listings() > 0);
     };
 
-    // The console lists at most 500 watches with four-letter words, and 20,000 with the AdminServer.
+    // The console lists at most 500 watches with four-letter words, and 20,000 with the
+    // AdminServer.
     tokio::join!(run(false, 500), run(true, 20_000));
 }
 
@@ -217,7 +218,8 @@ async fn costly_metrics_are_paused_while_the_server_is_watched() {
     let server = zookeeper::start(with_admin_server()).await;
     wait_for_admin_server(&server).await;
 
-    // `query` fetches the costly metrics, and `answer` makes it fail for the reason `cause`. `probe` is the cheap query by which the console still sees whether the server serves.
+    // `query` fetches the costly metrics, and `answer` makes it fail for the reason `cause`.
+    // `probe` is the cheap query by which the console still sees whether the server serves.
     let run = async |query: &str, probe: &str, answer: Answer, cause: &str| {
         let stand_in = StandIn::start(&server.connect(), server.admin_port()).await;
         let words = format!("four_letter_words = {}", query == "mntr");

@@ -172,7 +172,8 @@ pub(crate) async fn assert_client_matches_socket(
     );
     assert!(client.last_operation.is_some(), "{client:?}");
 
-    // The session has at most its timeout of 9 s left, which the server rounds up to a tick of 0.5 s.
+    // The session has at most its timeout of 9 s left, which the server rounds up to a tick of 0.5
+    // s.
     let remaining = expires_in_ms.expect("a standalone server reports the expiry");
     assert!(remaining <= 10_000, "{remaining}");
     assert_eq!(detail.sources.len(), 1);
@@ -555,7 +556,9 @@ async fn sessions_of_all_servers_are_merged() {
     }
 }
 
-/// Suspends a follower that the console doesn't use, and asserts that the other servers still report their sessions in time. Each holder has its session id, the addresses of its client and its server, and its process.
+/// Suspends a follower that the console doesn't use, and asserts that the other servers still
+/// report their sessions in time. Each holder has its session id, the addresses of its client and
+/// its server, and its process.
 async fn assert_hanging_server_is_skipped(
     console: &Console,
     ensemble: &Ensemble,

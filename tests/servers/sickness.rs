@@ -209,7 +209,9 @@ async fn slow_writes_are_reported_and_marked() {
         .status();
     assert!(compiler.unwrap().success());
 
-    // `disk` names a file. While that file exists in the server's directory, the preloaded library delays each sync: by four seconds for `slow-disk`, and by a minute for `slower-disk`. `cause` is a part of the expected finding, and `gap` is what the check of the write speed must lack.
+    // `disk` names a file. While that file exists in the server's directory, the preloaded library
+    // delays each sync: by four seconds for `slow-disk`, and by a minute for `slower-disk`. `cause`
+    // is a part of the expected finding, and `gap` is what the check of the write speed must lack.
     let run = async |disk: &str, settings: &[&str], cause: &str, gap: Option<CheckGap>| {
         let environment = vec![("LD_PRELOAD".to_owned(), library.clone().into())];
         let server = zookeeper::start(Options {
@@ -460,7 +462,9 @@ async fn unlisted_holder_is_found_and_a_private_one_is_not() {
 
         assert_never_found(&console, FindingCode::UnlistedZnode).await;
 
-        // Provoke a bug that ZooKeeper 3.9.6 has and 3.9.3 does not: after the server replays the deletion and the new creation of a directory over a snapshot that already contains them, the holder exists but is not listed.
+        // Provoke a bug that ZooKeeper 3.9.6 has and 3.9.3 does not: after the server replays the
+        // deletion and the new creation of a directory over a snapshot that already contains them,
+        // the holder exists but is not listed.
         let snapshot_start = client.set_data("/", b"", None).await.unwrap().mzxid;
         client.delete(LOCK, None).await.unwrap();
         zookeeper::put(&client, LOCK, b"").await;

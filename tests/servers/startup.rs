@@ -22,7 +22,8 @@ use damage::Damage;
 use directory::{Directory, edit, move_files};
 use loader::{LoadedTree, Loader};
 
-/// The recorded data directories, each as the name of its fixture and the folder of one server in it.
+/// The recorded data directories, each as the name of its fixture and the folder of one server in
+/// it.
 const SERVERS: [(&str, &str); 10] = [
     ("incident-3.8", "server"),
     ("fuzzy-3.9", "server"),

@@ -253,10 +253,12 @@ impl Commands {
             .is_none()
     }
 
-    /// Returns the commands for a query such as `create /a`, `import /a` or `export /a`. Each opens a dialog.
+    /// Returns the commands for a query such as `create /a`, `import /a` or `export /a`. Each opens
+    /// a dialog.
     fn tree_offers(self, query: &str) -> Vec<Offer> {
         let path = |verb| self.tree_path(argument(query, verb)?);
-        // Creating and importing both add children to the path, so they need the permission to create there.
+        // Creating and importing both add children to the path, so they need the permission to
+        // create there.
         let directory = |verb| path(verb).filter(|path| self.is_allowed(path, Permission::Create));
 
         let create = directory("create").or_else(|| directory("new"));
@@ -295,7 +297,8 @@ impl Commands {
         }
     }
 
-    /// For a query such as `release billing`, returns a command for each matching lock that has exactly one holder and that the user may release.
+    /// For a query such as `release billing`, returns a command for each matching lock that has
+    /// exactly one holder and that the user may release.
     fn release_offers(self, query: &str) -> Vec<Offer> {
         if argument(query, "release").is_none() || *self.settled_query.read() != query.trim() {
             return Vec::new();

@@ -103,7 +103,8 @@ fn move_focus(container: NodeRef<Div>, is_forward: bool) {
     }
 
     let focused = document().active_element().map(web_sys::Node::from);
-    // `following` starts at the focused item, so its second element is the next item. After the last item, or if no item has the focus, the first item is taken.
+    // `following` starts at the focused item, so its second element is the next item. After the
+    // last item, or if no item has the focus, the first item is taken.
     let mut following = items
         .iter()
         .skip_while(|item| Some(*item) != focused.as_ref());

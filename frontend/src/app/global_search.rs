@@ -84,7 +84,9 @@ impl SearchResult {
         Self::of_page(Page::Session(id), label)
     }
 
-    /// Returns the word that is shown beside the label. For an entry of the sidebar it is "Page", for a tab it is the sidebar entry that has the tab, and for an object such as a lock it is the name of its page.
+    /// Returns the word that is shown beside the label. For an entry of the sidebar it is "Page",
+    /// for a tab it is the sidebar entry that has the tab, and for an object such as a lock it is
+    /// the name of its page.
     fn kind(&self) -> &'static str {
         if let Some(kind) = self.kind {
             return kind;
@@ -338,7 +340,9 @@ fn follow_results(
             results.extend(paths.map(|path| SearchResult::of_path(Page::Queue, path)));
         });
 
-        // The lists still hold the results of an earlier query until the new ones arrive. Until then, and for a query that is a path, only the results whose label contains the query are kept.
+        // The lists still hold the results of an earlier query until the new ones arrive. Until
+        // then, and for a query that is a path, only the results whose label contains the query are
+        // kept.
         let are_current = locks.read_current(|_: &LockList| ()).is_some()
             && queues.read_current(|_: &QueueList| ()).is_some();
         if !are_current || text.starts_with('/') {

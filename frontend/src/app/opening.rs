@@ -25,7 +25,8 @@ pub(super) fn first_tree_progress() -> AnyView {
 
 pub(super) fn opening_banner() -> AnyView {
     let cluster = expect_context::<ClusterState>();
-    // The files that have been read so far begin at `from`. Timelines and problems have been computed only from `computed_from` on.
+    // The files that have been read so far begin at `from`. Timelines and problems have been
+    // computed only from `computed_from` on.
     let missing = Memo::new(move |_| {
         let files = cluster.info.read().as_ref()?.files?;
         Some((cluster.opening_stage()?, files.from, files.computed_from))

@@ -21,7 +21,8 @@ use crate::state::{
 use crate::text;
 use crate::timeline::{Shape, TimeRange, all_waiters, frame, gap_sides, scale_top, thinned_shape};
 
-/// How long the scrubber, which is the slider that selects the moment, must rest before the page loads that moment.
+/// How long the scrubber, which is the slider that selects the moment, must rest before the page
+/// loads that moment.
 const DRAG_PAUSE: Duration = Duration::from_millis(120);
 #[rustfmt::skip]
 const JUMPS: [Jump; 6] = [
@@ -115,7 +116,8 @@ fn time_bar() -> AnyView {
     let rewind = expect_context::<Rewind>();
     let clock = expect_context::<Stream>().clock;
     let cluster = expect_context::<ClusterState>();
-    // `dragged` is the moment under the slider while the user drags it. The page opens that moment only once the slider has rested for `DRAG_PAUSE`.
+    // `dragged` is the moment under the slider while the user drags it. The page opens that moment
+    // only once the slider has rested for `DRAG_PAUSE`.
     let dragged = RwSignal::new(None::<Timestamp>);
 
     Effect::new(move || {

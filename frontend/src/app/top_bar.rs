@@ -32,7 +32,8 @@ pub(crate) fn TopBar(freeze_dialog_state: FreezeDialogState) -> impl IntoView {
             return Some("This cluster is set to read-only: actions are disabled.");
         }
 
-        // A source that has servers but allows no actions is ClickHouse Keeper. A data directory allows no actions either, but needs no note.
+        // A source that has servers but allows no actions is ClickHouse Keeper. A data directory
+        // allows no actions either, but needs no note.
         (capabilities().servers && !capabilities().actions).then_some(notice::KEEPER_ACTIONS)
     });
 
@@ -166,7 +167,8 @@ fn RewindButton() -> impl IntoView {
     let is_rewound = Memo::new(move |_| router.is_rewound());
 
     let press = move |_| {
-        // The button is a toggle. `leave` returns `false` if the page is live, and the page is then rewound to the current moment.
+        // The button is a toggle. `leave` returns `false` if the page is live, and the page is then
+        // rewound to the current moment.
         if !rewind.leave() {
             rewind.open_present();
         }

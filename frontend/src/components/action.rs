@@ -175,7 +175,8 @@ pub(crate) fn protection_reason(protection: Option<&Statement<Protection>>) -> O
     protection.map(|protection| text::plain(&protection.to_string()))
 }
 
-/// Renders a button that reviews the release of `holder`. The review remembers the holder's znode as the user has `seen` it, so that it can tell whether the znode has changed since.
+/// Renders a button that reviews the release of `holder`. The review remembers the holder's znode
+/// as the user has `seen` it, so that it can tell whether the znode has changed since.
 fn release_button(
     button: ActionButton,
     lock: impl Fn() -> Option<ZnodePath> + Copy + Send + Sync + 'static,

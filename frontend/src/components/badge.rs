@@ -191,7 +191,8 @@ pub(crate) fn limit_note(subject: &'static str, limit: Memo<Option<TimeLimit>>) 
     let note = move || {
         let sentences = limit.get()?.explanation(subject);
 
-        // A space after a word that begins with a digit becomes a no-break space, so that a duration such as `1m 00s` stays on one line.
+        // A space after a word that begins with a digit becomes a no-break space, so that a
+        // duration such as `1m 00s` stays on one line.
         let join_number = |word: &str| match word.starts_with(|c: char| c.is_ascii_digit()) {
             true => word.replace(' ', "\u{a0}"),
             false => word.to_owned(),

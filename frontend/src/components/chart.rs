@@ -31,7 +31,8 @@ impl Unit {
     /// Returns the upper end of a scale for values up to `highest`. It is a round number in the
     /// unit that its label uses.
     fn top(self, highest: f64) -> f64 {
-        // `step` is the unit of the label: a minute for long durations, and for bytes the highest power of 1024 that fits into `highest`.
+        // `step` is the unit of the label: a minute for long durations, and for bytes the highest
+        // power of 1024 that fits into `highest`.
         let step = match self {
             Self::Microseconds if highest > 60e6 => 60e6,
             Self::Bytes => 1024_f64.powi(highest.max(1.0).log2() as i32 / 10),
@@ -264,7 +265,8 @@ pub(crate) fn mark_labels(range: Memo<TimeRange>, marks: Signal<Vec<ChartMark>>)
         marks.retain(|mark| range.contains(mark.at));
 
         let label = |mark: &ChartMark| format!("{} {}", short_time(mark.at), mark.label);
-        // This estimates the left and right edge of a label in pixels, including 12 pixels of padding. A label is centred on its mark, unless it would then stick out of the chart.
+        // This estimates the left and right edge of a label in pixels, including 12 pixels of
+        // padding. A label is centred on its mark, unless it would then stick out of the chart.
         let edges = |mark: &ChartMark| {
             let length =
                 (label(mark).chars().count() as f64 * MARK_CHARACTER_WIDTH + 12.0).min(width);
@@ -274,7 +276,8 @@ pub(crate) fn mark_labels(range: Memo<TimeRange>, marks: Signal<Vec<ChartMark>>)
         };
 
         let edges: Vec<(f64, f64)> = marks.iter().map(edges).collect();
-        // Each label gets a line of text on which it overlaps no other. A mark whose label has no room gets `None`, and is drawn without a label.
+        // Each label gets a line of text on which it overlaps no other. A mark whose label has no
+        // room gets `None`, and is drawn without a label.
         let lines = label_lines(&edges, MARK_LINES);
         let line_count = lines.iter().flatten().max().map_or(0, |line| line + 1);
 

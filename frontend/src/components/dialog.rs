@@ -79,14 +79,17 @@ fn menu_inset(pointer: Option<Point>) -> Option<String> {
     let anchor = document().active_element()?.get_bounding_client_rect();
     let width = window().inner_width().ok()?.as_f64()?;
     let height = window().inner_height().ok()?.as_f64()?;
-    // The right edge of the menu is aligned with `anchor_right`. For a pointer, that edge is one menu width to the right, so that the menu begins at the pointer.
+    // The right edge of the menu is aligned with `anchor_right`. For a pointer, that edge is one
+    // menu width to the right, so that the menu begins at the pointer.
     let (anchor_top, anchor_right, anchor_bottom) = match pointer {
         Some(Point { x, y }) => (y, x + MENU_WIDTH, y),
         None => (anchor.top(), anchor.right(), anchor.bottom()),
     };
     let right = (width - anchor_right.max(MENU_WIDTH)).max(0.0) as u32;
 
-    // The menu opens below an anchor in the upper half of the window, and above any other. It starts at most 32 pixels below the middle, so that a large anchor, such as the page, does not push it out of the window.
+    // The menu opens below an anchor in the upper half of the window, and above any other. It
+    // starts at most 32 pixels below the middle, so that a large anchor, such as the page, does not
+    // push it out of the window.
     let middle = height / 2.0;
     Some(if anchor_top < middle {
         let top = anchor_bottom.min(middle + 32.0) as u32;

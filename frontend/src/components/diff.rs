@@ -160,7 +160,8 @@ fn diff_view(before: &str, after: &str) -> AnyView {
 
     let is_json = looks_like_json(before) && looks_like_json(after);
     let lines = number_lines(diff_lines(before, after), is_json);
-    // A part is a run of lines of the same kind. Each part is shown as its first lines, a fold, and its last lines, any of which may be empty.
+    // A part is a run of lines of the same kind. Each part is shown as its first lines, a fold, and
+    // its last lines, any of which may be empty.
     let parts: Vec<_> = lines.chunk_by(|a, b| a.line.kind == b.line.kind).collect();
 
     let views = |lines: &[NumberedLine]| lines.iter().map(NumberedLine::view).collect_view();
@@ -206,7 +207,8 @@ fn number_lines(lines: Vec<DiffLine>, is_json: bool) -> Vec<NumberedLine> {
     lines.into_iter().map(number).collect()
 }
 
-/// Renders a fold for lines of one kind. The lines themselves are rendered only when the fold is opened.
+/// Renders a fold for lines of one kind. The lines themselves are rendered only when the fold is
+/// opened.
 fn folded_lines(lines: Vec<NumberedLine>) -> Option<AnyView> {
     let (one, several) = match lines.first()?.line.kind {
         DiffKind::Same => ("unchanged line", "unchanged lines"),

@@ -41,7 +41,8 @@ pub(crate) fn track_drag(
         }
     });
 
-    // The listeners for the end of the drag remove all three listeners, including themselves, so they share this list.
+    // The listeners for the end of the drag remove all three listeners, including themselves, so
+    // they share this list.
     let listeners = Rc::new(RefCell::new(vec![move_listener]));
     let to_remove = Rc::clone(&listeners);
 

@@ -27,7 +27,8 @@ pub(crate) fn left_out_children(left_out: &LeftOut) -> AnyView {
     left_out_state(title, text::LEFT_OUT_BODY, ().into_any())
 }
 
-/// Shows `absence`, which is the caller's message that nothing exists at `path`. If the path is in a left-out subtree, the console cannot know what exists there, and says that instead.
+/// Shows `absence`, which is the caller's message that nothing exists at `path`. If the path is in
+/// a left-out subtree, the console cannot know what exists there, and says that instead.
 pub(crate) fn unless_left_out(
     path: ZnodePath,
     absence: impl Fn() -> AnyView + Send + 'static,

@@ -14,7 +14,8 @@ pub(crate) fn nearest_parent_note(missing: &ZnodePath) -> AnyView {
     let router = expect_context::<Router>();
     let cluster = expect_context::<ClusterState>();
 
-    // The search subscribes to one ancestor at a time. Whenever the server answers that the candidate does not exist, the effect below moves on to its parent.
+    // The search subscribes to one ancestor at a time. Whenever the server answers that the
+    // candidate does not exist, the effect below moves on to its parent.
     let candidate = RwSignal::new(missing.parent());
     let view = use_view(move || candidate.get().map(|path| views::Node { path }));
     let answered_path = move || match view.source()? {

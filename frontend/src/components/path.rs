@@ -101,7 +101,8 @@ fn breadcrumbs(path: &str, links_root: bool) -> AnyView {
 
     for ancestor in parents.into_iter().chain([path.to_owned()]) {
         let name = ancestor.rsplit('/').next().unwrap_or_default().to_owned();
-        // Only the root has an empty name. Its link is the first slash, so the segment after that link gets no slash of its own.
+        // Only the root has an empty name. Its link is the first slash, so the segment after that
+        // link gets no slash of its own.
         if name.is_empty() {
             parts.extend(links_root.then(|| link(ancestor, "/".to_owned()).into_any()));
             continue;

@@ -45,7 +45,8 @@ impl TypedPath {
         })
     }
 
-    /// Parses the last term of a filter, if it has the form `path:/a/b`. All the text before the path becomes part of `head`, so that a suggestion keeps the other terms.
+    /// Parses the last term of a filter, if it has the form `path:/a/b`. All the text before the
+    /// path becomes part of `head`, so that a suggestion keeps the other terms.
     fn parse_term(cluster: String, filter: &str) -> Option<Self> {
         let path = filter.rsplit(' ').next()?.strip_prefix("path:")?;
         let mut typed = Self::parse(cluster, None, path)?;

@@ -113,7 +113,8 @@ pub(crate) fn blind_spots() -> AnyView {
     dynamic(move || notes.get().map(note)).into_any()
 }
 
-/// Renders `claim`, a statement that something does not exist, only if the page has live or fully recorded data to support it. Otherwise it says why the console cannot know.
+/// Renders `claim`, a statement that something does not exist, only if the page has live or fully
+/// recorded data to support it. Otherwise it says why the console cannot know.
 fn with_evidence(claim: impl Fn() -> AnyView + Send + 'static) -> AnyView {
     let cluster = expect_context::<ClusterState>();
 

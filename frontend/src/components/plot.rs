@@ -99,7 +99,8 @@ pub(crate) fn time_axis(range: impl Fn() -> TimeRange + Send + 'static) -> AnyVi
     let labels = move || {
         let range = range();
         let width = width.get().max(AXIS_LABEL_WIDTH);
-        // A label that is closer to an end of the axis than a third of its width is dropped. The margin is converted from pixels to the chart's own units.
+        // A label that is closer to an end of the axis than a third of its width is dropped. The
+        // margin is converted from pixels to the chart's own units.
         let margin = AXIS_LABEL_WIDTH / 3.0 / width * CHART_WIDTH;
 
         let count = (width / AXIS_LABEL_WIDTH) as i64;
@@ -183,7 +184,9 @@ impl Plot {
             )
         };
 
-        // `anchor` is the time at which the current drag began. It is set only once the pointer has moved far enough to count as a drag, which then covers the time between the anchor and the cursor.
+        // `anchor` is the time at which the current drag began. It is set only once the pointer has
+        // moved far enough to count as a drag, which then covers the time between the anchor and
+        // the cursor.
         //
         // At the end of a drag the browser sends a click for a mouse, but not for a finger.
         let anchor = RwSignal::new(None::<Timestamp>);
@@ -228,14 +231,16 @@ impl Plot {
 
         let handle_key = move |event: web_sys::KeyboardEvent| {
             let range = range.get_untracked();
-            // The keys divide the chart into equal steps. The cursor stays between the middle of the first step and the middle of the last.
+            // The keys divide the chart into equal steps. The cursor stays between the middle of
+            // the first step and the middle of the last.
             let step = range.span_ms() / key_steps.get_untracked().max(1) as i64;
             let first = Timestamp(range.from.0 + step / 2);
             let last = Timestamp(range.to.0 - step / 2);
 
             let current = untrack(|| pointed.get().or_else(|| rewind.moment()));
             let current = current.unwrap_or(last).clamp(range.from, range.to);
-            // This moves the cursor to `at`. With Shift it also starts or extends the selection, and without Shift it forgets the anchor.
+            // This moves the cursor to `at`. With Shift it also starts or extends the selection,
+            // and without Shift it forgets the anchor.
             let point = |at: Timestamp| {
                 let at = at.clamp(first, last);
                 pointed.set(Some(at));

@@ -63,7 +63,9 @@ impl ListHandle {
         }
     }
 
-    /// Returns the order in which to show the rows of `keys`. It follows `keys` with a delay, so that rows do not jump around while the user reads them. `source` identifies what the list shows, such as its filter.
+    /// Returns the order in which to show the rows of `keys`. It follows `keys` with a delay, so
+    /// that rows do not jump around while the user reads them. `source` identifies what the list
+    /// shows, such as its filter.
     pub(crate) fn stable_order<K, S>(
         self,
         keys: Memo<Vec<K>>,
@@ -74,7 +76,8 @@ impl ListHandle {
         S: PartialEq + Send + Sync + 'static,
     {
         let stream = expect_context::<Stream>();
-        // The order says when it wants to be computed again. The effect below waits that long and then increases `ticks`, which the memo reads.
+        // The order says when it wants to be computed again. The effect below waits that long and
+        // then increases `ticks`, which the memo reads.
         let ticks = RwSignal::new(0_u32);
         let order = Memo::new(move |before: Option<&StableOrder<K, S>>| {
             let source = source();
@@ -218,7 +221,8 @@ fn scroll_container(
     count: Memo<usize>,
     rows: Box<dyn FnOnce(Memo<Range<usize>>) -> AnyView>,
 ) -> impl IntoView {
-    // Until the container has been measured, it is assumed to be wide and about as high as a window.
+    // Until the container has been measured, it is assumed to be wide and about as high as a
+    // window.
     let size = RwSignal::new(Size {
         width: f64::MAX,
         height: 800.0,
@@ -322,7 +326,8 @@ pub(super) fn observe_size(element: NodeRef<Div>, size: RwSignal<Size>) {
 
             // A hidden list has a width of 0. It keeps its last size instead.
             if now.width > 0.0 {
-                // The size is stored in any case, but its readers are notified only if it has changed.
+                // The size is stored in any case, but its readers are notified only if it has
+                // changed.
                 let _ = size.try_maybe_update(|size| (std::mem::replace(size, now) != now, ()));
             }
         };

@@ -65,7 +65,9 @@ impl ZnodeData {
         let bytes = [DataFormat::Hex, DataFormat::Base64].map(Some);
         let language = self.text().map(|text| Language::detect(&self.name, text));
 
-        // Printable text is offered in its language, then as plain text, then as bytes. Any other data is offered in its binary formats, then as bytes, and last as plain text if it is UTF-8. A `None` is a format that does not apply.
+        // Printable text is offered in its language, then as plain text, then as bytes. Any other
+        // data is offered in its binary formats, then as bytes, and last as plain text if it is
+        // UTF-8. A `None` is a format that does not apply.
         let formats = match language.map(DataFormat::Text) {
             Some(detected) if self.is_printable() => [
                 [Some(detected), (detected != plain).then_some(plain)],

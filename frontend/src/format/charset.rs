@@ -94,7 +94,8 @@ impl Charset {
     /// lowest is used.
     fn codes(self) -> HashMap<char, Vec<u8>> {
         let single = (0..=u8::MAX).map(|byte| vec![byte]);
-        // These ranges cover the two-byte codes of both GBK and Shift-JIS. A pair that does not decode to exactly one valid character is skipped below.
+        // These ranges cover the two-byte codes of both GBK and Shift-JIS. A pair that does not
+        // decode to exactly one valid character is skipped below.
         let double =
             (0x81..=0xfe).flat_map(|first| (0x40..=0xfe).map(move |second| vec![first, second]));
 

@@ -126,7 +126,8 @@ impl Draft {
     #[must_use]
     pub fn with_indentation(mut self) -> Self {
         let is_one_line = !self.text.trim().contains('\n');
-        // `indented` is `Some` only if the text is valid JSON on one line. That text then becomes the model for the spacing when the draft is saved.
+        // `indented` is `Some` only if the text is valid JSON on one line. That text then becomes
+        // the model for the spacing when the draft is saved.
         let indented = is_one_line.then(|| self.formatted()).flatten();
         let Encoding::Text(encoding) = &mut self.encoding else {
             return self;
@@ -291,7 +292,8 @@ impl Merge {
     /// is invalid base64.
     pub fn new(original: &Draft, theirs: &Draft, yours: &Draft) -> Option<Self> {
         if original.is_text() && theirs.is_text() && yours.is_text() {
-            // If you have not changed the encoding, theirs is used, so that a change such as their new line ends is kept.
+            // If you have not changed the encoding, theirs is used, so that a change such as their
+            // new line ends is kept.
             let is_unchanged = yours.encoding == original.encoding;
             let encoding = if is_unchanged {
                 theirs.encoding.clone()

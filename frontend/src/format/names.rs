@@ -33,7 +33,9 @@ pub fn split_path(path: &str) -> (&str, &str, &str) {
     (head, tail, end)
 }
 
-/// Returns the part that may be truncated and the suffix that stays. The suffix is the last word of the name. If that word is too long or the name ends with a separator, the suffix is the last [`MAX_SUFFIX_LENGTH`] characters.
+/// Returns the part that may be truncated and the suffix that stays. The suffix is the last word of
+/// the name. If that word is too long or the name ends with a separator, the suffix is the last
+/// [`MAX_SUFFIX_LENGTH`] characters.
 pub fn split_name(name: &str) -> (&str, &str) {
     let from_end = || name.char_indices().rev();
     let longest_suffix = from_end().nth(MAX_SUFFIX_LENGTH - 1);
@@ -55,7 +57,8 @@ pub fn without_random_id(name: &str) -> String {
     const UUID_LENGTH: usize = 36;
     const HEX_LENGTH: usize = 32;
 
-    // Curator writes `_c_` and a UUID with dashes, and kazoo writes 32 hexadecimal digits. Both IDs have 32 digits, and differ only in their total length.
+    // Curator writes `_c_` and a UUID with dashes, and kazoo writes 32 hexadecimal digits. Both IDs
+    // have 32 digits, and differ only in their total length.
     let start = if name.starts_with("_c_") { 3 } else { 0 };
     let is_id = |length: &usize| {
         let id = name.get(start..start + length).unwrap_or_default();

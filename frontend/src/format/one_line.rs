@@ -104,7 +104,8 @@ pub(super) fn with_spacing_of(stored: &str, edited: &str) -> String {
     let edited = Tokens::of(edited);
     let style = stored.style();
 
-    // A diff of the tokens finds, for each edited token that is unchanged, its index among the stored tokens.
+    // A diff of the tokens finds, for each edited token that is unchanged, its index among the
+    // stored tokens.
     let mut stored_index = vec![None; edited.tokens.len()];
     for (in_stored, in_edited) in common_lines(&stored.tokens, &edited.tokens) {
         stored_index[in_edited] = Some(in_stored);
@@ -113,7 +114,9 @@ pub(super) fn with_spacing_of(stored: &str, edited: &str) -> String {
     let mut text = String::new();
     for (index, token) in edited.tokens.iter().enumerate() {
         let gap = edited.gap_before(index);
-        // The space before this token is kept from the stored text: either the space before the same token, or else the space after the previous token, which covers a replaced value. It must be the same kind of gap. Otherwise the usual space for that kind of gap is used.
+        // The space before this token is kept from the stored text: either the space before the
+        // same token, or else the space after the previous token, which covers a replaced value. It
+        // must be the same kind of gap. Otherwise the usual space for that kind of gap is used.
         let after_previous = index
             .checked_sub(1)
             .and_then(|previous| Some(stored_index[previous]? + 1));

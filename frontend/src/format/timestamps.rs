@@ -15,7 +15,9 @@ const ZONE: &str = " UTC";
 pub fn split_timestamps(sentence: &str) -> Vec<TextPart<'_>> {
     let mut parts = Vec::new();
     let mut rest = sentence;
-    // The loop looks for each " UTC", and tries to parse the text just before it, which has the fixed length of `EXAMPLE`. `from` is the offset in `rest` at which the search continues after a " UTC" that ends no timestamp.
+    // The loop looks for each " UTC", and tries to parse the text just before it, which has the
+    // fixed length of `EXAMPLE`. `from` is the offset in `rest` at which the search continues after
+    // a " UTC" that ends no timestamp.
     let mut from = 0;
 
     while let Some(index) = rest[from..].find(ZONE) {

@@ -78,7 +78,8 @@ fn checks(health: Health) -> AnyView {
     let list = |label: &'static str, checks: Memo<Vec<HealthCheck>>| {
         let items = move || {
             let checks = checks.get();
-            // Neighbouring checks form one group if they have the same result and the same `gap`, which is the evidence that a check lacks.
+            // Neighbouring checks form one group if they have the same result and the same `gap`,
+            // which is the evidence that a check lacks.
             let groups =
                 checks.chunk_by(|a, b| a.gap.is_some() && a.gap == b.gap && a.result == b.result);
             groups.filter_map(check_item).collect::<Vec<_>>()

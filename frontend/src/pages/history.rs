@@ -165,7 +165,9 @@ async fn load(query: Query, now: Timestamp) -> Result<Arc<History>, ApiError> {
         notes.push("Some older entries are left out. Filter or rewind to see them.".to_owned());
     }
 
-    // `start` is the start of the recording, if that lies inside the range. The range is then shortened to begin there, or at the earliest entry. Entries can be older than the recording, because incidents and actions are kept longer.
+    // `start` is the start of the recording, if that lies inside the range. The range is then
+    // shortened to begin there, or at the earliest entry. Entries can be older than the recording,
+    // because incidents and actions are kept longer.
     let start = summary.recorded_since.filter(|start| *start > range.from);
     let detections = summary.incidents.iter().filter_map(|problem| problem.since);
     let elections = summary.elections.iter().map(|mark| mark.since);

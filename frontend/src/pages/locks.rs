@@ -46,7 +46,8 @@ pub(crate) fn Locks() -> impl IntoView {
         query: data.query.get(),
     });
 
-    // The profile is the recorded waiting in the chosen period. The ranking and the chart come from it, while `data` has the current state of the locks.
+    // The profile is the recorded waiting in the chosen period. The ranking and the chart come from
+    // it, while `data` has the current state of the locks.
     let profile = Profile::follow(move || {
         Some(ProfileChoice {
             selection: Selection::from_url(&router.query(SELECTED)),
@@ -83,12 +84,15 @@ pub(crate) fn Locks() -> impl IntoView {
     }
 }
 
-/// Renders the headline, which is about the problems or else about the first lock of the ranking. A sentence below it gives the remaining facts.
+/// Renders the headline, which is about the problems or else about the first lock of the ranking. A
+/// sentence below it gives the remaining facts.
 ///
-/// `problems` holds `((subject, rest), level)`. The two strings together form a sentence about the problems. `subject` is shown in the colour of `level`, and is empty if there is no problem.
+/// `problems` holds `((subject, rest), level)`. The two strings together form a sentence about the
+/// problems. `subject` is shown in the colour of `level`, and is empty if there is no problem.
 fn answer(table: LockTable, problems: Memo<Option<((String, String), Level)>>) -> AnyView {
     let profile = table.profile;
-    // `first` is the lock with the most waiting, and the words that follow its path in the sentence.
+    // `first` is the lock with the most waiting, and the words that follow its path in the
+    // sentence.
     let first = Memo::new(move |_| {
         let path = table.ranked.read().first()?.path()?.clone();
         let share = share_of(profile, &path, true).filter(|share| *share > 0.0)?;
@@ -118,7 +122,8 @@ fn answer(table: LockTable, problems: Memo<Option<((String, String), Level)>>) -
         }
         (None, None) => "Locks".into_any(),
     };
-    // The sentence below the headline ends with whichever of the two statements the headline does not show.
+    // The sentence below the headline ends with whichever of the two statements the headline does
+    // not show.
     let rest = move || match (problems.get(), first.get()?) {
         (_, first) if has_problem() => Some((first_text(first), ".").into_any()),
         (problems, _) => Some(format!("{}.", problems?.0.1).into_any()),

@@ -144,7 +144,8 @@ fn in_queues(count: u32) -> String {
 
 fn grouped_list(ListData { view, limit, query }: ListData<QueueList>) -> AnyView {
     let handle = ListHandle::with_groups();
-    // While the pointer or the focus is in the list, the previous lines are pinned, which keeps each queue in its group. A new filter or order is a new source, and ends that.
+    // While the pointer or the focus is in the list, the previous lines are pinned, which keeps
+    // each queue in its group. A new filter or order is a new source, and ends that.
     let last_source = StoredValue::new(None);
     let lines = Memo::new(move |before: Option<&Vec<QueueLine>>| {
         let source = view.source();

@@ -67,7 +67,8 @@ fn panels() -> AnyView {
     settings.refresh_every(REFRESH_INTERVAL, || true);
 
     let is_loaded = Memo::new(move |_| settings.last_value(|_| ()).is_some());
-    // A console that has an audit log watches live clusters. One that shows a data directory has neither alerts nor clusters to manage.
+    // A console that has an audit log watches live clusters. One that shows a data directory has
+    // neither alerts nor clusters to manage.
     let has_servers = capabilities().audit_log;
     let own_panels = move || {
         (

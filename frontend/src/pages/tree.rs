@@ -158,7 +158,8 @@ pub(crate) fn Tree() -> impl IntoView {
     let cursor = Cursor::new(directories, rows, handle);
     let dialogs = TreeDialogs::new(None);
 
-    // `filtered` is the directory that a filter would apply to, even while there is none. The field of the same name in `TreeState` is set only while there is a filter.
+    // `filtered` is the directory that a filter would apply to, even while there is none. The field
+    // of the same name in `TreeState` is set only while there is a filter.
     let filtered = filtered_directory(directories, selected);
 
     let listing = Memo::new(move |_| Listing {
@@ -349,7 +350,8 @@ fn follow_links(linked: Memo<Option<String>>, cursor: Cursor, directories: OpenD
     let to_expand = RwSignal::new(None);
     Effect::new(move || {
         let path = linked.get();
-        // After a click on a row, the cursor is already at that path. After a link, it is still elsewhere.
+        // After a click on a row, the cursor is already at that path. After a link, it is still
+        // elsewhere.
         to_expand.set(path.clone().filter(|_| cursor.path.get_untracked() != path));
         cursor.reveal(path);
     });

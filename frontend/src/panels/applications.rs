@@ -115,7 +115,8 @@ pub(crate) fn znode_count(application: &Application) -> String {
     )
 }
 
-/// Formats the changes per second. If some of the application's znodes are left out of the mirror, the rate is only a lower bound, and a rate of 0 is shown as unknown.
+/// Formats the changes per second. If some of the application's znodes are left out of the mirror,
+/// the rate is only a lower bound, and a rate of 0 is shown as unknown.
 pub(crate) fn change_rate(application: &Application) -> String {
     let usage = application.usage;
     let rate = usage
@@ -124,7 +125,8 @@ pub(crate) fn change_rate(application: &Application) -> String {
     text::lower_bound(usage.is_partial && rate.is_some(), format_rate(rate))
 }
 
-/// Renders the number of an application's problems. If there are none, it shows a check mark only if the console could see enough to be sure, and otherwise a dash.
+/// Renders the number of an application's problems. If there are none, it shows a check mark only
+/// if the console could see enough to be sure, and otherwise a dash.
 pub(crate) fn problem_count(application: Row<Application>) -> AnyView {
     let has_evidence = expect_context::<ClusterState>().has_evidence;
     let problems = Memo::new(move |_| {

@@ -21,7 +21,8 @@ pub(crate) fn longest_wait(lock: Row<Lock>) -> AnyView {
     lock_duration(lock, Lock::longest_wait, Figure::LongestWait)
 }
 
-/// Renders a duration of a lock, coloured by the lock's findings about that figure. The colour is never more severe than that of the lock as a whole.
+/// Renders a duration of a lock, coloured by the lock's findings about that figure. The colour is
+/// never more severe than that of the lock as a whole.
 fn lock_duration(
     lock: Row<Lock>,
     elapsed: fn(&Lock) -> Option<Elapsed>,

@@ -30,7 +30,8 @@ fn deadlock_card(deadlock: &Deadlock) -> impl IntoView + use<> {
     }
 
     let cycle = view! { <p class="sentence">{clauses}</p> }.into_any();
-    // A cycle of two members is shown on the card itself. A longer one goes into the folded details.
+    // A cycle of two members is shown on the card itself. A longer one goes into the folded
+    // details.
     let (short_cycle, long_cycle) = match deadlock.members.len() {
         ..=2 => (Some(cycle), None),
         _ => (None, Some(cycle)),

@@ -60,7 +60,8 @@ impl ShownContent {
     /// Whether this copy is too recent to be replaced on a busy page. A copy stays for one tick of
     /// the clock, or for two if it has replaced all rows.
     fn is_recent(&self, now: Timestamp) -> bool {
-        // A tick is one second. The time is rounded to the nearest tick, because the clock does not tick at exact intervals.
+        // A tick is one second. The time is rounded to the nearest tick, because the clock does not
+        // tick at exact intervals.
         let ticks = (now.0.abs_diff(self.copied_at.0) + 500) / 1_000;
         ticks < if self.new_count > SCREEN_ROWS { 2 } else { 1 }
     }
@@ -152,7 +153,8 @@ impl EventList {
             let loaded = current.events.iter().rev();
             let loaded = loaded.take_while(|event| !is_newest(event)).count();
 
-            // `loaded` counts the events after the newest shown one. If they fill the whole view, there may be more, and the totals give the number.
+            // `loaded` counts the events after the newest shown one. If they fill the whole view,
+            // there may be more, and the totals give the number.
             match loaded < current.limit as usize {
                 true => loaded as u64,
                 false => current.total.saturating_sub(held.total).max(loaded as u64),

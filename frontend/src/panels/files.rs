@@ -216,7 +216,8 @@ fn panel(title: &'static str, testid: &'static str, note: String, content: AnyVi
 
 fn change_row(router: Router, change: &LoggedChange, other_party: AnyView) -> AnyView {
     let znode = Page::Tree(Some(change.path.to_string()));
-    // A time selects the state after the last transaction of its millisecond, so the state before the change is one millisecond earlier.
+    // A time selects the state after the last transaction of its millisecond, so the state before
+    // the change is one millisecond earlier.
     let earlier = Timestamp(change.time.0 - 1);
     let label = "Open the moment before".into_any();
     let moment_before = moment_link(router, znode, earlier, "link moment-before", label);

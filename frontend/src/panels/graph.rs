@@ -105,7 +105,8 @@ impl GraphView {
         })
     }
 
-    /// Scales the diagram to fit the viewport, but not below `min_scale`. The viewport grows with the diagram up to [`MAX_HEIGHT`], so that height counts as available.
+    /// Scales the diagram to fit the viewport, but not below `min_scale`. The viewport grows with
+    /// the diagram up to [`MAX_HEIGHT`], so that height counts as available.
     fn fit(self, min_scale: f64) {
         let diagram = self.layout.with_untracked(diagram_size);
         let (_, diagram_height) = diagram;
@@ -546,7 +547,8 @@ fn edge_view(graph: GraphView, edge: Edge) -> AnyView {
             .is_some_and(|nodes| !(nodes.contains(&edge.from) && nodes.contains(&edge.to)))
     });
 
-    // An edge has the lower level of its two sessions. A group has no level, so an edge to a group takes that of the session that the group waits for.
+    // An edge has the lower level of its two sessions. A group has no level, so an edge to a group
+    // takes that of the session that the group waits for.
     let level = Memo::new(move |_| {
         let waits = graph.waits.read();
         let is_end = |node: &&WaitNode| [from, to].contains(&Some(node.session));
@@ -689,6 +691,7 @@ pub(crate) fn node_name(node: &WaitNode) -> String {
 
 /// Returns the zoom factor for one step of the wheel or of a pinch. A factor above 1 zooms in.
 fn wheel_zoom_factor(event: &web_sys::WheelEvent) -> f64 {
-    // Scrolling by 240 pixels zooms by a factor of e, and one step zooms by at most half of that distance. The exponential makes a step in and a step out cancel each other.
+    // Scrolling by 240 pixels zooms by a factor of e, and one step zooms by at most half of that
+    // distance. The exponential makes a step in and a step out cancel each other.
     (-event.delta_y() / 240.0).clamp(-0.5, 0.5).exp()
 }

@@ -29,7 +29,9 @@ const MAX_CONTENDERS: u32 = 1_000;
 /// Returns the average waiters of the row `name` over time. Returns `None` if the map may have left
 /// that row out, or is grouped by another kind of row.
 fn waiters_of(map: &ContentionMap, by: ContentionBy, name: &str) -> Option<Steps> {
-    // A missing row means that nobody waited, provided that the map would have listed it. Only the names of locks and families start with a slash, which tells whether the name suits the map's grouping.
+    // A missing row means that nobody waited, provided that the map would have listed it. Only the
+    // names of locks and families start with a slash, which tells whether the name suits the map's
+    // grouping.
     let is_complete =
         !map.may_have_left_out(name) && (by == ContentionBy::Lock) == name.starts_with('/');
 

@@ -40,7 +40,8 @@ pub(crate) fn percentile_text(all: &Percentiles, millis: u64) -> String {
         return format_latency(millis);
     }
 
-    // The duration is rounded down to 10 seconds below a minute, to a minute below two hours, and to an hour above that.
+    // The duration is rounded down to 10 seconds below a minute, to a minute below two hours, and
+    // to an hour above that.
     let rounded = match millis {
         ..1_000 => format_latency(millis),
         1_000..10_000 => text::round_duration(millis),
@@ -51,7 +52,8 @@ pub(crate) fn percentile_text(all: &Percentiles, millis: u64) -> String {
     format!("≥\u{202f}{rounded}")
 }
 
-/// Renders a histogram of past durations, with a mark for each of the `present` ones, which are still running. The longest of those gets the label.
+/// Renders a histogram of past durations, with a mark for each of the `present` ones, which are
+/// still running. The longest of those gets the label.
 pub(crate) fn marked_histogram(
     counts: Memo<Vec<u32>>,
     present: Memo<Vec<u64>>,
@@ -74,7 +76,8 @@ pub(crate) fn marked_histogram(
     let caption_at = Memo::new(move |_| Some(scale.get().position(longest.get()?)));
 
     let caption = move || {
-        // The label is centred on its mark, so it keeps a distance from both edges in order not to be cut off.
+        // The label is centred on its mark, so it keeps a distance from both edges in order not to
+        // be cut off.
         let at = caption_at.get()?.clamp(130.0, CHART_WIDTH - 130.0);
         let text = label();
         Some(

@@ -75,7 +75,8 @@ pub(crate) fn lanes_panel(state: LockState, path: &ZnodePath, options: LanesOpti
         None => state.recording.timeline.last_value(release_marks),
     });
 
-    // The lanes normally follow the lock's line of holders and waiters. If that line changes too fast to read, they are sorted by name instead.
+    // The lanes normally follow the lock's line of holders and waiters. If that line changes too
+    // fast to read, they are sorted by name instead.
     let is_by_name = Memo::new(move |before: Option<&bool>| match &*state.lock.read() {
         _ if state.clock.moment.get().is_some() || !state.ends_at_line() => false,
         Some(lock) => is_line_fleeting(lock, lanes.read().len(), state.now()),

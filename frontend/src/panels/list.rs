@@ -403,7 +403,9 @@ pub(crate) fn cells<R: Clone>(columns: &[Column<R>], row: R) -> Vec<AnyView> {
     columns.iter().map(cell).collect()
 }
 
-/// Returns the attributes of a row that opens on a click or on Enter. Links inside the row keep their own target. The ARIA index is `index + 2`, because it counts from 1 and includes the row of titles.
+/// Returns the attributes of a row that opens on a click or on Enter. Links inside the row keep
+/// their own target. The ARIA index is `index + 2`, because it counts from 1 and includes the row
+/// of titles.
 pub(crate) fn row_attributes(
     testid: &'static str,
     index: Signal<usize>,

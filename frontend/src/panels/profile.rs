@@ -59,7 +59,8 @@ pub(crate) struct ProfileChoice {
 struct Key {
     cluster: String,
     choice: ProfileChoice,
-    /// The parts of the URL on which the period depends: the chosen span, the zoom, and the past moment that the page shows.
+    /// The parts of the URL on which the period depends: the chosen span, the zoom, and the past
+    /// moment that the page shows.
     span: (String, Option<TimeRange>, Option<Timestamp>),
 }
 
@@ -139,7 +140,9 @@ impl Profile {
         )))
     }
 
-    /// Returns a ranking with a stable order and stable colours for the names that `weights` returns. `is_read` says that the user is reading the list. The ranking then stays as it is, unless the [`ProfileChoice`] changes.
+    /// Returns a ranking with a stable order and stable colours for the names that `weights`
+    /// returns. `is_read` says that the user is reading the list. The ranking then stays as it is,
+    /// unless the [`ProfileChoice`] changes.
     pub(crate) fn ranking(
         self,
         weights: impl Fn(&ContentionProfile) -> Vec<(String, u64)> + Send + Sync + 'static,
@@ -195,7 +198,8 @@ fn load(choice: impl Fn() -> Option<ProfileChoice> + Send + Sync + 'static) -> F
         move || key.get(),
         move |key: Key| {
             let range = untrack(|| range_of(key.choice.period));
-            // On a page that shows the past, the figures end at that moment, unless the user has selected a period in the chart.
+            // On a page that shows the past, the figures end at that moment, unless the user has
+            // selected a period in the chart.
             let moment = key.span.2.filter(|_| key.choice.selection.is_none());
             let is_present =
                 untrack(|| range.to >= clock.present() && !shows_files()) && moment.is_none();

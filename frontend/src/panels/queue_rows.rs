@@ -230,7 +230,8 @@ fn state(QueueRow { queue, problem, .. }: QueueRow) -> AnyView {
 /// it opens the row, not a past moment.
 fn trend(QueueRow { path, problem, .. }: QueueRow) -> AnyView {
     let rewind = expect_context::<Rewind>();
-    // The CSS `inset` of the band is its distance from the top, right, bottom and left. Without a problem, the left distance is 100%, which hides the band.
+    // The CSS `inset` of the band is its distance from the top, right, bottom and left. Without a
+    // problem, the left distance is 100%, which hides the band.
     let inset = move || {
         let axis = rewind.axis();
         let percent = |at| (axis.position(at) / CHART_WIDTH * 100.0).clamp(0.0, 100.0);

@@ -97,7 +97,8 @@ pub(crate) fn timeline_panel(
 fn action_marks(picture: QueuePicture, dead_letters: Option<SampledQueue>) -> Memo<Vec<ChartMark>> {
     let recording = picture.recording;
     let dead_waits = dead_letters.map(|queue| {
-        // The flag stays set once the dead-letter queue was seen, so that its marks remain if it is deleted.
+        // The flag stays set once the dead-letter queue was seen, so that its marks remain if it is
+        // deleted.
         let was_seen = Memo::new(move |before| {
             before == Some(&true) || picture.has_item_history.get() && queue.queue.read().is_some()
         });

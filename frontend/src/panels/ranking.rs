@@ -36,7 +36,8 @@ pub(crate) fn in_use_at(clock: Clock) -> Timestamp {
 pub(crate) fn ranked_lines(ranking: &Ranking, profile: Profile) -> Vec<LockLine> {
     let lines = ranking.names.iter().filter_map(|name| {
         let path = ZnodePath::parse(name).ok()?;
-        // Only a family, a group of locks with a common pattern, has a count of keys. If the profile no longer has the row, the `*` of a pattern decides.
+        // Only a family, a group of locks with a common pattern, has a count of keys. If the
+        // profile no longer has the row, the `*` of a pattern decides.
         let key_count =
             profile.with(|it| Some(it.locks.iter().find(|it| it.path == path)?.key_count));
         Some(
@@ -104,7 +105,8 @@ impl ChosenLocks {
         })
     }
 
-    /// Whether a lock is known not to exist. That cannot be known for a thinned moment, where the recording has dropped the locks with short holds to save space.
+    /// Whether a lock is known not to exist. That cannot be known for a thinned moment, where the
+    /// recording has dropped the locks with short holds to save space.
     fn is_absent(self, path: &ZnodePath) -> bool {
         let is_asked = matches!(self.view.source(), Some((_, View::ChosenLocks { paths })) if paths.contains(path));
         is_asked && self.cluster.has_evidence.get() && self.cluster.thinned().is_none()

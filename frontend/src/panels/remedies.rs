@@ -221,7 +221,8 @@ fn client_link(remedy: Memo<Option<Remedy>>, member: Memo<Option<Member>>) -> An
     .into_any()
 }
 
-/// Renders each finding with the fixes that belong to it. Fixes that match no finding follow at the end.
+/// Renders each finding with the fixes that belong to it. Fixes that match no finding follow at the
+/// end.
 pub(crate) fn findings_with_fixes(
     line: Line,
     lock: &ZnodePath,

@@ -122,7 +122,8 @@ impl Router {
         };
 
         let list = route.clone().list();
-        // If only a query parameter selected the object, closing it adds no entry to the browser's history.
+        // If only a query parameter selected the object, closing it adds no entry to the browser's
+        // history.
         if list.page == route.page {
             self.replace(list);
         } else {

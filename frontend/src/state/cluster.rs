@@ -113,7 +113,8 @@ impl ClusterState {
         Some(self.info.read().as_ref()?.opening.as_ref()?.stage)
     }
 
-    /// Returns which holds the recording has kept for the shown moment, if that moment was *thinned*: its short holds were removed to save space. Reactive.
+    /// Returns which holds the recording has kept for the shown moment, if that moment was
+    /// *thinned*: its short holds were removed to save space. Reactive.
     pub(crate) fn thinned(self) -> Option<KeptHolds> {
         match *self.status.read() {
             ConnectionStatus::Thinned(kept) => Some(kept),

@@ -23,7 +23,8 @@ pub(crate) fn follow_setup(
     cluster: ClusterState,
     user: CurrentUser,
 ) -> Memo<Setup> {
-    // A first start is possible only if the cluster is unreachable and the user is an administrator. This is `None` until both the cluster's status and the user are known.
+    // A first start is possible only if the cluster is unreachable and the user is an
+    // administrator. This is `None` until both the cluster's status and the user are known.
     let is_possible = Memo::new(move |_| {
         let is_unreachable = cluster.info.read().as_ref()?.is_unreachable();
         user.session()?;

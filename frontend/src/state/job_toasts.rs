@@ -80,7 +80,8 @@ pub(crate) fn show_job_toasts(
         // A job stays in the list until the user has been told how it ended.
         followed.write_value().retain_mut(|job| {
             let current = operations.get(&job.id);
-            // A job whose dialog is open needs no toast. After a success the dialog is closed, and the job stays so that the next run shows its toast.
+            // A job whose dialog is open needs no toast. After a success the dialog is closed, and
+            // the job stays so that the next run shows its toast.
             if shown.as_ref() == Some(&job.id) {
                 job.dismiss(toasts);
 

@@ -89,7 +89,8 @@ impl Permissions {
     fn path_permissions(self, path: &str) -> Option<ArcRwSignal<Option<PermissionsBody>>> {
         let version = self.user.version();
         let cluster = self.router.cluster();
-        // The version is 0 until the user is known. A new cache entry has that version too, so it is always requested below.
+        // The version is 0 until the user is known. A new cache entry has that version too, so it
+        // is always requested below.
         if version == 0 || cluster.is_empty() {
             return None;
         }

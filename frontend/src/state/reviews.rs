@@ -137,7 +137,8 @@ impl Review {
         let target = work.action.path();
         let mut identities = work.identities.iter();
         let same = identities.find(|identity| Some(&identity.path) == target);
-        // Only an action on an existing znode has a `seen` state. It is the plan's entry for the target, or else the plan's first entry.
+        // Only an action on an existing znode has a `seen` state. It is the plan's entry for the
+        // target, or else the plan's first entry.
         let seen = work.action.target().and(same.or(work.identities.first()));
 
         Self::Action(ActionReview {
@@ -229,7 +230,8 @@ impl ActionReview {
             .identities
             .iter()
             .find(|identity| identity.path == seen.path);
-        // A poison item, which fails again and again, gets a new znode with each retry. The plan then names the newest znode with the same data.
+        // A poison item, which fails again and again, gets a new znode with each retry. The plan
+        // then names the newest znode with the same data.
         if same.is_none() && plan.follows_item_data() {
             return plan.identities.first();
         }
@@ -332,7 +334,8 @@ pub(crate) struct DisplacedClient {
 pub(crate) enum Stage {
     Planning,
     Ready(OperationPlanBody),
-    /// The current plan of an action differs from the one the user has read. The fields are the plan that the user has read, and the new plan or the reason why there is none.
+    /// The current plan of an action differs from the one the user has read. The fields are the
+    /// plan that the user has read, and the new plan or the reason why there is none.
     Changed(OperationPlanBody, Result<OperationPlanBody, ApiError>),
     /// The target of an action was deleted.
     Gone(OperationPlanBody),

@@ -1,6 +1,8 @@
-//! Moves the page through the recorded past, and loads the chart of the time around the shown moment.
+//! Moves the page through the recorded past, and loads the chart of the time around the shown
+//! moment.
 //!
-//! The chart's data is the contention *map*: a row for each lock or client, and a column for each period, with the waiting in each cell.
+//! The chart's data is the contention *map*: a row for each lock or client, and a column for each
+//! period, with the waiting in each cell.
 
 use leptos::prelude::*;
 use zooscope_protocol::api::request::{
@@ -86,7 +88,8 @@ impl Chart {
             cluster, range, by, ..
         } = &request;
         let period = api::read(cluster, &RecordedPeriodRequest {}).await;
-        // A young recording is shorter than the requested range. The range is then fitted to it, so that the chart is not mostly empty.
+        // A young recording is shorter than the requested range. The range is then fitted to it, so
+        // that the chart is not mostly empty.
         let fitted = range.fitted(period.as_ref().ok().and_then(|period| period.since));
         let is_fitted = fitted != *range;
 
@@ -113,7 +116,8 @@ impl Chart {
             Err(_) => (Some(map.from), map.gaps.clone(), Vec::new()),
         };
 
-        // The time before the recording counts as a gap. It always goes into `recording_gaps`, but is drawn only if the range was not fitted.
+        // The time before the recording counts as a gap. It always goes into `recording_gaps`, but
+        // is drawn only if the range was not fitted.
         let begins_later = is_fitted || start.is_none_or(|start| start > map.from);
         let before_start = begins_later.then(|| RecordingGap {
             since: map.from.min(range.from),

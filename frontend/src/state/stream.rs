@@ -466,7 +466,8 @@ impl Stream {
                 demo,
             }) => {
                 self.clock.synchronize(at);
-                // Only a data directory has this capability. A new connection may mean that the console has read more of its files, so all requests are sent again.
+                // Only a data directory has this capability. A new connection may mean that the
+                // console has read more of its files, so all requests are sent again.
                 if self.capabilities.get_untracked().changes {
                     self.files_replaced.notify();
                 }
@@ -567,7 +568,8 @@ impl StreamInner {
         }
     }
 
-    /// Starts the conversation on a new socket: it acknowledges zero frames, and sends all subscriptions again.
+    /// Starts the conversation on a new socket: it acknowledges zero frames, and sends all
+    /// subscriptions again.
     fn resubscribe(&self) {
         self.acknowledge();
 
@@ -788,7 +790,8 @@ fn report_outdated_moment(
     handle: Subscription,
     moment: impl Fn() -> Option<Timestamp> + Send + Sync + 'static,
 ) {
-    // The outer `Option` is `None` until content has been shown. The inner one is `None` for the present.
+    // The outer `Option` is `None` until content has been shown. The inner one is `None` for the
+    // present.
     let shown_moment = StoredValue::new(None);
     let outdated_views = handle.stream.outdated_views;
 

@@ -84,7 +84,8 @@ impl CurrentUser {
             .flatten()
     }
 
-    /// Returns the milliseconds since the last step-up, in which the user confirmed their identity again. Returns `None` if a step-up is never required. Reactive.
+    /// Returns the milliseconds since the last step-up, in which the user confirmed their identity
+    /// again. Returns `None` if a step-up is never required. Reactive.
     pub(crate) fn ms_since_step_up(self) -> Option<u64> {
         // Reading the clock makes the caller run again once a second.
         self.clock.present();

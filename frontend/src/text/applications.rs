@@ -19,7 +19,8 @@ pub fn application_list_summary(list: &ApplicationList) -> Option<String> {
     let total = u64::from(list.total);
     let known = list.items.iter().filter(|item| item.name.is_some()).count() as u64;
     let others = total.saturating_sub(known);
-    // Known applications are listed first. If all loaded rows are known ones, the rows that are not loaded may include more.
+    // Known applications are listed first. If all loaded rows are known ones, the rows that are not
+    // loaded may include more.
     if total == 0 || (others > 0 && known == list.items.len() as u64) {
         return None;
     }

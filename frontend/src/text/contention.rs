@@ -33,7 +33,8 @@ pub struct ChartTimes {
 
 impl ChartTimes {
     pub fn time(self, at: Timestamp) -> String {
-        // The ranges select characters of `2026-03-04 05:06:07`: `05:06:07` for a chart of under 15 minutes, `05:06` for one of up to 27 hours, and otherwise `03-04 05:06`.
+        // The ranges select characters of `2026-03-04 05:06:07`: `05:06:07` for a chart of under 15
+        // minutes, `05:06` for one of up to 27 hours, and otherwise `03-04 05:06`.
         let part = match self.range.span_ms() {
             ..900_000 => 11..19,
             span if span <= DAY_MS + DAY_MS / 8 => 11..16,
@@ -83,7 +84,8 @@ pub fn change(before: f64, after: f64) -> Option<(String, bool)> {
         return None;
     }
 
-    // A factor that rounds to 1,000 or more is not shown as a number, because one side is then practically zero.
+    // A factor that rounds to 1,000 or more is not shown as a number, because one side is then
+    // practically zero.
     let text = match (is_rise, high / low < 999.5) {
         (true, true) => format!("↑\u{202f}{}", format_factor(high / low)),
         (false, true) => format!("↓\u{202f}{}", format_factor(high / low)),

@@ -1,4 +1,5 @@
-//! Texts about the past, for the time bar, timelines and incidents. A period is *thinned out* if its short holds were removed from the recording to save space.
+//! Texts about the past, for the time bar, timelines and incidents. A period is *thinned out* if
+//! its short holds were removed from the recording to save space.
 
 use zooscope_protocol::history::event::ContenderEnd;
 use zooscope_protocol::history::{Direction, FamilyStatistics, ThinnedPeriod};
@@ -97,7 +98,8 @@ pub fn history_start(start: Timestamp, now: Timestamp) -> String {
 /// Formats a range such as `03:00 – 03:15`. A short range also has seconds, and a long one has the
 /// date.
 pub fn time_range(range: TimeRange, offset_minutes: i64) -> String {
-    // The ranges select characters of `2026-03-04 05:06:07`: `05:06:07` for under 10 minutes, `05:06` for up to a day, and otherwise `03-04 05:06`.
+    // The ranges select characters of `2026-03-04 05:06:07`: `05:06:07` for under 10 minutes,
+    // `05:06` for up to a day, and otherwise `03-04 05:06`.
     let part = match range.span_ms() {
         ..600_000 => 11..19,
         600_000..86_400_001 => 11..16,
@@ -109,7 +111,8 @@ pub fn time_range(range: TimeRange, offset_minutes: i64) -> String {
 
 /// The length of a chart, rounded to one unit.
 pub fn chart_span(millis: i64) -> String {
-    // Adding half a unit rounds to the nearest one. Seconds are used below 2 minutes, minutes until they would round to 60, and hours below 2 days.
+    // Adding half a unit rounds to the nearest one. Seconds are used below 2 minutes, minutes until
+    // they would round to 60, and hours below 2 days.
     match (millis + 500) / 1_000 {
         seconds @ ..120 => format!("{seconds}\u{a0}s"),
         seconds @ ..3_570 => format!("{}\u{a0}min", (seconds + 30) / 60),

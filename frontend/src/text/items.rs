@@ -37,7 +37,8 @@ pub fn queue_sentence(queue: &Queue) -> String {
     sentence.to_owned()
 }
 
-/// Shortens a name to its last five characters, which end its sequence number: `…18211`. A name is kept whole if fewer than four bytes would be dropped.
+/// Shortens a name to its last five characters, which end its sequence number: `…18211`. A name is
+/// kept whole if fewer than four bytes would be dropped.
 pub fn item_suffix(name: &str) -> String {
     match name.char_indices().nth_back(4) {
         Some((start @ 4.., _)) => format!("…{}", &name[start..]),
@@ -142,7 +143,8 @@ pub fn item_story(znodes: &[LeftItem]) -> Vec<ItemStep> {
     let mut steps = Vec::new();
 
     for (index, item) in znodes.iter().enumerate() {
-        // All znodes between the first and the last share one step, which is added at the first of them.
+        // All znodes between the first and the last share one step, which is added at the first of
+        // them.
         if znodes.len() > 3 && (1..znodes.len() - 1).contains(&index) {
             if index == 1 {
                 let label = format!("Came back and left {} more times", znodes.len() - 2);

@@ -56,7 +56,9 @@ pub fn lock_headline(lock: &Lock, blame: &Blame) -> Vec<HeadlinePart> {
         (None, None) => None,
     };
 
-    // `others` counts the holders that the headline mentions beside the named one. A mutex without a capacity is a directory that several resources share. Its other holders hold other resources, so they are not blamed.
+    // `others` counts the holders that the headline mentions beside the named one. A mutex without
+    // a capacity is a directory that several resources share. Its other holders hold other
+    // resources, so they are not blamed.
     let others = match blocker.is_some() && lock.kind == LockKind::Mutex && lock.capacity.is_none()
     {
         true => 0,

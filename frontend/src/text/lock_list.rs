@@ -22,7 +22,8 @@ pub fn locks_headline(overview: &Overview) -> (String, String) {
             .filter(|it| it.severity > Severity::Info);
         !lock.deadlocked && problems.map(Finding::code).eq([FindingCode::Overloaded])
     });
-    // The headline speaks of overload only if all locks with a problem are merely overloaded. The two empty arms go on to the general headlines below.
+    // The headline speaks of overload only if all locks with a problem are merely overloaded. The
+    // two empty arms go on to the general headlines below.
     match overloaded.count() {
         count if count != overview.with_problem as usize => {}
         0 => {}

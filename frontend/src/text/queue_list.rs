@@ -72,7 +72,8 @@ pub fn queue_row_detail(queue: &Queue, problem: Option<&ProblemRow>) -> QueueRow
         return detail;
     }
 
-    // The duration is only a lower bound, because the consumers may have stopped before the console started.
+    // The duration is only a lower bound, because the consumers may have stopped before the console
+    // started.
     if let (Some(QueueState::Stopped | QueueState::NotKnownYet), Some(since)) =
         (queue.state, queue.stalled_since)
     {

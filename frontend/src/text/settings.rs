@@ -62,7 +62,8 @@ pub fn spared_incidents(
     (!verdicts.is_empty()).then(|| format!("This would have spared {spared} of {all}."))
 }
 
-/// Describes what currently happens at the paths of a setting, such as `Held for 5 s` or `Matches 3`. If the znodes contradict the setting, it says that instead.
+/// Describes what currently happens at the paths of a setting, such as `Held for 5 s` or
+/// `Matches 3`. If the znodes contradict the setting, it says that instead.
 pub fn setting_activity(listed: &ListedSetting) -> String {
     if let Some(contradiction) = listed.contradiction() {
         return contradiction.to_owned();
@@ -128,7 +129,8 @@ mod tests {
 
     #[test]
     fn only_shorter_incidents_of_a_stated_limit_are_spared() {
-        // With a limit of 180 s for holds, the first incident is spared and the second is not. The pause has no stated limit, so it is not counted.
+        // With a limit of 180 s for holds, the first incident is spared and the second is not. The
+        // pause has no stated limit, so it is not counted.
         let incidents = [
             (Limit::Hold, 80_000),
             (Limit::Hold, 180_000),

@@ -47,7 +47,8 @@ mod tests {
 
     use super::*;
 
-    /// Returns the `(waiter, blocker)` pairs of a cycle whose members are `(session, held lock, awaited lock)`.
+    /// Returns the `(waiter, blocker)` pairs of a cycle whose members are
+    /// `(session, held lock, awaited lock)`.
     fn edges(cycle: &[(i64, &str, &str)]) -> Vec<(i64, i64)> {
         let wait = |(session, holds, waits_for): &(i64, &str, &str)| CycleWait {
             session: SessionId(*session),

@@ -40,7 +40,9 @@ pub fn diagram_size(layout: &Layout) -> (f64, f64) {
     )
 }
 
-/// Returns the SVG path (the `d` attribute) of the edge from waiter to blocker, and the position of its label. A back edge is one that closes a cycle. Every edge ends 3 pixels before the blocker, to leave room for the tip of its arrow.
+/// Returns the SVG path (the `d` attribute) of the edge from waiter to blocker, and the position of
+/// its label. A back edge is one that closes a cycle. Every edge ends 3 pixels before the blocker,
+/// to leave room for the tip of its arrow.
 pub fn edge_path(blocker: Cell, waiter: Cell, is_back_edge: bool) -> (String, (f64, f64)) {
     let (blocker_x, blocker_y) = node_position(blocker);
     let (waiter_x, waiter_y) = node_position(waiter);
@@ -66,7 +68,8 @@ pub fn edge_path(blocker: Cell, waiter: Cell, is_back_edge: bool) -> (String, (f
         return (down + &across + &up, ((from + to) / 2.0, lane + 4.0));
     }
 
-    // A normal edge leaves the waiter to the left: straight below its label, then in a curve to the blocker's row, and straight again for the arrow.
+    // A normal edge leaves the waiter to the left: straight below its label, then in a curve to the
+    // blocker's row, and straight again for the arrow.
     let from_y = waiter_y + NODE_HEIGHT / 2.0;
     let to_y = blocker_y + NODE_HEIGHT / 2.0;
     let to_x = blocker_x + NODE_WIDTH + 3.0;
@@ -160,7 +163,8 @@ impl PanZoom {
         let (x, y) = node_position(cell);
         let (window_width, window_height) = window;
 
-        // Along one axis, `shift` converts the node's edges to window coordinates, with a margin, and returns the distance to move. If the node does not fit, its start stays visible.
+        // Along one axis, `shift` converts the node's edges to window coordinates, with a margin,
+        // and returns the distance to move. If the node does not fit, its start stays visible.
         let shift = |start: f64, size: f64, offset: f64, window: f64| {
             let end = (start + size) * self.scale + offset + MARGIN;
             let start = start * self.scale + offset - MARGIN;

@@ -196,7 +196,8 @@ mod tests {
     use super::*;
     use crate::wait_graph::graph_of_edges;
 
-    /// Builds a line of `length` waiters behind session 0. Each edge is `(waiter, blocker, lock name)`.
+    /// Builds a line of `length` waiters behind session 0. Each edge is
+    /// `(waiter, blocker, lock name)`.
     fn chain(length: i64) -> WaitGraph {
         let edges: Vec<_> = (1..=length).map(|at| (at, at - 1, "a")).collect();
         graph_of_edges(&edges)

@@ -212,7 +212,8 @@ pub fn transitive_waiters(diagram: &Diagram, node: &Node) -> BTreeSet<Node> {
     found
 }
 
-/// Returns the node to which an arrow key moves. The distance along `direction` counts first, and the distance across it breaks ties.
+/// Returns the node to which an arrow key moves. The distance along `direction` counts first, and
+/// the distance across it breaks ties.
 pub fn nearest_node(layout: &Layout, node: &Node, direction: Direction) -> Option<Node> {
     let current = *layout.cells.get(node)?;
     let distance = |cell: &Cell| {
@@ -266,7 +267,8 @@ mod tests {
     #[test]
     fn nodes_never_overlap() {
         let mut edges = Vec::new();
-        // Each session waits for two others: at lock `a` for session 0, because the remainder is always 0, and at lock `b` for its parent in a binary tree.
+        // Each session waits for two others: at lock `a` for session 0, because the remainder is
+        // always 0, and at lock `b` for its parent in a binary tree.
         for at in 1..120_i64 {
             edges.push((at, at * 7 % at, "a"));
             edges.push((at, at / 2, "b"));

@@ -15,7 +15,8 @@ pub fn outline(layout: &Layout) -> Layout {
 
     let mut outline = layout.clone();
     outline.rows = cells.len();
-    // The new row of a node is the number of nodes before it in reading order. It keeps its column, which becomes its indentation.
+    // The new row of a node is the number of nodes before it in reading order. It keeps its column,
+    // which becomes its indentation.
     for cell in outline.cells.values_mut() {
         cell.row =
             cells.partition_point(|other| (other.row, other.column) < (cell.row, cell.column));
@@ -51,7 +52,8 @@ pub fn outline_edge(blocker: Cell, waiter: Cell) -> (String, (f64, f64)) {
         return (path, (lane + 6.0, from_y + 14.0));
     }
 
-    // Any other edge runs left from the waiter into the indentation, and then up to the bottom of its blocker. `lane` is the x coordinate of the vertical part.
+    // Any other edge runs left from the waiter into the indentation, and then up to the bottom of
+    // its blocker. `lane` is the x coordinate of the vertical part.
     let lane = blocker_x.min(waiter_x - INDENT) + INDENT / 2.0;
     let to_y = blocker_y + NODE_HEIGHT + 3.0;
     let path = format!("M{waiter_x} {from_y}H{lane}V{to_y}");

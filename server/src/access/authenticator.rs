@@ -373,7 +373,8 @@ impl Authenticator {
             .filter_map(|line| line.to_str().ok());
         let hops: Vec<&str> = lines.flat_map(|line| line.split(',')).collect();
 
-        // Each proxy appends the address of its own peer. So the list is read from the end, and an entry is believed only if a trusted proxy has added it.
+        // Each proxy appends the address of its own peer. So the list is read from the end, and an
+        // entry is believed only if a trusted proxy has added it.
         for hop in hops.into_iter().rev() {
             match hop.trim().parse::<IpAddr>() {
                 Ok(hop) if self.is_trusted_proxy(address) => address = hop.to_canonical(),
@@ -584,7 +585,8 @@ fn may_invite(auth: &Auth, subject: &str) -> bool {
     }
 }
 
-/// Returns the hash of the settings on which the session of a user depends. It is saved with the session, which survives a restart only if the hash is still the same.
+/// Returns the hash of the settings on which the session of a user depends. It is saved with the
+/// session, which survives a restart only if the hash is still the same.
 fn settings_hash(auth: &Auth, access_key: Option<&Secret>, principal: &Principal) -> String {
     let user = auth
         .users

@@ -48,7 +48,8 @@ pub struct ClusterRules {
     pub read_only: bool,
 }
 
-/// The permissions that an operation requires at some paths of one cluster. An operation can have several such needs.
+/// The permissions that an operation requires at some paths of one cluster. An operation can have
+/// several such needs.
 #[derive(Debug, Clone)]
 pub struct Need {
     pub cluster: String,
@@ -435,7 +436,8 @@ impl Authorizer {
             Step::CreateOrigin { path, of, .. }
                 if policy.exposes_dead_letter(cluster, of, path) =>
             {
-                // `path` is the `origin` znode inside a dead letter, so the directory is two levels up.
+                // `path` is the `origin` znode inside a dead letter, so the directory is two levels
+                // up.
                 path.parent()?.parent()
             }
             _ => None,
@@ -466,7 +468,8 @@ impl Authorizer {
                 .iter()
                 .try_for_each(|permission| self.check_actions_enabled(*permission, cluster));
         }
-        // No rule grants all of the permissions, so the role must have them by default. A check without paths tests just that.
+        // No rule grants all of the permissions, so the role must have them by default. A check
+        // without paths tests just that.
         self.check(principal, permissions, &BTreeSet::new(), cluster)
             .map(drop)
     }

@@ -170,7 +170,8 @@ impl Policy {
         let (for_removals, others): (Vec<&Rule>, Vec<&Rule>) =
             rules.partition(|rule| !rule.applies_to.is_disjoint(&removals));
 
-        // A rule that covers only some kinds of removal makes the kind matter, even if it requires no approval itself, because it can override a rule that does.
+        // A rule that covers only some kinds of removal makes the kind matter, even if it requires
+        // no approval itself, because it can override a rule that does.
         let is_partial = |rule: &&Rule| !rule.applies_to.is_superset(&removals);
         let is_for_settings = |rule: &Rule| rule.applies_to.contains(&Permission::DeclareRecipe);
         for_removals.iter().any(|rule| needs_approval(rule)) && for_removals.iter().any(is_partial)

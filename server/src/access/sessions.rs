@@ -382,7 +382,8 @@ mod tests {
         assert!(sessions.find(&id, LOCALHOST).is_none(), "it was not used");
 
         let id = sessions.start(ann, "", None);
-        // The session is used every 20 seconds. The tenth use fails, because it reaches the maximum lifetime of 200 seconds.
+        // The session is used every 20 seconds. The tenth use fails, because it reaches the maximum
+        // lifetime of 200 seconds.
         let used = (0..12).take_while(|_| {
             pass_seconds(&sessions, 20);
             sessions.find(&id, LOCALHOST).is_some()

@@ -234,7 +234,8 @@ impl LoginThrottle {
         self.unsaved.store(true, Ordering::Relaxed);
     }
 
-    /// Calls `update` with each counter that applies to an attempt. The counter of the account and the total are skipped if the account has signed in from this address before.
+    /// Calls `update` with each counter that applies to an attempt. The counter of the account and
+    /// the total are skipped if the account has signed in from this address before.
     fn for_each_level(
         &self,
         name: &str,
@@ -339,7 +340,8 @@ impl Failures {
         let Some(doublings) = count.checked_sub(free_failures) else {
             return Duration::ZERO;
         };
-        // Eight doublings already exceed every maximum, and the cap keeps the shift from overflowing.
+        // Eight doublings already exceed every maximum, and the cap keeps the shift from
+        // overflowing.
         let wait = Duration::from_secs(5 << doublings.min(8)).min(max_wait);
         wait.saturating_sub(last.map_or(Duration::MAX, |last| last.elapsed()))
     }

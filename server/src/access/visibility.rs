@@ -75,7 +75,8 @@ impl Visibility {
     /// Returns whether a znode and all its possible children are visible. Only then may the caller
     /// learn the recorded number of its children.
     pub fn can_see_children(&self, path: &ZnodePath) -> bool {
-        // The rules are advanced along the path. `None` means that no pattern can match there or below.
+        // The rules are advanced along the path. `None` means that no pattern can match there or
+        // below.
         let mut names = path.as_str().split('/').filter(|name| !name.is_empty());
         let rules = names.try_fold(self.rules(), |rules, name| rules.of_child(name));
         self.can_see(path) && rules.is_none_or(|rules| !rules.may_hide_below())
@@ -375,7 +376,8 @@ mod tests {
             let is_visible =
                 directory.starts_with("/open") && !directory.contains("xyzzy") && kind != 6;
             let data = if is_visible { "plain" } else { "canary" };
-            // Curator's queues put this header before a message: the format version, an opcode, and the length 6.
+            // Curator's queues put this header before a message: the format version, an opcode, and
+            // the length 6.
             let frame: &[u8] = if kind == 5 {
                 b"\x00\x01\x00\x01\x01\x00\x00\x00\x06"
             } else {
@@ -438,7 +440,8 @@ mod tests {
         views
     }
 
-    /// Finds hidden names and data. The last three words are `canary` in base64, at each of its three possible alignments. Paths that the view itself names don't count.
+    /// Finds hidden names and data. The last three words are `canary` in base64, at each of its
+    /// three possible alignments. Paths that the view itself names don't count.
     fn leak(content: &impl serde::Serialize) -> Option<&'static str> {
         let text = serde_json::to_string(content).unwrap();
         ["xyzzy", "canary", "Y2FuYXJ5", "NhbmFyeQ", "jYW5hcn"]

@@ -7,7 +7,9 @@ use zooscope_host::secret::{Secret, sha256_hex};
 
 const FILE: &str = "digest-key";
 
-/// Reads the key from the data folder, or creates it. The key must survive a restart, because the name of a commit marker, the znode that shows that a transaction has run, depends on the digest. A repeated request must arrive at the same name.
+/// Reads the key from the data folder, or creates it. The key must survive a restart, because the
+/// name of a commit marker, the znode that shows that a transaction has run, depends on the digest.
+/// A repeated request must arrive at the same name.
 pub fn load_digest_key(data_dir: &Path) -> Secret {
     Secret::load_or_create(&data_dir.join(FILE))
 }

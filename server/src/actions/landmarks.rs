@@ -45,7 +45,8 @@ pub(super) fn has_landmarks(caller: &Caller, saved: &[ZnodeSnapshot]) -> bool {
     !saved.iter().any(has_other_chroot) && saved.iter().any(is_here)
 }
 
-/// Returns the tag that marks a saved znode as a landmark. It contains the hash of this cluster's chroot.
+/// Returns the tag that marks a saved znode as a landmark. It contains the hash of this cluster's
+/// chroot.
 fn landmark_change(caller: &Caller) -> SavedChange {
     let chroot = caller.cluster.config.action_access.connect.chroot();
     let chroot = data_hash(Some(chroot.as_str().as_bytes()));

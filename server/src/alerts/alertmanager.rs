@@ -99,7 +99,8 @@ impl Wording<'_> {
     fn by_severity(&self, alert: &Alert) -> Option<Vec<PostableAlert>> {
         let highest = self.receiver.severity_of(alert, self.reader)?;
         let (first, _) = alert.identity(self.reader)?;
-        // The alert has passed through each severity from `lowest`, at which this receiver first got it, up to `highest`.
+        // The alert has passed through each severity from `lowest`, at which this receiver first
+        // got it, up to `highest`.
         let lowest = first.severity.max(self.receiver.min_severity).min(highest);
 
         let notification = Notification::new(self.cluster, alert, self.reader, self.now);

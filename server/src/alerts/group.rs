@@ -292,7 +292,8 @@ impl Alerts {
             if sees_cluster(&cluster) {
                 live_at = Some(now);
             }
-            // The console is fit to send if it has recently seen the cluster, detects problems without delay, and reaches its receivers.
+            // The console is fit to send if it has recently seen the cluster, detects problems
+            // without delay, and reaches its receivers.
             let is_fit = live_at.is_some_and(|at| now - at < MAX_DELAY)
                 && cluster.monitor().stalled_for() < MAX_DELAY
                 && self.lasting_failure(clock::now()).is_none();

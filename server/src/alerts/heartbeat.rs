@@ -118,7 +118,8 @@ mod tests {
                 _ => Ok(()),
             })
         };
-        // The call at second 75 fails and is retried 15 seconds later. From second 200 to 400, the console cannot alert, so it withholds the calls.
+        // The call at second 75 fails and is retried 15 seconds later. From second 200 to 400, the
+        // console cannot alert, so it withholds the calls.
         let running = heartbeat.run(|| !(200..400).contains(&second()), call);
         timeout(Duration::from_secs(500), running)
             .await

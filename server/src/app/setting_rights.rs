@@ -66,7 +66,9 @@ impl AppState {
             now: visible.now(),
         });
         let saved = self.recipes.saved_at(Some(name), &setting.path);
-        // A setting can outlive its lock, and it must still be possible to remove it then. That is allowed for a pattern that the caller has saved, and for a plain path with a note or a limit.
+        // A setting can outlive its lock, and it must still be possible to remove it then. That is
+        // allowed for a pattern that the caller has saved, and for a plain path with a note or a
+        // limit.
         let is_left_over = saved.is_some_and(|saved| match saved.path.contains('*') {
             true => self
                 .recipes

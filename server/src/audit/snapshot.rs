@@ -11,7 +11,9 @@ use zooscope_protocol::{Stat, Timestamp, ZnodePath, Zxid};
 
 use super::entry::{Hash, hash_value};
 
-/// The columns that the hash covers, in this order. `place` is the znode's index among those of its entry. `written` is the hash of what the action wrote, or of the chroot for a landmark. The further column `line` is the number of the entry.
+/// The columns that the hash covers, in this order. `place` is the znode's index among those of its
+/// entry. `written` is the hash of what the action wrote, or of the chroot for a landmark. The
+/// further column `line` is the number of the entry.
 const COLUMNS: [&str; 8] = [
     "place", "path", "data", "acl", "stat", "is_null", "change", "written",
 ];

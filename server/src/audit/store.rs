@@ -43,9 +43,12 @@ pub(crate) const SCHEMA: DatabaseSchema = DatabaseSchema {
     steps: &[TABLES, JOB_INDEX],
 };
 
-/// The tables of the log. `log` has the entries. `image` has the znodes that were saved with an entry, and its column `line` is the number of that entry. `anchor` has the number and hash of the last entry of each archive.
+/// The tables of the log. `log` has the entries. `image` has the znodes that were saved with an
+/// entry, and its column `line` is the number of that entry. `anchor` has the number and hash of
+/// the last entry of each archive.
 ///
-/// Entries are never changed, and are deleted only after they were archived, up to the newest anchor.
+/// Entries are never changed, and are deleted only after they were archived, up to the newest
+/// anchor.
 const TABLES: &str = "
 CREATE TABLE log (
     seq INTEGER PRIMARY KEY, audit_id TEXT NOT NULL, at INTEGER NOT NULL, phase TEXT NOT NULL, cluster TEXT NOT NULL,
@@ -199,7 +202,8 @@ impl Store {
         let has_failed = self.write_error.lock().is_some();
         let scratch = write_scratch_file(&self.folder, has_failed);
 
-        // The state has changed if the scratch file works after a failure, or fails after a success.
+        // The state has changed if the scratch file works after a failure, or fails after a
+        // success.
         let may_have_changed = scratch.is_ok() == has_failed;
         if may_have_changed && self.check_intact().is_ok() {
             self.note_write(&write_and_roll_back(&mut self.writer.lock()));
@@ -279,7 +283,8 @@ pub(super) fn open(path: &Path) -> Result<Connection, AuditError> {
     SCHEMA.open(path, "full").map_err(database_error)
 }
 
-/// Writes a temporary file to test the disk, and flushes it to the disk if `syncs` is set. A network file system may not report a full disk without that flush.
+/// Writes a temporary file to test the disk, and flushes it to the disk if `syncs` is set. A
+/// network file system may not report a full disk without that flush.
 fn write_scratch_file(folder: &Path, syncs: bool) -> std::io::Result<()> {
     let mut file = tempfile::tempfile_in(folder)?;
     file.write_all(&vec![1; PROBE_BYTES])?;

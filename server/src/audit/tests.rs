@@ -200,7 +200,8 @@ async fn filters_select_matching_entries() {
         )
         .await;
 
-    // A case sets a filter, and lists the numbers of the entries that must match. Entry 1 is the intent of `a`, 2 its refusal, 3 the intent of `b`, and 4 the denied login.
+    // A case sets a filter, and lists the numbers of the entries that must match. Entry 1 is the
+    // intent of `a`, 2 its refusal, 3 the intent of `b`, and 4 the denied login.
     type Case = (fn(&mut Filter), &'static [u64]);
     let cases: [Case; 23] = [
         (|_| {}, &[4, 3, 2, 1]),
@@ -444,7 +445,9 @@ async fn verify_reports_first_tampered_entry() {
         verify(copy.path(), None, known)
     };
 
-    // `at` is the entry at which the chain must break. The odd entries are intents, and the even ones have the saved znodes. A saved znode that belongs to no entry is reported after the last entry, as 7.
+    // `at` is the entry at which the chain must break. The odd entries are intents, and the even
+    // ones have the saved znodes. A saved znode that belongs to no entry is reported after the last
+    // entry, as 7.
     for (sql, at) in [
         ("UPDATE log SET reason = 'none' WHERE seq = 3", 3),
         ("UPDATE log SET address = NULL WHERE seq = 1", 1),
@@ -603,7 +606,8 @@ async fn denials_above_the_limit_are_counted() {
         DenialLimit::PER_MINUTE as usize
     );
 
-    // This makes the minute end. The next entry then reports the 40 denials that exceeded the limit.
+    // This makes the minute end. The next entry then reports the 40 denials that exceeded the
+    // limit.
     audit.denial_limit.lock().window_start.0 -= 60_000;
     deny().await;
     let newest = audit

@@ -169,7 +169,8 @@ fn check(
     let mut connection = open_read_only(path)?;
     let transaction = connection.transaction()?;
     let connection: &Connection = &transaction;
-    // An anchor is the number and hash of the last entry that was moved to an archive. The chain in this file continues from there.
+    // An anchor is the number and hash of the last entry that was moved to an archive. The chain in
+    // this file continues from there.
     if let Some(anchor) = last_anchor(connection)? {
         (last.seq, last.hash) = anchor;
         // The entry that confirms an archive's anchor is in the log, so it cannot be checked in the

@@ -466,7 +466,8 @@ fn last_line_of_action(
             })
         }
         (Outcome::Done, _) => {
-            // The transaction is atomic, so all of its changes were made. The filtered steps are auxiliary and don't count as changes.
+            // The transaction is atomic, so all of its changes were made. The filtered steps are
+            // auxiliary and don't count as changes.
             let steps = plan.transaction().map_or(&[][..], |work| &work.steps);
             let count = steps
                 .iter()

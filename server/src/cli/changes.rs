@@ -104,7 +104,8 @@ fn text_changes(before: &str, after: &str) -> Vec<String> {
     }
 
     let diff = diff_lines(before, after);
-    // A run is a sequence of lines that are all unchanged, all removed or all added. The `folded` part of a long run is replaced by one line with a count.
+    // A run is a sequence of lines that are all unchanged, all removed or all added. The `folded`
+    // part of a long run is replaced by one line with a count.
     let runs: Vec<&[DiffLine]> = diff.chunk_by(|a, b| a.kind == b.kind).collect();
 
     let mut lines = Vec::new();

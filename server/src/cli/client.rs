@@ -194,7 +194,8 @@ impl Client {
         Self::open(flags, needs_console, source_cluster, None).await
     }
 
-    /// Connects to a running console, or starts one in this process if the flags or the environment name a ZooKeeper or a configuration. `focus` limits the latter to one subtree.
+    /// Connects to a running console, or starts one in this process if the flags or the environment
+    /// name a ZooKeeper or a configuration. `focus` limits the latter to one subtree.
     async fn open(
         flags: &ConnectionFlags,
         needs_console: bool,
@@ -209,7 +210,8 @@ impl Client {
             ..config::Flags::default()
         };
 
-        // `source` equals the default if no flag asks to read ZooKeeper directly. Only then can the environment ask for that.
+        // `source` equals the default if no flag asks to read ZooKeeper directly. Only then can the
+        // environment ask for that.
         if source == config::Flags::default() && url.is_none() && !needs_console {
             let clusters = variable("ZOOSCOPE_ZOOKEEPER");
             source.zookeeper = clusters
@@ -399,7 +401,8 @@ impl Client {
             if start.elapsed() >= timeout {
                 return Ok(());
             }
-            // The pause is 2% of the time waited so far, so that a short wait ends promptly and a long one sends few requests.
+            // The pause is 2% of the time waited so far, so that a short wait ends promptly and a
+            // long one sends few requests.
             tokio::time::sleep((start.elapsed() / 50).max(Duration::from_millis(5))).await;
         }
     }
@@ -698,7 +701,8 @@ fn read_freshness(headers: &HeaderMap) -> Option<Freshness> {
     })
 }
 
-/// Combines the freshness of two answers. Returns the first one that is not live. If both are live, the result has the greater of their ages.
+/// Combines the freshness of two answers. Returns the first one that is not live. If both are live,
+/// the result has the greater of their ages.
 fn worse(earlier: Freshness, later: Freshness) -> Freshness {
     if !earlier.is_live() {
         return earlier;

@@ -39,7 +39,8 @@ impl Omissions {
         let subtrees = subtrees.unwrap_or(0);
 
         let mut omissions = Self {
-            // The plan counts each left-out subtree as one excluded znode, which must not be reported twice.
+            // The plan counts each left-out subtree as one excluded znode, which must not be
+            // reported twice.
             missing: u64::from(plan.excluded_count()).saturating_sub(subtrees),
             subtrees,
             ..Self::default()

@@ -1,4 +1,5 @@
-//! The text of `zooscope contention`. A turn is one client's use of a lock: its wait, and its hold if it gets the lock.
+//! The text of `zooscope contention`. A turn is one client's use of a lock: its wait, and its hold
+//! if it gets the lock.
 
 use zooscope_protocol::history::Percentiles;
 use zooscope_protocol::history::contention::{
@@ -76,7 +77,8 @@ fn explain(explanation: &WaitExplanation) -> String {
     Tone::Heading.paint(headline.trim_end()) + "\n" + &paragraph(&sentences.join(" "))
 }
 
-/// Formats the figures of the whole period as a table. If the waiting has changed during the period, the table also has rows for before and after that change.
+/// Formats the figures of the whole period as a table. If the waiting has changed during the
+/// period, the table also has rows for before and after that change.
 fn comparison(whole: &TurnFigures, change: Option<&WaitChange>) -> String {
     let row = |(name, figures): (&str, &TurnFigures)| {
         let per_minute = |count: u64| count as f64 * 60_000.0 / figures.recorded_ms.max(1) as f64;

@@ -76,7 +76,8 @@ async fn show_clients(client: &Client, flags: &EnsembleFlags) -> Result<(), Fail
         limit: None,
     };
     let mut body = client.read_json(&request).await?;
-    // The first request has started the costly count of watches. The following ones only poll for its result.
+    // The first request has started the costly count of watches. The following ones only poll for
+    // its result.
     request.watches = false;
 
     // Poll until the result is complete. Request rates need two session lists. Counting watches
@@ -196,7 +197,8 @@ fn whitelist_note(line: &str) -> String {
     format!("The missing values need this line in zoo.cfg:\n  {line}\n")
 }
 
-/// Polls the console until it has answered with `count` different samples of the servers, and returns the last one.
+/// Polls the console until it has answered with `count` different samples of the servers, and
+/// returns the last one.
 async fn wait_for_samples(client: &Client, count: usize) -> Result<Json<Ensemble>, Failure> {
     let start = Instant::now();
     let mut times = Vec::new();

@@ -188,7 +188,8 @@ fn load(
         Lookback::Recent => directory.go_back(until, Files::RECENT_TRANSACTIONS as usize),
         Lookback::All | Lookback::Contention => directory.first(),
     };
-    // The user is told if the files have history before the replayed part, either unloaded or loaded but skipped.
+    // The user is told if the files have history before the replayed part, either unloaded or
+    // loaded but skipped.
     if matches!(lookback, Lookback::Recent)
         && (directory.skips_start() || from > directory.first_with_tree())
     {

@@ -32,7 +32,8 @@ pub(super) fn read(folder: &Path) -> anyhow::Result<Vec<u8>> {
 
         let metadata = file.metadata().with_context(cannot_read)?;
         if metadata.is_file() {
-            // The files may take only half of the limit for an upload, because encoding them as JSON makes them larger.
+            // The files may take only half of the limit for an upload, because encoding them as
+            // JSON makes them larger.
             total_bytes += metadata.len();
             ensure!(
                 total_bytes <= MAX_FILE_BYTES / 2,

@@ -90,7 +90,8 @@ async fn find_incident(client: &Client, name: &str) -> Result<u64, Failure> {
     })
 }
 
-/// Finds the one problem that has `name` as its key or as one of its paths. Open and muted problems take precedence over the others. The error lists keys that the user can try.
+/// Finds the one problem that has `name` as its key or as one of its paths. Open and muted problems
+/// take precedence over the others. The error lists keys that the user can try.
 fn select<'a>(problems: &'a [ProblemRow], name: &str) -> Result<&'a ProblemRow, Failure> {
     let is_named = |problem: &&ProblemRow| {
         let mut paths = problem

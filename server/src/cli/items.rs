@@ -102,7 +102,8 @@ async fn find_item(
         at: None,
     };
 
-    // The code after this `match` runs only if `path` is the queue itself. Otherwise `path` is taken as the item, with or without a queue.
+    // The code after this `match` runs only if `path` is the queue itself. Otherwise `path` is
+    // taken as the item, with or without a queue.
     let body = match client.read(&request).await {
         Ok(body) if body.queue.path == *path => body,
         Err(failure) if failure.refusal != Some(RefusalCode::NoQueue) => return Err(failure),
@@ -114,7 +115,8 @@ async fn find_item(
     if suspects.is_empty() {
         suspects = items_of_problems(client, path).await?;
     }
-    // If the problems name exactly one item, that item is meant. Otherwise the command fails, and suggests a command for each candidate.
+    // If the problems name exactly one item, that item is meant. Otherwise the command fails, and
+    // suggests a command for each candidate.
     if let [(ref item, code)] = suspects[..] {
         let target = match poison_target(client, path).await? {
             Some(target) if code == FindingCode::PoisonLoop => target,

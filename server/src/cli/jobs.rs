@@ -129,7 +129,8 @@ pub(super) async fn report(
     )))
 }
 
-/// Prints the first few znodes that a job has not changed as planned. `count` is their total, which lets the paging stop as soon as all are found.
+/// Prints the first few znodes that a job has not changed as planned. `count` is their total, which
+/// lets the paging stop as soon as all are found.
 async fn list_failures(client: &Client, id: &str, count: u32) -> Result<(), Failure> {
     let mut missing = MAX_LISTED_ZNODES.min(count as usize);
     let mut next = Some(0);

@@ -71,7 +71,8 @@ struct Fields {
 }
 
 impl Fields {
-    /// Applies the given flags to a setting. An empty value removes its field. A limit that was not given stays, unless it does not apply to the kind of the setting.
+    /// Applies the given flags to a setting. An empty value removes its field. A limit that was not
+    /// given stays, unless it does not apply to the kind of the setting.
     fn apply(&self, mut setting: Declaration) -> Result<Declaration, Failure> {
         let filled = |text: &String| Some(text.clone()).filter(|text| !text.is_empty());
         let invalid =
@@ -117,7 +118,8 @@ pub(super) async fn run(flags: &SettingsFlags) -> Result<(), Failure> {
     }
 
     let client = Client::connect(&flags.connection, true).await?;
-    // The settings from the configuration file that apply to the path. They win over the saved one, so they are listed too.
+    // The settings from the configuration file that apply to the path. They win over the saved one,
+    // so they are listed too.
     let mut overriding = Vec::new();
     if let Some(path) = &flags.path {
         let PathSetting {
@@ -155,7 +157,8 @@ pub(super) async fn run(flags: &SettingsFlags) -> Result<(), Failure> {
     print(output).map(drop)
 }
 
-/// Creates, replaces or removes the setting of a path. `saved` is its current setting, if it has one. The API calls a setting a recipe.
+/// Creates, replaces or removes the setting of a path. `saved` is its current setting, if it has
+/// one. The API calls a setting a recipe.
 async fn change(
     client: &Client,
     flags: &SettingsFlags,

@@ -133,7 +133,8 @@ fn choices(
     is_first: bool,
     columns: usize,
 ) -> BTreeMap<usize, usize> {
-    // `costs` maps each cell width to the summed penalties of the cells with that width. All cells that are wider than the terminal share one key.
+    // `costs` maps each cell width to the summed penalties of the cells with that width. All cells
+    // that are wider than the terminal share one key.
     let mut costs: BTreeMap<usize, usize> = BTreeMap::new();
     for cell in cells {
         *costs.entry(cell.min(columns + 1)).or_default() += match cell {
@@ -143,7 +144,8 @@ fn choices(
         };
     }
 
-    // A room is a width of the column. Only the widths that just fit a cell or the heading are worth trying.
+    // A room is a width of the column. Only the widths that just fit a cell or the heading are
+    // worth trying.
     let mut rooms: Vec<usize> = costs.keys().map(|cell| heading.max(*cell)).collect();
     if is_first || rooms.is_empty() {
         rooms.push(heading);

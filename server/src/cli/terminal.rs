@@ -279,7 +279,8 @@ pub(crate) fn break_data(text: &str, columns: usize) -> Vec<&str> {
     pieces
 }
 
-/// Splits a line after its label and the spaces that follow it. A line whose label is missing or wider than `max_width` is split after its indent. If even the indent is too wide, it is dropped.
+/// Splits a line after its label and the spaces that follow it. A line whose label is missing or
+/// wider than `max_width` is split after its indent. If even the indent is too wide, it is dropped.
 fn split_label(line: &str, max_width: usize) -> (&str, &str) {
     let content = line.trim_start_matches(' ');
     let after_label = content

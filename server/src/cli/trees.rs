@@ -429,7 +429,9 @@ async fn read_comparison(
     Ok(comparison)
 }
 
-/// Returns an answer together with its [`Source`], which says how fresh the data is. If the mirror was not up to date, this fails with the mirror's status, which explains more than a refusal of the request would.
+/// Returns an answer together with its [`Source`], which says how fresh the data is. If the mirror
+/// was not up to date, this fails with the mirror's status, which explains more than a refusal of
+/// the request would.
 async fn with_source<T>(
     client: &Client,
     answer: Result<T, Failure>,

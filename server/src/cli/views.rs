@@ -189,7 +189,8 @@ pub(super) async fn render(
     })
 }
 
-/// Returns the output of `who`. The path is tried as a lock, and then as a queue if the console refuses that. If both fail, the error about the lock is returned.
+/// Returns the output of `who`. The path is tried as a lock, and then as a queue if the console
+/// refuses that. If both fail, the error about the lock is returned.
 async fn holders_or_consumers(
     client: &Client,
     path: ZnodePath,
@@ -671,7 +672,9 @@ fn describe_empty(kind: LockKind) -> &'static str {
     }
 }
 
-/// Formats how long a member has held or waited. For a holder this may be only an upper bound, because its znode shows only when the client started to wait. Without a stat, the real time of creation is unknown, so a wait is only a lower bound.
+/// Formats how long a member has held or waited. For a holder this may be only an upper bound,
+/// because its znode shows only when the client started to wait. Without a stat, the real time of
+/// creation is unknown, so a wait is only a lower bound.
 fn time_in_state(lock: &Lock, member: &Member, now: Timestamp) -> String {
     let since = |start: Timestamp| format_duration(start.millis_until(now));
     let is_first_holder = lock.holders.first() == Some(member);
@@ -734,7 +737,8 @@ fn history(mut timeline: LockTimeline) -> String {
         Some(bounds) => bounds.text(exact_time),
         None => cell(at.map(exact_time)),
     };
-    // A gap without an end means that nothing was recorded since its start. A contender that had not ended by then is unseen, and its durations are only lower bounds.
+    // A gap without an end means that nothing was recorded since its start. A contender that had
+    // not ended by then is unseen, and its durations are only lower bounds.
     let open_gap = timeline.gaps.iter().find(|gap| gap.until.is_none());
     let seen_until = open_gap.map_or(timeline.to, |gap| gap.since);
 

@@ -240,7 +240,8 @@ impl Cursor {
             rows.push(Row::new(event, bodies[index].clone()));
         }
 
-        // After a full page, more events may follow. Otherwise the cursor jumps to the end of the journal, past the events of other subtrees.
+        // After a full page, more events may follow. Otherwise the cursor jumps to the end of the
+        // journal, past the events of other subtrees.
         self.after = match page.events.last() {
             Some(last) if is_full(page) => last.seq,
             _ => page.newest,

@@ -20,7 +20,8 @@ pub struct KnownClusters {
     configured: Vec<config::Cluster>,
     pub(super) saved: Vec<SavedCluster>,
     pub(super) accepted: AcceptedPatterns,
-    /// Whether clusters can be edited in the browser, or why they cannot. If they cannot, the saved clusters don't run either.
+    /// Whether clusters can be edited in the browser, or why they cannot. If they cannot, the saved
+    /// clusters don't run either.
     pub(super) editing: Result<(), ClusterRefusal>,
 }
 
@@ -58,7 +59,8 @@ impl KnownClusters {
             editing: config.check_cluster_editing(),
         };
 
-        // Only an explicit `edit_clusters = false` may disconnect saved clusters. Any other setting that would do so is an error.
+        // Only an explicit `edit_clusters = false` may disconnect saved clusters. Any other setting
+        // that would do so is an error.
         if config.edit_clusters != Some(false) {
             let mut watched = known
                 .saved
@@ -127,7 +129,8 @@ impl KnownClusters {
         self.select().1
     }
 
-    /// Returns the clusters that should run, and the saved clusters that don't, with their reasons. The default cluster runs only if no other one does.
+    /// Returns the clusters that should run, and the saved clusters that don't, with their reasons.
+    /// The default cluster runs only if no other one does.
     fn select(&self) -> (Vec<config::Cluster>, Vec<(&str, Refusal)>) {
         let mut wanted = self.configured.clone();
         wanted.retain(|cluster| cluster.origin != ClusterOrigin::Default);

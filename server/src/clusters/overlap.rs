@@ -31,7 +31,8 @@ pub(super) struct Candidate {
 /// time of saving is not enough, because one of the clusters may have been unreachable then.
 #[derive(Debug, Default)]
 pub(super) struct OverlapWatch {
-    /// The pairs of sessions that were compared. The value is `None` if they belong to different ensembles. If the comparison got no answer, the value is the time of the next attempt.
+    /// The pairs of sessions that were compared. The value is `None` if they belong to different
+    /// ensembles. If the comparison got no answer, the value is the time of the next attempt.
     compared: HashMap<[(String, SessionId); 2], Option<Instant>>,
 }
 

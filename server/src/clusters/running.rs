@@ -166,7 +166,8 @@ impl RunningClusters {
         result
     }
 
-    /// Makes the running clusters, and the new policy if there is one, visible to requests. Subscribers are notified only if the list of clusters has changed.
+    /// Makes the running clusters, and the new policy if there is one, visible to requests.
+    /// Subscribers are notified only if the list of clusters has changed.
     fn publish(&self, policy: Option<Policy>) {
         // Rules refer to clusters by name, so no request may see an old cluster together with the
         // new rules, or a new cluster with the old rules.

@@ -41,7 +41,8 @@ fn assert_same_keys(root: &Value, schema: &Value, path: &[&str]) {
     };
 
     let accepted = accepted_keys(path);
-    // The path leads to no struct, but it may lead to a list of structs, so its items are tried once.
+    // The path leads to no struct, but it may lead to a list of structs, so its items are tried
+    // once.
     if accepted.is_empty() {
         if path.last() != Some(&ITEM) {
             assert_same_keys(root, &schema["items"], &[path, &[ITEM]].concat());

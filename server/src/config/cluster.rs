@@ -497,7 +497,8 @@ fn parse_admin(
         .map_err(|why| Error::value(format!("{key}.admin"), why))?;
     let tls_key = format!("{key}.admin_tls");
 
-    // An https:// address uses the settings of `admin_tls`, or else shares those of the connection to ZooKeeper.
+    // An https:// address uses the settings of `admin_tls`, or else shares those of the connection
+    // to ZooKeeper.
     match (url, tls, &access.tls) {
         (Some(url), Some(own), _) if url.is_encrypted() => {
             Ok(Some(url.with_tls(parse_tls(&tls_key, own)?)))
@@ -655,7 +656,8 @@ fn parse_kerberos(key: &str, table: IdentityTable) -> Result<KerberosLogin, Erro
         .map_err(|(field, why)| Error::value(format!("{key}.{field}"), why))
 }
 
-/// Applies `[cluster.actor]`, the identity for actions, to a copy of the mirror's connection options. It can replace the credentials, the client certificate, or both.
+/// Applies `[cluster.actor]`, the identity for actions, to a copy of the mirror's connection
+/// options. It can replace the credentials, the client certificate, or both.
 fn apply_actor(
     key: &str,
     mut table: IdentityTable,

@@ -38,7 +38,8 @@ impl DeadLetters {
                 .iter()
                 .map(|name| to.matches(name).count())
                 .sum();
-            // Each known placeholder has two braces, so any further brace belongs to an unknown one.
+            // Each known placeholder has two braces, so any further brace belongs to an unknown
+            // one.
             if sample.is_none() || to.matches(['{', '}']).count() != 2 * placeholders {
                 let why = format!(
                     "`{to}` is not valid; write an absolute path, which can contain {{path}}, {{parent}} and {{name}} of the queue"

@@ -117,7 +117,10 @@ fn policy_for_files(mut policy: Policy, chroots: &[Chroot]) -> Result<Policy, Er
     Ok(policy)
 }
 
-/// Translates the path of a rule into paths in a data directory. `clusters` is the rule's pattern for names of clusters. A rule's path is relative to the chroot of its cluster, but the files contain the whole tree. The result therefore has the path itself, and the path below each matching chroot.
+/// Translates the path of a rule into paths in a data directory. `clusters` is the rule's pattern
+/// for names of clusters. A rule's path is relative to the chroot of its cluster, but the files
+/// contain the whole tree. The result therefore has the path itself, and the path below each
+/// matching chroot.
 fn paths_in_files(
     clusters: &str,
     path: &PathPattern,

@@ -153,7 +153,9 @@ impl Sources {
         })
     }
 
-    /// Names where a key gets its value: the last variable that sets the key, one of its parents or one of its children, or else the file. If there is neither, it names the variable that would set the key.
+    /// Names where a key gets its value: the last variable that sets the key, one of its parents or
+    /// one of its children, or else the file. If there is neither, it names the variable that would
+    /// set the key.
     fn source(&self, key: &str) -> String {
         let is_related = |other: &&String| is_within(key, other) || is_within(other, key);
         match (self.variable_keys.iter().rfind(is_related), &self.file) {
@@ -183,7 +185,8 @@ impl Config {
         }
 
         let mut defaults: Table = toml::from_str(EXAMPLE).unwrap_or_default();
-        // The example has the defaults of one cluster. They are repeated for each configured cluster.
+        // The example has the defaults of one cluster. They are repeated for each configured
+        // cluster.
         if let Some(Value::Array(clusters)) = defaults.get_mut("cluster") {
             *clusters = clusters
                 .iter()
@@ -400,7 +403,8 @@ fn entry<'a>(table: &'a mut Table, key: &str) -> Result<&'a mut Value, String> {
         .or_insert_with(empty);
     for part in parts {
         let index = part.parse::<usize>().ok();
-        // A missing value is first created as an empty table. It becomes a list if a number follows in the key.
+        // A missing value is first created as an empty table. It becomes a list if a number follows
+        // in the key.
         if index.is_some() && *value == empty() {
             *value = Value::Array(Vec::new());
         }

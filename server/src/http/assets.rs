@@ -48,7 +48,8 @@ fn file(path: &str, headers: &HeaderMap) -> Option<Response> {
         return None;
     }
 
-    // The bundler keeps only the compressed copies of the WebAssembly. `is_packed` therefore means that the file is WebAssembly, and that `stored` is gzipped.
+    // The bundler keeps only the compressed copies of the WebAssembly. `is_packed` therefore means
+    // that the file is WebAssembly, and that `stored` is gzipped.
     let (stored, is_packed) = match frontend_file(path) {
         Some(plain) => (plain, false),
         None => (frontend_file(&format!("{path}.gz"))?, true),

@@ -133,7 +133,8 @@ fn chunks(
     filter: Filter,
     format: AuditFormat,
 ) -> impl Stream<Item = Result<Vec<u8>, AuditError>> + Send {
-    // The state is the filter for the next page, and whether that page is the first. It is `None` after the last page.
+    // The state is the filter for the next page, and whether that page is the first. It is `None`
+    // after the last page.
     stream::try_unfold(Some((filter, true)), move |state| {
         let app = app.clone();
         let principal = principal.clone();
@@ -213,7 +214,9 @@ fn csv<const N: usize>(records: impl Iterator<Item = [String; N]>) -> Vec<u8> {
     records.map(line).collect::<String>().into_bytes()
 }
 
-/// Marks a cell as text with an apostrophe if a spreadsheet could take it for a formula. A cell that already starts with an apostrophe gets a second one, so that a reader can always remove the first.
+/// Marks a cell as text with an apostrophe if a spreadsheet could take it for a formula. A cell
+/// that already starts with an apostrophe gets a second one, so that a reader can always remove the
+/// first.
 fn escape_formula(mut cell: String) -> String {
     const PREFIXES: [char; 12] = [
         '=', '+', '-', '@', '\t', '\r', '\n', '\'', '＝', '＋', '－', '＠',

@@ -237,7 +237,8 @@ impl Export {
         line.children_created = stat.children_created();
         line.children_left_out = record.coverage != Coverage::Full;
 
-        // The mirror keeps only the start of long data, so such data is read from ZooKeeper. The line is marked as `changed` if the znode no longer matches the exported revision.
+        // The mirror keeps only the start of long data, so such data is read from ZooKeeper. The
+        // line is marked as `changed` if the znode no longer matches the exported revision.
         let is_complete =
             usize::try_from(stat.data_length).is_ok_and(|length| length == record.data.len());
         if !record.readable {

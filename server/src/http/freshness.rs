@@ -119,7 +119,8 @@ impl Observation {
 /// Returns the freshness of a response about the present. The handler may have read any revision
 /// between the two observations, so the result assumes the worst case.
 fn present(before: Observation, after: Observation, elapsed: Duration) -> Freshness {
-    // If the mirror is live both times but `since` has changed, it was not live at some moment in between. Otherwise the first status that is not live counts.
+    // If the mirror is live both times but `since` has changed, it was not live at some moment in
+    // between. Otherwise the first status that is not live counts.
     let status = match (before.status, after.status) {
         (ClusterStatus::Live, ClusterStatus::Live) if before.since != after.since => {
             ClusterStatus::Stale
@@ -183,7 +184,8 @@ mod tests {
             scanned_at: None,
         };
 
-        // An observation is a status, its start and the age of the data. The expected age is the one before the request, plus the 20 ms that the request takes.
+        // An observation is a status, its start and the age of the data. The expected age is the
+        // one before the request, plus the 20 ms that the request takes.
         for (before, after, status, age_ms) in [
             ((Live, 1, Some(300)), (Live, 1, Some(5)), Live, Some(320)),
             ((Live, 1, Some(300)), (Live, 2, Some(5)), Stale, Some(320)),

@@ -176,7 +176,8 @@ fn check_request(
     let is_own_site = headers
         .contains_key("sec-fetch-site")
         .then(|| single_header(headers, "sec-fetch-site") == Some("same-origin"));
-    // A change is refused if either header names another site. Without a token, at least one of the headers must be present.
+    // A change is refused if either header names another site. Without a token, at least one of the
+    // headers must be present.
     let is_unknown = (is_own_site, is_own_origin) == (None, None) && !has_token;
     if is_own_site == Some(false) || is_own_origin == Some(false) || is_unknown {
         return Err(OriginRefusal::ForeignChange.into());

@@ -406,7 +406,9 @@ impl<T: QuerySchema> Describe for Query<T> {
     }
 }
 
-/// Removes `null` from the schema of a query parameter. A query string cannot express null: an optional parameter is left out instead. The schema of an `Option` lists the real type first and `null` second, in either `type` or `anyOf`.
+/// Removes `null` from the schema of a query parameter. A query string cannot express null: an
+/// optional parameter is left out instead. The schema of an `Option` lists the real type first and
+/// `null` second, in either `type` or `anyOf`.
 fn without_null(mut schema: Value) -> Value {
     if let Some(plain) = schema["type"].get(0).cloned() {
         schema["type"] = plain;
@@ -461,7 +463,8 @@ impl<T> Answers<T> for Response {}
 impl Answers<()> for StatusCode {}
 impl<T, R: Answers<T>> Answers<T> for Result<R, HttpError> {}
 
-/// A handler whose arguments and result can all describe themselves. The macro below implements this for functions with one to four arguments.
+/// A handler whose arguments and result can all describe themselves. The macro below implements
+/// this for functions with one to four arguments.
 pub(super) trait DescribeHandler<Arguments> {
     type LastArgument;
     type Output;

@@ -1,4 +1,6 @@
-//! The handlers that try, save and delete the settings of paths, and send test alerts to receivers. A setting says what a path is and which limits it has. Its type is `Declaration`, and the API calls it a recipe.
+//! The handlers that try, save and delete the settings of paths, and send test alerts to receivers.
+//! A setting says what a path is and which limits it has. Its type is `Declaration`, and the API
+//! calls it a recipe.
 
 use axum::Json;
 use axum::extract::{Path, State};
@@ -68,7 +70,8 @@ pub(super) async fn create(
     validate(&wanted)?;
     wanted.cluster = Some(choose_cluster(&app, wanted.cluster.as_deref())?);
 
-    // With a name of its own, the setting is added beside any saved one. `earlier` is then an empty setting, which tells `change` that nothing is replaced.
+    // With a name of its own, the setting is added beside any saved one. `earlier` is then an empty
+    // setting, which tells `change` that nothing is replaced.
     let keeps_name = !wanted.name.is_empty() && app.may_declare(&principal, &wanted);
     let saved = app
         .recipes
@@ -238,7 +241,8 @@ fn audit_detail(
         return Ok(AuditDetail::SettingRemoved { path: path.into() });
     }
 
-    // The entry lists only the fields that differ from those of an empty setting. `claims` is left out of that list, because the entry has a separate field for it.
+    // The entry lists only the fields that differ from those of an empty setting. `claims` is left
+    // out of that list, because the entry has a separate field for it.
     let defaults = toml::Table::try_from(Declaration {
         claims: setting.claims.clone(),
         ..setting.emptied()

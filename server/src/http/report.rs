@@ -179,7 +179,8 @@ fn join_first(texts: &[String], limit: usize, separator: &str) -> Option<String>
 fn steps(detail: &ProblemDetail) -> Vec<String> {
     let mut lines: Vec<String> = detail.steps.iter().map(describe_step).collect();
 
-    // A long timeline keeps its first and last steps. One extra step is allowed, because the note would take the same room.
+    // A long timeline keeps its first and last steps. One extra step is allowed, because the note
+    // would take the same room.
     if lines.len() > MAX_STEPS + 1 {
         let middle = MAX_STEPS / 2..lines.len() - MAX_STEPS / 2;
         let note = format!("{} more steps, see the link", middle.len());

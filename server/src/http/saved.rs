@@ -93,7 +93,9 @@ async fn transactions(
 }
 
 impl SavedTree {
-    /// Adds a saved znode. Snapshots must be added oldest first, because the first ACL and the first data of each znode are kept. A snapshot of an ACL change supplies no data, so a later one may still add it.
+    /// Adds a saved znode. Snapshots must be added oldest first, because the first ACL and the
+    /// first data of each znode are kept. A snapshot of an ACL change supplies no data, so a later
+    /// one may still add it.
     fn add(&mut self, snapshot: &ZnodeSnapshot, visibility: &Visibility) {
         let ZnodeSnapshot { path, stat, .. } = snapshot;
         if !snapshot.is_listed() || !visibility.can_see(path) {

@@ -194,7 +194,8 @@ impl ConnectionLimits {
     /// Returns a permit to hold while the connection is open, or `None` if there are too many.
     fn admit(&self, peer: IpAddr) -> Option<(OwnedSemaphorePermit, Permit<IpAddr>)> {
         let peer = peer.to_canonical();
-        // Many users can share the address of a proxy or of this machine, so only the total limits such an address.
+        // Many users can share the address of a proxy or of this machine, so only the total limits
+        // such an address.
         let shared = peer.is_loopback() || contains_address(&self.trusted_proxies, peer);
         let address = self
             .by_address

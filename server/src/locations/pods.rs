@@ -225,7 +225,8 @@ impl PodList {
     /// Returns the owner of the address at a moment. The moment is known only as a range of
     /// milliseconds on the API server's clock.
     pub(super) fn owner_at(&self, moment: Option<RangeInclusive<i64>>) -> Owner {
-        // A pod with `hostNetwork` uses the address of its node. It is never named as the owner, but can make another owner ambiguous.
+        // A pod with `hostNetwork` uses the address of its node. It is never named as the owner,
+        // but can make another owner ambiguous.
         let (on_node, own): (Vec<&PodObject>, Vec<_>) =
             self.items.iter().partition(|pod| pod.spec.host_network);
         let is_in_use = own.iter().any(|pod| !pod.has_finished());
@@ -425,7 +426,8 @@ pub(super) mod tests {
         let container = json!([{ "state": { "running": { "startedAt": time(110) } } }]);
         let started_late = with(running("a", 10), "status", "containerStatuses", container);
 
-        // The numbers are the seconds at which a pod has started or finished. The moment in question is second 100.5, so a start that is rounded down to 100 may lie after it.
+        // The numbers are the seconds at which a pod has started or finished. The moment in
+        // question is second 100.5, so a start that is rounded down to 100 may lie after it.
         for (pods, owner) in [
             (vec![], Owner::NoPod),
             (vec![running("a", 99)], named("a", 99)),

@@ -110,7 +110,8 @@ impl Sessions {
             candidates.extend(reported.map(|session| (*session, AddressSource::Connection)));
         }
 
-        // If the mirror follows changes without delay, a znode that the previous revision lacks was created just now. That bounds its creation time without ZooKeeper's clock.
+        // If the mirror follows changes without delay, a znode that the previous revision lacks was
+        // created just now. That bounds its creation time without ZooKeeper's clock.
         let is_prompt = |revision: &Revision| {
             revision.info.status == ClusterStatus::Live && revision.info.fallback.is_none()
         };
@@ -129,7 +130,8 @@ impl Sessions {
             }
         }
 
-        // Idle sessions are forgotten after `MAX_IDLE`, or earlier while the table is more than half full.
+        // Idle sessions are forgotten after `MAX_IDLE`, or earlier while the table is more than
+        // half full.
         while let Some(&(since, session)) = self.idle.first()
             && (now.duration_since(since) > MAX_IDLE || self.all.len() > MAX_SESSIONS / 2)
         {
@@ -271,7 +273,8 @@ impl Sessions {
     /// Applies the API server's answer to a look-up. If the request has failed, `list` is `None`
     /// and the look-up is repeated.
     pub(super) fn receive_pods(&mut self, mut lookup: Lookup, list: Option<&PodList>) {
-        // The API server has begun to fail, so the host names that were withheld for its answer can now be published.
+        // The API server has begun to fail, so the host names that were withheld for its answer can
+        // now be published.
         if self.expects_pods && list.is_none() {
             self.changed.extend(self.all.keys());
         }
@@ -491,7 +494,9 @@ mod tests {
     }
 
     impl Scene {
-        /// Creates a scene in which the console first sees a Curator holder at second 100. `ctime` is the creation time that ZooKeeper reports. With `is_watching`, the console sees the znode appear; otherwise it is already in the first tree.
+        /// Creates a scene in which the console first sees a Curator holder at second 100. `ctime`
+        /// is the creation time that ZooKeeper reports. With `is_watching`, the console sees the
+        /// znode appear; otherwise it is already in the first tree.
         fn new(ctime: i64, is_watching: bool) -> Self {
             Self::with_name(WRITTEN, ctime, is_watching)
         }
@@ -548,7 +553,8 @@ mod tests {
             self.observe(self.revision.apply(Input::Sessions(report), self.time()));
         }
 
-        /// Answers the next look-ups, advances the clock by 10 seconds, and returns the published name. DNS always answers `host`. Without `pods`, the request to the API server fails.
+        /// Answers the next look-ups, advances the clock by 10 seconds, and returns the published
+        /// name. DNS always answers `host`. Without `pods`, the request to the API server fails.
         fn answer(&mut self, pods: Option<&[Value]>) -> Option<String> {
             let now = self.now();
             if let Some(lookup) = self.sessions.next_host_lookup(now) {
@@ -676,7 +682,9 @@ mod tests {
 
     #[test]
     fn wrong_clock_of_zookeeper_names_no_later_pod() {
-        // The znode is first seen at second 100, so a `ctime` of 500 is impossible, and so is 5 if the console saw it appear. Only the console's own observation counts then. The pod is named only if it certainly ran when the znode was created.
+        // The znode is first seen at second 100, so a `ctime` of 500 is impossible, and so is 5 if
+        // the console saw it appear. Only the console's own observation counts then. The pod is
+        // named only if it certainly ran when the znode was created.
         for (ctime, is_watching, pod_start, name) in [
             (500, true, 80, Some("a")),
             (500, true, 98, None),

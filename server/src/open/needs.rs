@@ -46,7 +46,8 @@ pub fn shortages(listing: &DirectoryListing, options: &LoadOptions) -> Vec<Short
         .chunk_by(|a, b| a.member == b.member)
         .map(|logs| logs.iter().copied().map(DataFile::disk_bytes).sum());
     let log_bytes: u64 = by_member.max().unwrap_or(0);
-    // An index of the changes alone takes a third of the logs' size. With trees, it takes 25% more than the logs and two snapshots.
+    // An index of the changes alone takes a third of the logs' size. With trees, it takes 25% more
+    // than the logs and two snapshots.
     let disk = match options.detail {
         Detail::Changes => log_bytes / 3,
         Detail::Trees => (log_bytes + 2 * snapshot_bytes) / 4 * 5,
@@ -66,7 +67,8 @@ pub fn shortages(listing: &DirectoryListing, options: &LoadOptions) -> Vec<Short
     let available = available_memory();
     // A temporary folder on a file system such as tmpfs takes memory too.
     let in_folder = if is_in_memory(folder) { disk } else { 0 };
-    // This first estimate assumes the most znodes that a snapshot of this size can have. Only if they would not fit is the snapshot read for a better estimate.
+    // This first estimate assumes the most znodes that a snapshot of this size can have. Only if
+    // they would not fit is the snapshot read for a better estimate.
     if in_folder + snapshot_bytes / MIN_STORED_ZNODE * MEMORY_PER_ZNODE > available {
         let needed = in_folder + largest.map_or(0, tree_bytes);
         found.extend((needed > available).then_some(Shortage::Memory { needed, available }));

@@ -133,7 +133,8 @@ impl Clients {
         reported
     }
 
-    /// Applies a command of the script to the named clients. Returns the znodes that an operator has deleted. If some of the clients hang, a restart or a kill affects only their processes.
+    /// Applies a command of the script to the named clients. Returns the znodes that an operator
+    /// has deleted. If some of the clients hang, a restart or a kill affects only their processes.
     pub(super) fn obey(
         &mut self,
         verb: Verb,
@@ -248,7 +249,8 @@ impl Thread {
         *session.or_insert_with(|| shared.server.open_session())
     }
 
-    /// Starts to wait for the thread's next lock or item, and creates its contender znode if its library has one.
+    /// Starts to wait for the thread's next lock or item, and creates its contender znode if its
+    /// library has one.
     fn join(&mut self, shared: &mut Shared) {
         shared.turn_count += 1;
         let minute = (shared.server.now / MINUTE).to_string();
@@ -299,7 +301,8 @@ impl Thread {
         self.znodes.push(znode);
     }
 
-    /// Whether the thread's newest znode is the oldest of the siblings whose names start with `label`.
+    /// Whether the thread's newest znode is the oldest of the siblings whose names start with
+    /// `label`.
     fn is_first(&self, server: &Server, label: &str) -> bool {
         let own = self.znodes.last().unwrap();
         let mut line = server.children(&own.parent().unwrap()).into_iter();
@@ -325,7 +328,9 @@ impl Thread {
             Form::ResourceLock => return self.is_first(server, &self.group.label),
             Form::Member => return true,
             Form::CuratorSemaphore => {
-                // A Curator client first gets an internal lock, and then creates its lease. It releases that lock, its second newest znode, once the leases are within the limit.
+                // A Curator client first gets an internal lock, and then creates its lease. It
+                // releases that lock, its second newest znode, once the leases are within the
+                // limit.
                 let leases = child(directory, "leases");
                 let newest = self.znodes.last().unwrap();
                 if !newest.is_within(&leases) {
@@ -377,7 +382,8 @@ impl Thread {
                 .is_none()
                 .then(|| directory.clone()),
             Form::KazooSemaphore => {
-                // The holder of kazoo's internal lock creates a lease if one is free. The lease is named after the 32 digits of the client's ID.
+                // The holder of kazoo's internal lock creates a lease if one is free. The lease is
+                // named after the 32 digits of the client's ID.
                 let has_turn = self.is_first(server, "")
                     && server.children(directory).len() < self.group.leases;
                 has_turn.then(|| child(directory, &self.znodes.last().unwrap().name()[..32]))
@@ -410,7 +416,8 @@ impl Thread {
 
     fn end_turn(&mut self, shared: &mut Shared) {
         let now = shared.server.now;
-        // With `every`, the next turn starts at the next multiple of that interval since this turn began.
+        // With `every`, the next turn starts at the next multiple of that interval since this turn
+        // began.
         let next = match self.group.every {
             Some(every) => now + every - (now - self.turn_started) % every,
             None => now + self.group.pause.draw(&mut shared.random, now).max(1),
@@ -431,7 +438,8 @@ impl Thread {
         self.leave(shared, next);
     }
 
-    /// Deletes the thread's znodes, and makes it idle until `next`. An empty lock directory with `{}` in its path is deleted too.
+    /// Deletes the thread's znodes, and makes it idle until `next`. An empty lock directory with
+    /// `{}` in its path is deleted too.
     fn leave(&mut self, shared: &mut Shared, next: i64) {
         for znode in self.znodes.drain(..).rev() {
             shared.server.delete(&znode);

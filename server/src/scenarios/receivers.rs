@@ -270,7 +270,8 @@ impl Endpoint {
         }
     }
 
-    /// Checks that the alerts that this receiver considers open are those of the metric, unless its last delivery has failed.
+    /// Checks that the alerts that this receiver considers open are those of the metric, unless its
+    /// last delivery has failed.
     fn check(&self, mut expected: OpenAlerts, now: i64) {
         let mut open: OpenAlerts = self.open.values().cloned().collect();
         for (labels, _) in self.ends.iter().filter(|(_, end)| **end > timestamp(now)) {

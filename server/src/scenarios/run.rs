@@ -231,7 +231,8 @@ impl Run {
         (!is_quiet).then_some(SLOW_TICK)
     }
 
-    /// Checks each incident against its alert: a muted incident must not page, an open one must have a series of its severity in the metric, and an ended one must lose that series.
+    /// Checks each incident against its alert: a muted incident must not page, an open one must
+    /// have a series of its severity in the metric, and an ended one must lose that series.
     fn check_life_cycle(
         &self,
         incidents: &[Arc<IncidentRecord>],

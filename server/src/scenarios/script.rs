@@ -22,7 +22,8 @@ pub(super) struct Script {
 pub(super) struct Group {
     pub(super) name: String,
     pub(super) form: Form,
-    /// The locks that a client takes, each while it holds the previous ones. `{}` stands for the number of the current minute, and `*` for a random number.
+    /// The locks that a client takes, each while it holds the previous ones. `{}` stands for the
+    /// number of the current minute, and `*` for a random number.
     pub(super) paths: Vec<String>,
     pub(super) count: i64,
     pub(super) threads: i64,
@@ -282,7 +283,8 @@ impl Length {
         match self {
             Self::Between(range) => random.i64(range.clone()),
             Self::HeavyTailed(median) => {
-                // The Box-Muller transform turns two uniform numbers into one with a standard normal distribution.
+                // The Box-Muller transform turns two uniform numbers into one with a standard
+                // normal distribution.
                 let radius = (-2.0 * (1.0 - random.f64()).ln()).sqrt();
                 let normal = radius * (TAU * random.f64()).cos();
                 (*median as f64 * normal.exp()) as i64

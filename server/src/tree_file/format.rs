@@ -251,7 +251,8 @@ impl FileWriter {
     }
 }
 
-/// Returns the length of a text inside a JSON string, where a control character takes up to six bytes, as in `\u0001`.
+/// Returns the length of a text inside a JSON string, where a control character takes up to six
+/// bytes, as in `\u0001`.
 fn escaped_length(text: &str) -> usize {
     let length = |byte| match byte {
         b'"' | b'\\' | b'\n' | b'\r' | b'\t' => 2,

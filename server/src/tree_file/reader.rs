@@ -121,7 +121,8 @@ pub fn read(
     };
     let mut characters = start.iter().filter(|byte| !byte.is_ascii_whitespace());
 
-    // The first three characters besides whitespace tell the formats apart. This console's own format is a JSON object too, but its first key is not a path.
+    // The first three characters besides whitespace tell the formats apart. This console's own
+    // format is a JSON object too, but its first key is not a path.
     match [(); 3].map(|()| characters.next().copied()) {
         [Some(b'{'), Some(b'"'), Some(b'/')] => flat::read_zk_shell(text, &mut builder)?,
         [Some(b'{'), ..] => {
@@ -154,7 +155,8 @@ fn read_lines(
     builder.file.certainty = header.certainty;
 
     let mut hash = Sha256::new();
-    // The first line that is not a znode must be the trailer. If it is neither, the error about the znode is reported.
+    // The first line that is not a znode must be the trailer. If it is neither, the error about the
+    // znode is reported.
     let trailer: Trailer = loop {
         let line = lines.next()?;
         match parse(line) {
@@ -276,7 +278,8 @@ impl FileBuilder<'_> {
         let record = record(&line, data, number)?;
 
         let data_bytes = record.data.len();
-        // Long data takes memory twice: all of it in `long_data`, and a copy of its start in the tree.
+        // Long data takes memory twice: all of it in `long_data`, and a copy of its start in the
+        // tree.
         let is_long = data_bytes > Tree::DATA_BYTES;
         let copy_bytes = if is_long { Tree::DATA_BYTES } else { 0 };
         let znode_bytes = ZNODE_OVERHEAD_BYTES + line.path.name().len() + data_bytes;

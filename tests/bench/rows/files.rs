@@ -105,7 +105,8 @@ async fn write_log(zookeeper: &mut PrivateZooKeeper, rounds: usize) {
 
     stream::iter(0..rounds)
         .for_each_concurrent(ROUNDS_IN_FLIGHT, |round| {
-            // Consecutive rounds use consecutive directories. After each pass over all directories, the next session takes over.
+            // Consecutive rounds use consecutive directories. After each pass over all directories,
+            // the next session takes over.
             write_round(&clients[round / DIRECTORIES % SESSIONS], round)
         })
         .await;

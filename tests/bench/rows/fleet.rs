@@ -1,7 +1,10 @@
 //! Measures what the console costs on an ordinary day, beside a scaled-down production ZooKeeper,
 //! while no browser is open.
 //!
-//! The day has four kinds of periods. In an idle one, the clients do nothing. In a quiet one, a short session comes and goes every ten seconds. In a busy one, the clients use their locks and write. Churn adds transactions that cause no watch event: sessions that come and go, and writes that fail.
+//! The day has four kinds of periods. In an idle one, the clients do nothing. In a quiet one, a
+//! short session comes and goes every ten seconds. In a busy one, the clients use their locks and
+//! write. Churn adds transactions that cause no watch event: sessions that come and go, and writes
+//! that fail.
 
 use std::error::Error;
 use std::time::Duration;
@@ -76,7 +79,8 @@ pub(super) async fn rows() -> Result<Vec<Row>, Box<dyn Error>> {
     let idle = Phase::new(DEFAULT_VERSION, "idle", idle);
     let busy = Phase::new(DEFAULT_VERSION, "busy", busy);
     let churn = Phase::new(DEFAULT_VERSION, "busy with churn", churn);
-    // Each number is a limit in the unit of its quantity. The constants that end in `LIMIT_ORIGIN` say where the limits come from.
+    // Each number is a limit in the unit of its quantity. The constants that end in `LIMIT_ORIGIN`
+    // say where the limits come from.
     let mut rows = vec![
         idle.limit_row(SENT, 66),
         busy.limit_row(SENT, 822),

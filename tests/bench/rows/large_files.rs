@@ -206,7 +206,8 @@ async fn moment_rows(console: &Console, transactions: usize, zookeeper: Duration
     let mut random = Random::seeded("files");
     let period_ms = summary.first.time.millis_until(summary.last.time) as usize;
     let mut moment = || Timestamp(summary.first.time.0 + random.pick(0..period_ms) as i64);
-    // Keep the slowest time of three kinds of requests: the locks and queues at a random moment, the tree at another random moment (`far`), and the tree one second before that (`near`).
+    // Keep the slowest time of three kinds of requests: the locks and queues at a random moment,
+    // the tree at another random moment (`far`), and the tree one second before that (`near`).
     let [mut locks, mut far, mut near] = [Duration::ZERO; 3];
     for _ in 0..MOMENTS {
         locks = locks.max(time(&["locks?", "queues?"], moment()).await);

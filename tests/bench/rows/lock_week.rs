@@ -85,7 +85,8 @@ async fn time_timeline(console: &Console, to: Timestamp, length_ms: i64) -> (Dur
 /// previous client's hold. Returns the time of the last transaction.
 fn write_week(path: &Path, turns: i64) -> io::Result<Timestamp> {
     let start = clock::now().0 - WEEK_MS;
-    // Spread the half turns evenly over the week, with a second to spare at each end. The client of turn N queues at half turn 2N. Its predecessor releases the lock at half turn 2N + 1.
+    // Spread the half turns evenly over the week, with a second to spare at each end. The client of
+    // turn N queues at half turn 2N. Its predecessor releases the lock at half turn 2N + 1.
     let time = |half_turns: i64| start + 1_000 + (WEEK_MS - 2_000) * half_turns / (2 * turns + 1);
     let session = |turn: i64| 1 + turn % SESSIONS;
     let znode = |turn: i64| format!("{LOCK}/{turn:032x}__lock__{turn:010}");

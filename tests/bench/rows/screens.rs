@@ -31,7 +31,8 @@ impl ManyLocks {
         let holder = browser_speed::create_locks(&connect, count).await;
 
         let console = seeded_zookeeper::console(&connect, Budget::Default).await;
-        // Each lock is a directory and its holder. The other five znodes are their parent, the root and ZooKeeper's own.
+        // Each lock is a directory and its holder. The other five znodes are their parent, the root
+        // and ZooKeeper's own.
         memory::wait_for_znodes(&console, 2 * count as u64 + 5, TIMEOUT).await;
         Ok(Self {
             console,

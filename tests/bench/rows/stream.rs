@@ -62,7 +62,8 @@ pub(super) async fn recorder() -> Result<Vec<Row>, Box<dyn Error>> {
     // The sampling period is not a multiple of the load's interval, so that the samples fall into
     // all phases of the load.
     let period = Duration::from_millis(23);
-    // Each run lasts a quarter of the measurement time. The number of changes is even, because they add and remove a waiter in turn.
+    // Each run lasts a quarter of the measurement time. The number of changes is even, because they
+    // add and remove a waiter in turn.
     let changes = (measurement_time().as_millis() / period.as_millis() / 8) as usize * 2;
     let mut medians = [Vec::new(), Vec::new()];
     for _ in 0..RUNS {

@@ -20,7 +20,8 @@ const MIRROR_COSTS: &str = "The mirror reads each new znode on the same two core
 const COPY_COSTS: &str = "Later 3.5, as for an import. A copy also reads each source again before its batch, and runs gave 3.2 to 3.7.";
 
 pub(super) async fn rows() -> Result<Vec<Row>, Box<dyn Error>> {
-    // The tree has a tenth of the usual number of znodes. Each directory counts as one of them, so it gets one child fewer.
+    // The tree has a tenth of the usual number of znodes. Each directory counts as one of them, so
+    // it gets one child fewer.
     let size = TreeSize {
         directories: DIRECTORIES,
         znodes_per_directory: (znode_count() / 10 / DIRECTORIES).max(2) - 1,

@@ -46,7 +46,8 @@ pub async fn open_large_directory(
         "document.querySelectorAll('[data-testid=tree-row][data-path^=\"{directory}/\"]').length >= 5"
     );
     let opened = browser.time_until(&expand(directory), &children).await;
-    // This script finds the element that scrolls: the nearest ancestor of a row whose content is higher than the element itself.
+    // This script finds the element that scrolls: the nearest ancestor of a row whose content is
+    // higher than the element itself.
     let list = "(() => { let at = document.querySelector('[data-testid=tree-row]'); \
                 while (at && at.scrollHeight <= at.clientHeight + 1) at = at.parentElement; return at; })()";
     browser.script(&format!("window.list = {list}")).await;

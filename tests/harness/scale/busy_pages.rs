@@ -193,7 +193,8 @@ async fn visit_pages(
     }
 }
 
-/// Slows the browser down for `span`, and returns the longest time for which the list still showed a holder after its successor had got the lock.
+/// Slows the browser down for `span`, and returns the longest time for which the list still showed
+/// a holder after its successor had got the lock.
 async fn throttled_lag(browser: &Browser, committed: &CommitTimes, span: Duration) -> Duration {
     let start = Instant::now();
     let start_ms = crate::clock::now().0;

@@ -102,7 +102,8 @@ async fn run_consumer(
             .await
             .expect("the item is claimed");
 
-        // The work takes between 50 and 150 ms. The two primes only scatter the times over that range.
+        // The work takes between 50 and 150 ms. The two primes only scatter the times over that
+        // range.
         let work_ms = 50 + (round + u64::from(number)) * 37 % 101;
         tokio::time::sleep(Duration::from_millis(work_ms)).await;
 

@@ -1,4 +1,5 @@
-//! Measures what a console costs beside a scaled-down production ZooKeeper. The fleet is the crowd of simulated clients that use this server.
+//! Measures what a console costs beside a scaled-down production ZooKeeper. The fleet is the crowd
+//! of simulated clients that use this server.
 
 mod load;
 mod server;

@@ -46,7 +46,8 @@ pub async fn measure(
         .wait_for(id, "the lock is shown", |content| has_members(content, 1))
         .await;
 
-    // Two tasks report when they see a change: one listens to a plain watch, and the other to the stream. Small channels are enough, because there is only one change at a time.
+    // Two tasks report when they see a change: one listens to a plain watch, and the other to the
+    // stream. Small channels are enough, because there is only one change at a time.
     let (event_sender, mut events) = mpsc::channel(16);
     let listener = seeded_zookeeper::client(connect).await;
     let mut watcher = listener
@@ -127,7 +128,8 @@ fn has_members(content: &Content, members: usize) -> bool {
     }
 }
 
-/// Makes the change with this number. An even change adds a new waiter, and the next change removes that waiter. Their numbers start at 1, because contender 0 is the holder.
+/// Makes the change with this number. An even change adds a new waiter, and the next change removes
+/// that waiter. Their numbers start at 1, because contender 0 is the holder.
 async fn add_or_remove_waiter(writer: &Client, change: usize) {
     match change % 2 {
         0 => create_contender(writer, 1 + change / 2).await,

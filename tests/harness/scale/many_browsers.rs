@@ -74,7 +74,8 @@ pub async fn measure(
         let id = stream.subscribe(view()).await;
         // The sampled browsers are spread evenly from the first to the last.
         if number % (browsers / SAMPLED_BROWSERS).max(1) == 0 {
-            // A sampled browser decodes each frame at once, and records the lag of each new holder in it.
+            // A sampled browser decodes each frame at once, and records the lag of each new holder
+            // in it.
             let committed = committed.clone();
             let lags = lags.clone();
             let mut stopped = stopped.clone();
@@ -235,7 +236,8 @@ async fn collect_frames(
             message = stream.next_message() => message,
         };
         match &message {
-            // Only snapshots and deltas are stored. The first byte of a frame is the index of its variant in `ServerFrame`, and these two have 1 and 2.
+            // Only snapshots and deltas are stored. The first byte of a frame is the index of its
+            // variant in `ServerFrame`, and these two have 1 and 2.
             Message::Binary(bytes) if matches!(bytes.first(), Some(1 | 2)) => {
                 last = Instant::now();
                 let mut cache = cache.lock();
@@ -303,7 +305,8 @@ fn holders(list: &zooscope_protocol::stream::view::LockList) -> Holders {
 #[derive(Debug)]
 pub struct ContendedLocks {
     clients: Vec<Client>,
-    /// The contenders of each lock, the holder first. Each has the index of its session in `clients`, and the name of its znode.
+    /// The contenders of each lock, the holder first. Each has the index of its session in
+    /// `clients`, and the name of its znode.
     queues: Vec<std::collections::VecDeque<(usize, String)>>,
     /// The number of the contender that was enqueued last.
     next: usize,
@@ -385,7 +388,8 @@ impl ContendedLocks {
 
         let mut changes = 0;
         let mut lock = 0;
-        // `rate` counts changes, and a handover is two of them: the holder leaves, and a new waiter joins.
+        // `rate` counts changes, and a handover is two of them: the holder leaves, and a new waiter
+        // joins.
         let locks_per_tick = (rate as f64 * CHANGE_INTERVAL.as_secs_f64() / 2.0).ceil() as usize;
         while start.elapsed() < span {
             ticks.tick().await;

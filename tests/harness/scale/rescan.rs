@@ -44,7 +44,8 @@ pub async fn measure(seeded: &SeededZooKeeper, limit: Duration) -> RescanResult 
     let client = seeded.client().await;
     let mut stream = StreamClient::open(&console).await;
     let mut views = Vec::new();
-    // Subscribe to the directories that will change, in the order of `CHANGES`, and then to three that will not.
+    // Subscribe to the directories that will change, in the order of `CHANGES`, and then to three
+    // that will not.
     for directory in 0..CHANGES.iter().sum::<usize>() + 3 {
         views.push(stream.load(children_view(directory)).await);
     }

@@ -17,7 +17,8 @@ const REQUEST_INTERVAL: Duration = Duration::from_millis(2);
 /// the machine affects both alike.
 const ROUNDS: u32 = 5;
 
-/// The phase that a request is counted in. Requests during `Idle`, such as those while a console starts, are not evaluated.
+/// The phase that a request is counted in. Requests during `Idle`, such as those while a console
+/// starts, are not evaluated.
 #[derive(Clone, Copy, PartialEq)]
 enum Phase {
     Idle,
@@ -54,7 +55,8 @@ pub async fn measure(seeded: &SeededZooKeeper, span: Duration) -> ScanImpact {
             tokio::time::sleep(span / ROUNDS).await;
             phase.set(Phase::Idle);
 
-            // Start consoles until the scans so far have lasted as long as the phases without a console.
+            // Start consoles until the scans so far have lasted as long as the phases without a
+            // console.
             while scan_time < span * round / ROUNDS {
                 let console = seeded.console(Budget::Default).await;
                 console.lower_priority();

@@ -113,7 +113,8 @@ pub async fn measure(connect: &str, console: &Console, span: Duration) -> WriteR
 
     let caught_up_after = ended.elapsed();
     let lag = writes.iter().filter_map(|(version, written)| {
-        // The stream may skip versions, so a write counts as shown with the first update that has its version or a later one.
+        // The stream may skip versions, so a write counts as shown with the first update that has
+        // its version or a later one.
         let first = shown.partition_point(|(shown, _)| shown < version);
         shown
             .get(first)

@@ -27,7 +27,9 @@ fn kind_name(kind: RecipeKind, confidence: Confidence) -> String {
     }
 }
 
-/// Returns the version of the software in each recording, keyed by its name as [`key`] writes it. A recording is a file with what the real software did in ZooKeeper during a run, and its first line names the software.
+/// Returns the version of the software in each recording, keyed by its name as [`key`] writes it. A
+/// recording is a file with what the real software did in ZooKeeper during a run, and its first
+/// line names the software.
 fn recorded_versions() -> BTreeMap<String, String> {
     let version = |file: io::Result<DirEntry>| {
         let text = fs::read_to_string(file.unwrap().path()).unwrap();
@@ -75,7 +77,8 @@ fn evidence_name(evidence: Evidence) -> &'static str {
     }
 }
 
-/// Returns the cell of the column `advice`, which says whether the advice for problems was tried against the real software. The cell is empty if there is no such advice.
+/// Returns the cell of the column `advice`, which says whether the advice for problems was tried
+/// against the real software. The cell is empty if there is no such advice.
 fn advice_name(capability: &Capability) -> &'static str {
     let has = |test: fn(&Guidance) -> bool| capability.guidance.iter().any(test);
     // A library that was never run in a test may have the same znode layout as one that was, and so

@@ -108,7 +108,8 @@ impl Fault {
                 }
             }
             Self::AclsTightened => {
-                // Retry, because the client gives up its connection if the server stalls for four seconds.
+                // Retry, because the client gives up its connection if the server stalls for four
+                // seconds.
                 let connect = ensemble.servers[leader].connect();
                 let hide = async || hide_members(&connect).await;
                 let count = eventually("the members are private", RECOVERY_TIMEOUT, hide).await;

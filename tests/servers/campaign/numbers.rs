@@ -72,7 +72,8 @@ impl Census {
             serving: serving.map(|(id, _)| id).collect(),
         };
 
-        // On a busy machine, a new server answers on its plain port many seconds before it answers over TLS. Until then, a console that uses TLS is right to count that server as out.
+        // On a busy machine, a new server answers on its plain port many seconds before it answers
+        // over TLS. Until then, a console that uses TLS is right to count that server as out.
         for (id, address) in (1..).zip(secure) {
             let is_disputed = census.false_statements().contains(&Statement::IsOut(id));
             if is_disputed && !answers_handshake(address).await {
@@ -218,7 +219,8 @@ impl std::fmt::Display for Falsehood {
 
 #[test]
 fn false_time_adds_up_until_the_statement_is_true() {
-    // Each letter stands for one second, in which the console says "2 available" rightly (`r`), wrongly (`w`), or not at all (`-`).
+    // Each letter stands for one second, in which the console says "2 available" rightly (`r`),
+    // wrongly (`w`), or not at all (`-`).
     let longest = |seconds: &str| {
         let census = |(second, letter): (i64, char)| Census {
             at: Timestamp(second * 1_000),

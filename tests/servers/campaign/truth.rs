@@ -36,7 +36,10 @@ pub(super) fn is_possible(
             .any(|turn| turn.acquired_ms < start && turn.confirmed_ms > Some(end));
     };
 
-    // The holder is impossible if an earlier znode still existed after the period, if the holder had released before the period, or if a later znode had acquired before it. A client that lost its session while it waited has no turn in the log, but the turns before and after it still set these limits.
+    // The holder is impossible if an earlier znode still existed after the period, if the holder
+    // had released before the period, or if a later znode had acquired before it. A client that
+    // lost its session while it waited has no turn in the log, but the turns before and after it
+    // still set these limits.
     let position = sequence(holder);
     turns
         .iter()

@@ -48,7 +48,8 @@ pub(super) enum Edit {
     Zero(usize, usize),
 }
 
-/// Flips a bit in the last byte of a snapshot's database id. Only the checksum, which ZooKeeper calls the seal, reveals that change.
+/// Flips a bit in the last byte of a snapshot's database id. Only the checksum, which ZooKeeper
+/// calls the seal, reveals that change.
 const WRONG_SEAL: Edit = Edit::FlipBit(15, 0);
 
 /// Each kind of damage, and some combinations.
@@ -56,7 +57,8 @@ pub(super) fn catalogue() -> Vec<Vec<Damage>> {
     use Damage::*;
     use Edit::*;
 
-    // A log has a header of 16 bytes, with the magic number at offset 0 and the version at 4. Its first record has the checksum at 16, the length at 24, and the transaction from 28.
+    // A log has a header of 16 bytes, with the magic number at offset 0 and the version at 4. Its
+    // first record has the checksum at 16, the length at 24, and the transaction from 28.
     let log_edits = [
         Remove,
         AddSuffix,
@@ -72,7 +74,9 @@ pub(super) fn catalogue() -> Vec<Vec<Damage>> {
         Zero(16, 12),
         Zero(0, usize::MAX),
     ];
-    // 2,097,150 bytes is the largest record that ZooKeeper reads by default. ZooKeeper tries to read the digest of a `CloseWithoutList` as a list of paths, and the two digests make that fail in different ways.
+    // 2,097,150 bytes is the largest record that ZooKeeper reads by default. ZooKeeper tries to
+    // read the digest of a `CloseWithoutList` as a list of paths, and the two digests make that
+    // fail in different ways.
     let mut cases = vec![
         vec![],
         vec![RemoveAll("snapshot.")],
@@ -109,7 +113,8 @@ pub(super) fn catalogue() -> Vec<Vec<Damage>> {
 
 impl Damage {
     pub(super) fn random(random: &mut Random) -> Self {
-        // The newest file is chosen twice as often as each of the two before it. A third of the offsets aim at the start of the file, where its header is.
+        // The newest file is chosen twice as often as each of the two before it. A third of the
+        // offsets aim at the start of the file, where its header is.
         let file = random.pick(0..4).saturating_sub(1);
         let range = if random.one_in(3) { 0..80 } else { 0..100_000 };
         let offset = random.pick(range);
@@ -188,7 +193,8 @@ impl Damage {
 
 impl Edit {
     fn apply(self, file: &std::path::Path) -> Option<()> {
-        // The contents end with the last byte that is not zero, because ZooKeeper pads its logs with zeros.
+        // The contents end with the last byte that is not zero, because ZooKeeper pads its logs
+        // with zeros.
         let used = fs::read(file)
             .unwrap()
             .iter()
@@ -233,7 +239,8 @@ fn log(zxid: i64, code: i32, body: &[u8]) -> Vec<u8> {
     .concat()
 }
 
-/// Returns a snapshot without sessions and ACLs. It has the root, and a znode at `path` with this many bytes of data.
+/// Returns a snapshot without sessions and ACLs. It has the root, and a znode at `path` with this
+/// many bytes of data.
 fn snapshot(path: &str, bytes: usize) -> Vec<u8> {
     let (open_acl, stat) = (&[0xff; 8], &[0; 60]);
     let znode = |path: &str, bytes| {

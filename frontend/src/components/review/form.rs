@@ -104,7 +104,8 @@ impl Dialog {
 
         let is_release = self.review.read_value().kind() == ActionKind::Release;
         let is_forced = self.choice.chosen.get() == Some(RemedyKind::Release);
-        // A release can be executed only after the user has explicitly chosen to force it, unless its approval has been requested already.
+        // A release can be executed only after the user has explicitly chosen to force it, unless
+        // its approval has been requested already.
         let needs_choice = is_release && !is_forced && self.approval_state().is_none();
 
         let own_reason = || match self.approval_state() {
@@ -228,7 +229,8 @@ fn first_field(dialog: Dialog) -> Option<Field> {
     }
 
     let plan = dialog.shown_plan.read_untracked();
-    // A required reason comes before the confirmation, so the confirmation gets the focus only if the reason is optional.
+    // A required reason comes before the confirmation, so the confirmation gets the focus only if
+    // the reason is optional.
     let plan = plan.as_ref().filter(|plan| !plan.requirements.reason);
     match plan.is_some_and(|plan| plan.confirmation().is_some()) {
         true => Some(Field::Confirmation),

@@ -108,7 +108,8 @@ fn successors(target: ViewHandle<LockDetail>, plan: Memo<Option<Plan>>) -> AnyVi
 
     let lines = move || {
         let (plan, waiters) = (plan.read(), waiters.read());
-        // The plan has one `NextHolder` effect for each next holder, in the order of the line. So each such effect takes the name of the next waiter.
+        // The plan has one `NextHolder` effect for each next holder, in the order of the line. So
+        // each such effect takes the name of the next waiter.
         let mut names = waiters.iter().map(member_name);
         let effects = plan.as_ref()?.effects.iter();
 

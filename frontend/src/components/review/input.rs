@@ -68,7 +68,8 @@ impl InputState {
         self.is_outdated() && matches!(*self.review.read(), Ok(Review::Job(_)))
     }
 
-    /// Starts the effects that request a dry run after each pause in typing, and again when a lost connection returns.
+    /// Starts the effects that request a dry run after each pause in typing, and again when a lost
+    /// connection returns.
     pub(super) fn plan_while_typing(self, dialog: Dialog) {
         let was_job = StoredValue::new(false);
 
@@ -95,7 +96,8 @@ impl InputState {
             }
 
             let turn = self.next_turn();
-            // Only a complete input counts as outdated, because no plan will arrive for an incomplete one.
+            // Only a complete input counts as outdated, because no plan will arrive for an
+            // incomplete one.
             self.is_outdated.set(is_complete);
             if !is_complete {
                 return dialog.stage.set(Stage::Planning);
@@ -118,7 +120,8 @@ impl InputState {
         });
     }
 
-    /// Requests a dry run for the current input and shows its plan. If another dry run is still running, this one is queued and starts when the other has returned.
+    /// Requests a dry run for the current input and shows its plan. If another dry run is still
+    /// running, this one is queued and starts when the other has returned.
     pub(super) fn dry_run(self, dialog: Dialog) {
         let Ok(review) = self.review.get_untracked() else {
             return;
@@ -146,7 +149,8 @@ impl InputState {
         });
     }
 
-    /// Requests the real plan. That plan is executed at once if the user has already seen it, either as the dry run or in the fields themselves. Otherwise it is only shown.
+    /// Requests the real plan. That plan is executed at once if the user has already seen it,
+    /// either as the dry run or in the fields themselves. Otherwise it is only shown.
     pub(super) fn submit(self, dialog: Dialog) {
         let is_enabled = move || untrack(|| dialog.disabled_reason(self.cluster)).is_none();
         if self.is_submitting.get_value() || !is_enabled() {

@@ -260,7 +260,8 @@ fn interruption(
     )
 }
 
-/// Renders the Stop button while the job runs. Afterwards it renders Close, and for a job that has changed something also Undo, if possible, and the links of a transfer.
+/// Renders the Stop button while the job runs. Afterwards it renders Close, and for a job that has
+/// changed something also Undo, if possible, and the links of a transfer.
 fn footer(dialog: Dialog, job: Option<Operation>, state: Option<JobState>) -> AnyView {
     let Some(job) = job else {
         return closing_footer(dialog, ());

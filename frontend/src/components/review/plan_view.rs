@@ -168,7 +168,9 @@ fn other_znodes(stage: RwSignal<Stage>, review: StoredValue<ActionReview>) -> Dy
         Some(review.read_value().other_identities(plan))
     };
 
-    // The memo holds the znodes of the plan that the user has read, and those of the new plan if the plan has changed. The list is redrawn only if these change, so that a long list keeps its scroll position.
+    // The memo holds the znodes of the plan that the user has read, and those of the new plan if
+    // the plan has changed. The list is redrawn only if these change, so that a long list keeps its
+    // scroll position.
     let others = Memo::new(move |_| match &*stage.read() {
         Stage::Changed(old, Ok(new)) => Some((identities(old)?, identities(new))),
         other => Some((identities(other.plan()?)?, None)),

@@ -47,9 +47,11 @@ struct Requeue {
     /// How many more times the dialog may correct `state` and plan again after a refusal. The
     /// number drops to 0 once the user has seen a plan.
     corrections: StoredValue<u8>,
-    /// The czxid of the claim in the plan that the user has seen. A claim is the ephemeral znode with which a consumer holds the item.
+    /// The czxid of the claim in the plan that the user has seen. A claim is the ephemeral znode
+    /// with which a consumer holds the item.
     reviewed_claim: StoredValue<Option<Zxid>>,
-    /// Whether the review was interrupted, because the item has changed hands or left the queue. The flag stays set until the user asks for a new review.
+    /// Whether the review was interrupted, because the item has changed hands or left the queue.
+    /// The flag stays set until the user asks for a new review.
     is_interrupted: RwSignal<bool>,
 }
 
@@ -153,7 +155,9 @@ impl Requeue {
         self.dialog.plan();
     }
 
-    /// Starts two effects. The first calls [`Self::react`] for each new stage. The second plans again when the item's claim changes, or the first item of the queue if the chosen place is the front.
+    /// Starts two effects. The first calls [`Self::react`] for each new stage. The second plans
+    /// again when the item's claim changes, or the first item of the queue if the chosen place is
+    /// the front.
     fn follow_stage(self) {
         let stage = self.dialog.stage;
 
@@ -184,9 +188,12 @@ impl Requeue {
         });
     }
 
-    /// Reacts to a new stage of the dialog. `was_ready` says whether the previous stage was `Ready`.
+    /// Reacts to a new stage of the dialog. `was_ready` says whether the previous stage was
+    /// `Ready`.
     ///
-    /// If a refusal shows that the item is not in the assumed state, this corrects the state and plans again. If the item has changed hands since the user saw a plan, or is gone, it interrupts the review.
+    /// If a refusal shows that the item is not in the assumed state, this corrects the state and
+    /// plans again. If the item has changed hands since the user saw a plan, or is gone, it
+    /// interrupts the review.
     fn react(self, stage: Stage, was_ready: bool, is_gone: bool) {
         let refusal = match stage {
             Stage::Ready(body) => {
@@ -229,7 +236,8 @@ impl Requeue {
             .queue
             .read(|detail: &QueueDetail| detail.queue.as_ref().map(|queue| queue.kind))
             .flatten();
-        // The refusal tells the item's real state. Each arm pairs that state with a place that suits it.
+        // The refusal tells the item's real state. Each arm pairs that state with a place that
+        // suits it.
         let (state, place) = match refusal {
             Some(RefusalCode::Changed | RefusalCode::NoNode) if is_gone => {
                 return self.is_interrupted.set(true);
@@ -360,7 +368,8 @@ impl Requeue {
         view! { <p class="safer-way">{dynamic(advice)} {copy_stop_button(remedy)}</p> }.into_any()
     }
 
-    /// Renders the message that replaces an interrupted review, and says what has happened to the item.
+    /// Renders the message that replaces an interrupted review, and says what has happened to the
+    /// item.
     fn interruption(self) -> AnyView {
         let dialog = self.dialog;
         let review = self.opened.get_value();
@@ -369,7 +378,8 @@ impl Requeue {
             .with("item", &name)
             .href();
 
-        // Once the item is gone, it is looked up among the items that have left the queue. The request is repeated until its record appears there.
+        // Once the item is gone, it is looked up among the items that have left the queue. The
+        // request is repeated until its record appears there.
         let left = use_request(move || {
             self.is_gone.get().then(|| LeftItemsRequest {
                 path: review.scope.clone(),

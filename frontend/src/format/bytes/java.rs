@@ -26,7 +26,8 @@ pub(super) fn classes_and_strings(data: &[u8], max: usize) -> String {
         && let Some((&mark, after)) = rest.split_first()
     {
         rest = after;
-        // The marker is tried on a copy of the position. If it turns out to be no marker, the scan continues at the next byte.
+        // The marker is tried on a copy of the position. If it turns out to be no marker, the scan
+        // continues at the next byte.
         let mut cursor = after;
 
         let line = match mark {
@@ -66,7 +67,9 @@ fn class<'a>(data: &mut &'a [u8]) -> Option<&'a str> {
     let name = string(data)?;
     data.split_off(..VERSION_AND_FLAGS_BYTES)?;
 
-    // The number of fields comes first. Each field has a type code and a name. An object (`L`) or an array (`[`) also names its type, either as a string or as a 4-byte reference to an earlier string. The other codes are those of the primitive types.
+    // The number of fields comes first. Each field has a type code and a name. An object (`L`) or
+    // an array (`[`) also names its type, either as a string or as a 4-byte reference to an earlier
+    // string. The other codes are those of the primitive types.
     for _ in 0..length(data)? {
         let code = *data.split_off_first()?;
         string(data)?;

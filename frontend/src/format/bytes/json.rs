@@ -24,7 +24,8 @@ pub(in crate::format) fn indent(text: &str, max: usize) -> String {
             break;
         }
         if in_string {
-            // The string ends at a quote that is not escaped. `escaped` says whether the previous character was a backslash that escapes this one.
+            // The string ends at a quote that is not escaped. `escaped` says whether the previous
+            // character was a backslash that escapes this one.
             in_string = escaped || character != '"';
             escaped = character == '\\' && !escaped;
             indented.push(character);

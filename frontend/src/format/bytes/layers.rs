@@ -104,7 +104,8 @@ fn remove_layer(data: &[u8], truncated: bool) -> Option<Payload> {
         const TRAILER_BYTES: usize = 8;
 
         let inflated = inflate(deflated, 0, truncated)?;
-        // Bytes after the trailer, such as a second gzip stream, are not decoded, so the content then counts as cut.
+        // Bytes after the trailer, such as a second gzip stream, are not decoded, so the content
+        // then counts as cut.
         let is_cut = inflated.is_cut || inflated.trailing_bytes > TRAILER_BYTES;
         return Some(Payload {
             layer: "gzip",
@@ -137,7 +138,8 @@ fn remove_layer(data: &[u8], truncated: bool) -> Option<Payload> {
 
 /// Returns the data after the gzip header (RFC 1952), or `None` if there is no such header.
 ///
-/// The header has ten fixed bytes, which begin with two magic bytes, the method (8 is deflate) and the flags. Each flag below announces an optional field after those ten bytes.
+/// The header has ten fixed bytes, which begin with two magic bytes, the method (8 is deflate) and
+/// the flags. Each flag below announces an optional field after those ten bytes.
 fn without_gzip_header(data: &[u8]) -> Option<&[u8]> {
     const CHECKSUM: u8 = 2;
     const EXTRA: u8 = 4;
@@ -204,7 +206,8 @@ fn inflate(data: &[u8], flags: u32, truncated: bool) -> Option<Inflated> {
     })
 }
 
-/// Returns the text of a serialized Java `String`. The marker 0x74 is followed by a length of 2 bytes, and the marker 0x7c of a long string by a length of 8 bytes.
+/// Returns the text of a serialized Java `String`. The marker 0x74 is followed by a length of 2
+/// bytes, and the marker 0x7c of a long string by a length of 8 bytes.
 fn java_string(data: &[u8]) -> Option<&[u8]> {
     let (length, text) = match data.strip_prefix(&java::STREAM)?.split_first()? {
         (0x74, rest) => rest
@@ -218,7 +221,8 @@ fn java_string(data: &[u8]) -> Option<&[u8]> {
     Some(&text[..text.len().min(usize::try_from(length).ok()?)])
 }
 
-/// Returns the class of a serialized object (marker 0x73) or array (marker 0x75). That marker is followed by 0x72 for a class description, a length of 2 bytes, and the name of the class.
+/// Returns the class of a serialized object (marker 0x73) or array (marker 0x75). That marker is
+/// followed by 0x72 for a class description, a length of 2 bytes, and the name of the class.
 fn java_class(data: &[u8]) -> Option<&str> {
     let ([0x73 | 0x75, 0x72, length @ ..], name) =
         data.strip_prefix(&java::STREAM)?.split_first_chunk::<4>()?
@@ -260,7 +264,8 @@ fn message_after_line(data: &[u8]) -> Option<&[u8]> {
     let is_binary = message
         .iter()
         .any(|byte| byte.is_ascii_control() && !byte.is_ascii_whitespace());
-    // The bytes must be a valid message both up to the announced length and as a whole, because more fields may follow the announced part.
+    // The bytes must be a valid message both up to the announced length and as a whole, because
+    // more fields may follow the announced part.
     let is_message =
         is_binary && protobuf::is_message(message.get(..length)?) && protobuf::is_message(message);
     (is_line && is_message).then_some(message)

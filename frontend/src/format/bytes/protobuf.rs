@@ -28,7 +28,8 @@ fn write_fields(mut data: &[u8], depth: usize, max: usize, text: &mut String) ->
 
         match value {
             Value::Number(number) => write!(text, "{number}")?,
-            // A fixed-length number is stored with its lowest byte first, so its bytes are reversed.
+            // A fixed-length number is stored with its lowest byte first, so its bytes are
+            // reversed.
             Value::Bits(bytes) => write!(text, "0x{}", hex(bytes.iter().rev()))?,
             Value::Bytes(bytes) if depth < MAX_DEPTH && !is_text(bytes) && is_message(bytes) => {
                 text.push_str("{\n");
@@ -82,7 +83,8 @@ mod tests {
 
     #[test]
     fn nested_messages_are_limited() {
-        // The innermost message is `1: 1`. Each round wraps the data in field 1 (tag 0x0a) of a new message.
+        // The innermost message is `1: 1`. Each round wraps the data in field 1 (tag 0x0a) of a new
+        // message.
         let mut data = vec![0x08, 0x01];
         for _ in 0..40 {
             data = [

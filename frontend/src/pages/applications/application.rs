@@ -425,7 +425,9 @@ fn queue_depth(queue: Row<Queue>) -> AnyView {
         .into_any()
 }
 
-/// Renders a path relative to the application's root. A known election gets its title instead. The path is not truncated, because the elections of an application differ in the middle of their paths.
+/// Renders a path relative to the application's root. A known election gets its title instead. The
+/// path is not truncated, because the elections of an application differ in the middle of their
+/// paths.
 fn relative_path(path: Option<&ZnodePath>, root: &ZnodePath) -> AnyView {
     let names: Vec<&str> = path
         .iter()

@@ -35,7 +35,8 @@ static ORDERS: [UrlOption<HostSort>; 3] = [
 pub(super) fn client_panels() -> AnyView {
     let router = expect_context::<Router>();
     let shows_all = RwSignal::new(false);
-    // This is `Some` after the user has asked for a count of the watches. The next request then starts that count, and resets the signal.
+    // This is `Some` after the user has asked for a count of the watches. The next request then
+    // starts that count, and resets the signal.
     let requested_count = RwSignal::new(None);
 
     let key = move || {
@@ -60,7 +61,8 @@ pub(super) fn client_panels() -> AnyView {
         }
         answer
     });
-    // The refreshing stops once the server has refused the request. It continues after an error without a code, such as a lost connection.
+    // The refreshing stops once the server has refused the request. It continues after an error
+    // without a code, such as a lost connection.
     clients.refresh_every(REFRESH_INTERVAL, move || {
         untrack(|| clients.error()).is_none_or(|error| error.code().is_none())
     });

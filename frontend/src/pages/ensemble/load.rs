@@ -199,7 +199,8 @@ fn panels(history: &LoadHistory, quantities: &[Quantity], servers: &[ServerKey])
     quantities.iter().filter(is_shown).map(panel).collect()
 }
 
-/// Returns the left and right edge of each run of columns in which nothing was recorded. A column is one time step of the history.
+/// Returns the left and right edge of each run of columns in which nothing was recorded. A column
+/// is one time step of the history.
 fn gaps(history: &LoadHistory, range: TimeRange) -> Vec<(f64, f64)> {
     let edge = |column: usize| {
         range.position(Timestamp(

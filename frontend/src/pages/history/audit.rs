@@ -105,7 +105,9 @@ impl AuditLog {
     /// unless the filters have changed.
     fn merge_newest(&mut self, filters: AuditRequest, page: &AuditPage) {
         let is_same_query = self.filters.as_ref() == Some(&filters);
-        // `page.next` is the cursor for the entries before this page, so a lower `seq` is older than the page. An older entry is dropped all the same if the page has a newer record of the same action.
+        // `page.next` is the cursor for the entries before this page, so a lower `seq` is older
+        // than the page. An older entry is dropped all the same if the page has a newer record of
+        // the same action.
         let is_older = |entry: &AuditEntry| {
             let is_replaced = |newer: &AuditEntry| newer.audit_id == entry.audit_id;
             page.next.is_some_and(|next| entry.seq < next) && !page.items.iter().any(is_replaced)

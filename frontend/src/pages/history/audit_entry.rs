@@ -39,7 +39,8 @@ pub(crate) fn audit_entry_page(id: String) -> AnyView {
         Some(escape_invisible(&title))
     };
 
-    // The memo redraws the page only if something has changed. `Err(None)` means that the action is still loading.
+    // The memo redraws the page only if something has changed. `Err(None)` means that the action is
+    // still loading.
     let current = Memo::new(move |_| action.value(AuditAction::clone).ok_or(action.error()));
     let body = move || match current.get() {
         Ok(action) => entry_body(&action).into_any(),

@@ -71,7 +71,8 @@ pub(super) fn strip(history: HistoryMemo) -> AnyView {
 /// Renders one lane of the strip. `entries` is sorted newest first, and `width` is in pixels.
 fn track(lane: Lane, entries: &[HistoryEntry], range: TimeRange, width: f64) -> AnyView {
     let router = expect_context::<Router>();
-    // Incidents are placed from the oldest to the newest, each in the first row that is free at its start. `row_ends` holds the right edge of the last bar in each row.
+    // Incidents are placed from the oldest to the newest, each in the first row that is free at its
+    // start. `row_ends` holds the right edge of the last bar in each row.
     let mut row_ends = [0.0_f64; MAX_ROWS];
     let mut row_count = 1_usize;
 
@@ -126,7 +127,8 @@ fn bar(problem: &ProblemRow, (left, right): (f64, f64), row: usize, track_width:
         Some(path) => path.name().to_owned(),
         None => problem.finding.code().title(),
     };
-    // The bar gets its label only if it is wide enough, in pixels, for the name and two characters of padding.
+    // The bar gets its label only if it is wide enough, in pixels, for the name and two characters
+    // of padding.
     let needed = (name.chars().count() + 2) as f64 * CHARACTER_WIDTH;
     let label = (needed <= (right - left) / CHART_WIDTH * track_width).then_some(name);
 

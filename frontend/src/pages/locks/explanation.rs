@@ -16,7 +16,8 @@ const MIN_WAITING: f64 = 0.05;
 /// How long a headline keeps its figures, as long as its cause stays the same.
 const MIN_LIFE_MS: i64 = 30_000;
 
-/// The explanation of why a lock or family is slow, together with the sentences that the page shows for it.
+/// The explanation of why a lock or family is slow, together with the sentences that the page shows
+/// for it.
 #[derive(Clone, PartialEq)]
 pub(super) struct SlowStory {
     explanation: WaitExplanation,
@@ -57,7 +58,9 @@ impl SlowStory {
         })
     }
 
-    /// Whether this story stays on the page instead of `next`. It stays if both say essentially the same and it is younger than [`MIN_LIFE_MS`], so that the figures don't change while the user reads them.
+    /// Whether this story stays on the page instead of `next`. It stays if both say essentially the
+    /// same and it is younger than [`MIN_LIFE_MS`], so that the figures don't change while the user
+    /// reads them.
     fn outlasts(&self, next: &Self) -> bool {
         let gist = |story: &Self| {
             let code = story.explanation.main_code();

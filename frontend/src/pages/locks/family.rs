@@ -1,6 +1,7 @@
 //! The page of a family of locks: why it is slow, its waiting by key, and its members.
 //!
-//! A family is a set of locks whose paths match one pattern, such as `/locks/order-*`. Each of those locks is called a key of the family.
+//! A family is a set of locks whose paths match one pattern, such as `/locks/order-*`. Each of
+//! those locks is called a key of the family.
 
 use leptos::prelude::*;
 use zooscope_protocol::stream::view::LockList;

@@ -81,7 +81,9 @@ impl Slowness {
         let is_stuck = Memo::new(move |_| head::is_stuck(state));
         let any_story = SlowStory::follow(profile);
         let story = Memo::new(move |_| any_story.get().filter(|_| !is_stuck.get()));
-        // A stuck lock always shows single turns. If the user has chosen a span or a zoom, sums are shown only over a long span, and only for a lock that is slow or has many turns. Without such a choice, they are shown for a slow lock.
+        // A stuck lock always shows single turns. If the user has chosen a span or a zoom, sums are
+        // shown only over a long span, and only for a lock that is slow or has many turns. Without
+        // such a choice, they are shown for a slow lock.
         let is_wide = Memo::new(move |_| {
             let has_many_turns = profile.with(|profile| {
                 let is_seen = profile.figures.waiting.is_some() && !profile.may_be_election;
@@ -179,7 +181,8 @@ fn is_in_picture(finding: &Finding) -> bool {
 /// Renders the reason why the lock may really be another recipe, with buttons to answer. It renders
 /// nothing if the answer would make no difference.
 fn kind_question(state: LockState, path: ZnodePath) -> AnyView {
-    // A question consists of the reason for the doubt, and the console's guess that the user can confirm or deny. Without a guess, the user is asked to choose the kind.
+    // A question consists of the reason for the doubt, and the console's guess that the user can
+    // confirm or deny. Without a guess, the user is asked to choose the kind.
     let question = Memo::new(move |_| {
         let (lock, blame) = (state.lock.read(), state.blame.read());
         let lock = lock.as_ref().filter(|lock| lock.protection.is_none())?;

@@ -98,7 +98,8 @@ fn row(table: LockTable, line: LockLine, index: Signal<usize>) -> AnyView {
     }
 }
 
-/// Returns the CSS class with the colour that a row has in the chart. A hot key, which is a lock with much of its family's waiting, has the colour of that family.
+/// Returns the CSS class with the colour that a row has in the chart. A hot key, which is a lock
+/// with much of its family's waiting, has the colour of that family.
 fn series_class(table: LockTable, path: StoredValue<ZnodePath>) -> Memo<&'static str> {
     Memo::new(move |_| {
         let family = table
@@ -135,7 +136,9 @@ fn recorded_cells(
         });
         shapes.unwrap_or_default()
     });
-    // These are the average numbers of waiters before and after, which the mark beside the trend compares. If a period is selected, it is compared with the time before it. Otherwise the averages come from a change that the profile has found and that still lasts.
+    // These are the average numbers of waiters before and after, which the mark beside the trend
+    // compares. If a period is selected, it is compared with the time before it. Otherwise the
+    // averages come from a change that the profile has found and that still lasts.
     let averages = Memo::new(move |_| {
         let selected = profile.with_chart(|chart| {
             chart.selected?;
@@ -291,7 +294,8 @@ fn family_row(table: LockTable, pattern: ZnodePath, index: Signal<usize>) -> Any
 
     let is_open =
         Memo::new(move |_| table.parts.read().open_family.as_ref() == Some(&pattern.read_value()));
-    // Closing writes "none", which is no path. An empty parameter would open the default family again.
+    // Closing writes "none", which is no path. An empty parameter would open the default family
+    // again.
     let toggle = move || match is_open.get_untracked() {
         true => router.set_query(OPEN_FAMILY, "none"),
         false => router.set_query(OPEN_FAMILY, pattern.read_value().as_str()),

@@ -181,7 +181,8 @@ pub(super) fn session_timeout(session: Memo<Option<Session>>) -> AnyView {
         let client = &session.as_ref()?.client_info;
         let expires = client.expires?;
 
-        // A healthy client sends a heartbeat after a third of the timeout, so about two thirds are always left. A client with less than one third left has fallen silent.
+        // A healthy client sends a heartbeat after a third of the timeout, so about two thirds are
+        // always left. A client with less than one third left has fallen silent.
         let left = expires.0 - clock.now();
         let is_silent = client
             .timeout_ms

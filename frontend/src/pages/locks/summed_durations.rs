@@ -126,7 +126,8 @@ fn distribution(
         Some(format!("was {}", format_latency(value(&all))))
     };
 
-    // The scale must cover every bucket that either histogram uses. The counts are combined with a bitwise OR, because the scale only checks whether a bucket is empty.
+    // The scale must cover every bucket that either histogram uses. The counts are combined with a
+    // bitwise OR, because the scale only checks whether a bucket is empty.
     let scale = Memo::new(move |_| {
         let mut counts = now.read().1.clone();
         let earlier = before.get().unwrap_or_default().1;

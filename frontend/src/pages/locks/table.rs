@@ -19,7 +19,8 @@ use crate::state::{Rewind, Stream, ViewHandle};
 /// The query parameter with the pattern of the open family. Without it, the first family with a hot
 /// key is open.
 pub(super) const OPEN_FAMILY: &str = "open";
-/// The current state of the ranked locks that the live list lacks is requested in pages of this many rows.
+/// The current state of the ranked locks that the live list lacks is requested in pages of this
+/// many rows.
 const CHOSEN_PAGE: usize = 25;
 
 #[rustfmt::skip]
@@ -72,7 +73,9 @@ impl LockTable {
         let ranked = Memo::new(move |_| ranked_lines(&ranking.read(), profile));
         let parts = follow_parts(data, profile, sort, ranked, scope);
 
-        // While the pointer or the focus is in the table, the previous layout is pinned, which keeps each row in its group. A new filter, order or period is a new source, and ends that.
+        // While the pointer or the focus is in the table, the previous layout is pinned, which
+        // keeps each row in its group. A new filter, order or period is a new source, and ends
+        // that.
         let last_source = StoredValue::new(None);
         let layout = Memo::new(move |before: Option<&LockLayout>| {
             let source = Some((data.view.source(), profile.choice_number.get()));
@@ -87,7 +90,9 @@ impl LockTable {
             layout.unwrap_or_default()
         });
 
-        // Some rows come only from the ranking, so the live list has no state for them. `chosen` subscribes to those among the three pages that end just after the visible rows. Whole pages keep the subscription from changing with every scrolled row.
+        // Some rows come only from the ranking, so the live list has no state for them. `chosen`
+        // subscribes to those among the three pages that end just after the visible rows. Whole
+        // pages keep the subscription from changing with every scrolled row.
         let pages = Memo::new(move |_| handle.range.get().end / CHOSEN_PAGE + 1);
         let chosen = ChosenLocks::follow(move || {
             let (layout, end) = (layout.read(), pages.get() * CHOSEN_PAGE);

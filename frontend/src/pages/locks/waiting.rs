@@ -84,7 +84,8 @@ pub(super) fn with_others(
     layers
 }
 
-/// Sums up the waiting in the selected bars, or in all bars if nothing is selected. `millis` has one value for each bar of the chart.
+/// Sums up the waiting in the selected bars, or in all bars if nothing is selected. `millis` has
+/// one value for each bar of the chart.
 fn selected_sum(chart: &WaitingChart, millis: &[u64]) -> u64 {
     let (start, end) = chart.selected.unwrap_or((0, millis.len()));
     millis.get(start..end).unwrap_or_default().iter().sum()
@@ -185,7 +186,8 @@ fn legend_entries(
     layers: Memo<Vec<Layer>>,
     at: Option<Timestamp>,
 ) -> Vec<(&'static str, String)> {
-    // If the waiting has changed, the legend shows no shares. They would contradict the other shares on the page, which then cover only the time since that change.
+    // If the waiting has changed, the legend shows no shares. They would contradict the other
+    // shares on the page, which then cover only the time since that change.
     let has_change = change_of(profile).is_some();
 
     let entries = profile.with_chart(|chart| {
@@ -324,7 +326,8 @@ pub(super) fn comparison(profile: Profile) -> AnyView {
 
     let table = move || {
         let (period, before, after) = content.get()?;
-        // A figure without a value is left out. But if even the waiting is unknown, all lines stay and show as unknown.
+        // A figure without a value is left out. But if even the waiting is unknown, all lines stay
+        // and show as unknown.
         let known = FIGURES
             .iter()
             .filter(|(_, value, _)| value(&after).is_some() || after.waiting.is_none());

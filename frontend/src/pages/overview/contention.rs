@@ -147,7 +147,8 @@ pub(super) fn contention_section(summary: Memo<Summary>) -> AnyView {
 }
 
 fn table_head(rewind: Rewind) -> AnyView {
-    // These are the headings of the first and the last column. Rows of locks have several figures instead of one total.
+    // These are the headings of the first and the last column. Rows of locks have several figures
+    // instead of one total.
     let (name, total) = match rewind.by.get() {
         ContentionBy::Lock => ("Lock", None),
         ContentionBy::Holder => ("Client", Some("Waiting caused")),

@@ -21,7 +21,9 @@ const MAX_LATENCY_AGE_MS: u64 = 10_000;
 pub(super) fn key_figures(summary: Memo<Summary>) -> AnyView {
     let has_evidence = expect_context::<ClusterState>().has_evidence;
 
-    // Each helper turns a function of the summary into a signal that has a value only while the page has live or fully recorded data. Without such data, a figure shows as unknown and a note is empty.
+    // Each helper turns a function of the summary into a signal that has a value only while the
+    // page has live or fully recorded data. Without such data, a figure shows as unknown and a note
+    // is empty.
     let known = move |read: fn(&Summary) -> Option<String>| {
         Memo::new(move |_| has_evidence.get().then(|| read(&summary.read()))?)
     };

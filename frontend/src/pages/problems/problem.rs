@@ -206,7 +206,8 @@ fn next_step(problem: ProblemMemo, detail: Fetch<ProblemDetail>) -> AnyView {
 
     problem_part(problem, state, move |(state, level)| match state {
         ProblemState::Open => {
-            // The attribute `data-main-action` lets the shortcut `.` press the fix. "Dismiss" does not get it, because it has no dialog, so a stray key must not trigger it.
+            // The attribute `data-main-action` lets the shortcut `.` press the fix. "Dismiss" does
+            // not get it, because it has no dialog, so a stray key must not trigger it.
             let main_action = move || {
                 let kind = problem.read().as_ref()?.fix.as_ref().map(|fix| fix.kind);
                 (kind != Some(FixKind::Dismiss)).then_some("")
@@ -333,7 +334,8 @@ fn step_line(step: &ProblemStep) -> AnyView {
         .clone()
         .map(|note| view! { ": " <span class="soft">{prose(&note)}</span> });
 
-    // `after` is set if the console did not see the step happen. The line then names a period instead of a time.
+    // `after` is set if the console did not see the step happen. The line then names a period
+    // instead of a time.
     let (time, period) = match step.after {
         Some(after) => (
             UNKNOWN.to_owned(),
@@ -425,7 +427,8 @@ fn incidents_panel(problem: ProblemMemo, detail: Fetch<ProblemDetail>) -> AnyVie
 
     dynamic(move || {
         let lines: Vec<AnyView> = detail.last_value(|detail| {
-            // The newest incident comes first. If the problem is recorded, that is the incident which the page describes, so it is skipped.
+            // The newest incident comes first. If the problem is recorded, that is the incident
+            // which the page describes, so it is skipped.
             let earlier = detail.incidents.iter().skip(usize::from(is_recorded.get()));
             earlier.map(incident_line).collect()
         })?;
@@ -441,7 +444,8 @@ fn incidents_panel(problem: ProblemMemo, detail: Fetch<ProblemDetail>) -> AnyVie
 fn incident_line(incident: &Incident) -> AnyView {
     let href = expect_context::<Router>().live_href(Page::Incident(incident.id.to_string()));
     let (page, _) = scope_page(&incident.finding.about);
-    // If the console did not see the end, `ended_after` is its earliest possible time, and the length is only a lower bound.
+    // If the console did not see the end, `ended_after` is its earliest possible time, and the
+    // length is only a lower bound.
     let until = incident.ended_after.or(incident.until);
     let link = moment_link(page, Some(incident.since).zip(until));
     let sign = incident.ended_after.map(|_| Bound::AtLeast.sign());

@@ -165,7 +165,8 @@ impl Panels {
             }))
         };
 
-        // Only a dead-letter queue has no `dead_letters` of its own, and such a queue has no consumers.
+        // Only a dead-letter queue has no `dead_letters` of its own, and such a queue has no
+        // consumers.
         let is_consumed = dead_letters.is_some();
 
         view! {
@@ -276,13 +277,15 @@ fn is_warning(finding: &Finding) -> bool {
     finding.severity >= Severity::Warn
 }
 
-/// Renders the findings that `is_wanted` accepts, except those that the headline already states. Their team notes are left out, because [`warnings`] shows the note once.
+/// Renders the findings that `is_wanted` accepts, except those that the headline already states.
+/// Their team notes are left out, because [`warnings`] shows the note once.
 fn findings(sampled: SampledQueue, is_wanted: fn(&Finding) -> bool) -> AnyView {
     let findings = sampled.select(move |detail| {
         let all = detail.queue.iter().flat_map(|queue| &queue.findings);
         let states = all.clone().filter(|finding| suits_headline(finding));
         let mut codes = states.map(Finding::code);
-        // A finding counts as stated by the headline only if all findings that suit the headline have the same code.
+        // A finding counts as stated by the headline only if all findings that suit the headline
+        // have the same code.
         let only_state = codes
             .next()
             .filter(|first| codes.all(|code| code == *first));

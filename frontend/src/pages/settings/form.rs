@@ -31,7 +31,8 @@ struct Form {
     facts: Fetch<PathSetting>,
     /// The saved setting that the draft replaces.
     replaced: RwSignal<Option<Declaration>>,
-    /// Whether the user may change the whole setting, including the kind of the path. Other users may change only the limits and the note.
+    /// Whether the user may change the whole setting, including the kind of the path. Other users
+    /// may change only the limits and the note.
     may_declare: Memo<bool>,
     submission: Submission,
     close: Callback<()>,
@@ -83,7 +84,9 @@ impl Form {
                 .is_some_and(|saved| saved.limit(limit).is_some())
             || !self.draft.limit(limit).read().is_empty();
 
-        // A limit is in use if the console has seen values for it, or if it is saved or typed. With a chosen kind, only the limits of that kind are offered: those in use, or all of them if the console has seen values for none.
+        // A limit is in use if the console has seen values for it, or if it is saved or typed. With
+        // a chosen kind, only the limits of that kind are offered: those in use, or all of them if
+        // the console has seen values for none.
         match self.draft.kind.get() {
             Some(kind) => {
                 kind.has(limit) && (is_in_use || !seen.iter().any(|seen| kind.has(seen.limit)))
@@ -127,7 +130,8 @@ pub(super) fn setting_form(
         close,
     };
 
-    // If the form opens for a path, its fields appear only after the server's first answer has filled them. Later answers swap in the saved setting of whichever path is typed.
+    // If the form opens for a path, its fields appear only after the server's first answer has
+    // filled them. Later answers swap in the saved setting of whichever path is typed.
     let is_filled = RwSignal::new(start.path.is_empty());
     Effect::new(move || {
         let Some(saved) = facts.value(|facts| facts.saved.clone()) else {
@@ -178,7 +182,8 @@ fn fields(form: Form) -> AnyView {
     let shows_names = RwSignal::new(draft.has_names());
 
     let kind = move || {
-        // The list of kinds begins with the simple ones. The others are offered only while the names are shown, or if one of them is already chosen.
+        // The list of kinds begins with the simple ones. The others are offered only while the
+        // names are shown, or if one of them is already chosen.
         let is_simple = |kind| {
             text::DECLARED_KINDS[..text::SIMPLE_KINDS]
                 .iter()
@@ -318,7 +323,8 @@ fn consequence(form: Form) -> AnyView {
     let sentence = Memo::new(move |_| {
         form.refusal().or_else(|| {
             let setting = form.setting().ok()?;
-            // A setting from the configuration file wins if it sets the same limit as this one, or if both set a kind.
+            // A setting from the configuration file wins if it sets the same limit as this one, or
+            // if both set a kind.
             let overridden = |other: &Declaration| {
                 let is_in_both =
                     |limit: &Limit| setting.limit(*limit).and(other.limit(*limit)).is_some();

@@ -190,7 +190,8 @@ impl Cursor {
             Some(Destination::Znode(path)) => path,
             Some(Destination::Row(index)) => {
                 let row = self.rows.read().get(index);
-                // A row has no name until it is loaded. The wait ends when it has one, or no longer exists.
+                // A row has no name until it is loaded. The wait ends when it has one, or no longer
+                // exists.
                 if row.is_none_or(|row| row.name.is_some()) {
                     self.destination.set(None);
                     untrack(|| self.move_to_row(index));
@@ -292,13 +293,15 @@ impl Cursor {
         }
 
         let path = self.path.get_untracked().unwrap_or_else(|| "/".to_owned());
-        // A longer text stays on the current row as long as that row matches. A single letter moves on to the next match, so that the user can step through the names that begin with it.
+        // A longer text stays on the current row as long as that row matches. A single letter moves
+        // on to the next match, so that the user can step through the names that begin with it.
         let is_on_match = begins_with(path.rsplit('/').next().unwrap_or_default(), &typed);
         if is_on_match && typed.chars().count() > 1 {
             return self.return_focus();
         }
 
-        // If the cursor's znode or its parent is only partly loaded, the name may be among the missing children, so the server is asked.
+        // If the cursor's znode or its parent is only partly loaded, the name may be among the
+        // missing children, so the server is asked.
         let directories = [Some(path.as_str()), parent_path(&path)];
         let mut directories = directories.into_iter().flatten();
         let lookup = directories.find_map(|path| untrack(|| self.directories.lookup(path, &typed)));

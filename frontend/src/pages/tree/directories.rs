@@ -33,7 +33,8 @@ pub(super) struct OpenDirectories {
     pointed: RwSignal<Option<String>>,
 }
 
-/// The loaded part of a directory, which is at most [`WINDOW_SIZE`] children. The subscription `shown` stays visible until `next`, the subscription to another part, has been answered.
+/// The loaded part of a directory, which is at most [`WINDOW_SIZE`] children. The subscription
+/// `shown` stays visible until `next`, the subscription to another part, has been answered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Window {
     shown: SubscriptionId,
@@ -313,9 +314,11 @@ impl OpenDirectories {
         rows
     }
 
-    /// Shows the `next` part of each directory once it has arrived, and unsubscribes from the old part. Reactive.
+    /// Shows the `next` part of each directory once it has arrived, and unsubscribes from the old
+    /// part. Reactive.
     fn swap_loaded_windows(self) {
-        // If the source can show past trees, a refusal counts as an arrival too. The rows of the previous moment must not stay on the screen when the server refuses the requested moment.
+        // If the source can show past trees, a refusal counts as an arrival too. The rows of the
+        // previous moment must not stay on the screen when the server refuses the requested moment.
         let has_arrived = |next: SubscriptionId| match self.stream.capabilities.get().past_tree {
             true => self.stream.is_answered(next),
             false => self.stream.has_content(next),

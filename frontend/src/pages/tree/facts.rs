@@ -172,7 +172,8 @@ impl Fact {
             return Some(fact.with_tooltip(text::left_out_title(left_out.children)));
         }
 
-        // A directory's own problems colour its size. Problems further down are counted only while the directory is closed, because its rows show them once it is open.
+        // A directory's own problems colour its size. Problems further down are counted only while
+        // the directory is closed, because its rows show them once it is open.
         if let Some(problems) = context.problems
             && child.num_children > 0
             && (problems.are_own || !context.is_open)

@@ -347,7 +347,8 @@ fn fetch_node(node: Memo<Option<Node>>, max_bytes: RwSignal<usize>) -> FetchedNo
     };
 
     use_fetch(key, move |(cluster, path, at)| {
-        // Reading `version` here, and not in the key, makes each change of the znode cause a refetch.
+        // Reading `version` here, and not in the key, makes each change of the znode cause a
+        // refetch.
         version.with(|_| ());
         let request = NodeRequest {
             path,

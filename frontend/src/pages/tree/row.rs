@@ -286,7 +286,8 @@ pub(super) fn tree_row(tree: TreeState, key: String, index: Signal<usize>) -> An
     .into_any()
 }
 
-/// Returns the time since the znode was created or written, while that is recent. A creation (version 0) counts for [`FRESH_MS`], and a write for all of [`RECENT_AGES_MS`].
+/// Returns the time since the znode was created or written, while that is recent. A creation
+/// (version 0) counts for [`FRESH_MS`], and a write for all of [`RECENT_AGES_MS`].
 fn follow_age(row: TreeRow, child: Memo<Option<Child>>) -> Memo<Option<u64>> {
     let clock = expect_context::<Stream>().clock;
     let is_live = !untrack(shows_files);
@@ -308,7 +309,8 @@ fn follow_age(row: TreeRow, child: Memo<Option<Child>>) -> Memo<Option<u64>> {
             (version > 0 || age < FRESH_MS).then_some(age)
         };
 
-        // The first call does not subscribe to the clock, and ends the memo for an old znode. Only rows that changed recently reach the second call, and so run again with each tick.
+        // The first call does not subscribe to the clock, and ends the memo for an old znode. Only
+        // rows that changed recently reach the second call, and so run again with each tick.
         untrack(recent_age)?;
         recent_age()
     })

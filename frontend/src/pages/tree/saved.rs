@@ -53,7 +53,8 @@ pub(super) fn saved_paths(tree: TreeState) -> AnyView {
     let recent = Memo::new(move |before: Option<&Vec<Visit>>| match before {
         Some(before) if is_pointed_at.get() && !before.is_empty() => before.clone(),
         _ => {
-            // The guard above is not evaluated in the first run, so the signal must be tracked here too.
+            // The guard above is not evaluated in the first run, so the signal must be tracked here
+            // too.
             is_pointed_at.track();
             saved.recent(RECENT_ROWS)
         }
@@ -108,7 +109,8 @@ fn path_row(tree: TreeState, path: &ZnodePath, visited_at: Option<Timestamp>) ->
 
     let age = visited_at.map(|at| {
         let age = Memo::new(move |_| {
-            // The clock is read only to update the age once a second. Visits are stamped with the browser's time.
+            // The clock is read only to update the age once a second. Visits are stamped with the
+            // browser's time.
             clock.present();
             text::visit_age(browser_time_ms().saturating_sub(at.0))
         });

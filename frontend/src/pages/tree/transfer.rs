@@ -261,7 +261,8 @@ pub(super) fn file_field(on_change: Callback<Option<Upload>>) -> AnyView {
             };
             let upload = api::upload(&cluster, content).await?;
 
-            // The form may be closed by now. `try_set` returns `None` if it has set the value, which means that the form is still open.
+            // The form may be closed by now. `try_set` returns `None` if it has set the value,
+            // which means that the form is still open.
             if summary.try_set(text::upload_summary(&upload)).is_none() {
                 submission.is_running.set(false);
                 on_change.run(Some(upload));
@@ -310,7 +311,8 @@ async fn read_folder(files: &web_sys::FileList) -> Result<String, ApiError> {
             return Err(ApiError::UnknownRefusal(message));
         };
 
-        // The browser lists only files, so the znode of the folder itself is taken from the first segment of each path.
+        // The browser lists only files, so the znode of the folder itself is taken from the first
+        // segment of each path.
         let top = path
             .segments()
             .next()

@@ -115,7 +115,8 @@ pub(crate) fn server_status(ensemble: &Ensemble, server: &EnsembleServer) -> Sta
         )
     });
 
-    // A server without lag is not called "In sync" while the servers are known to hold different trees.
+    // A server without lag is not called "In sync" while the servers are known to hold different
+    // trees.
     let (class, symbol, label) = match (server.role, server.lag_ms) {
         (ServerRole::Unknown, _) => ("unknown", Icon::UNKNOWN, "Not monitored"),
         (ServerRole::Removed, _) => ("unknown", Icon::UNKNOWN, "Not counted"),

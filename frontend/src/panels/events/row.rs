@@ -143,7 +143,8 @@ pub(super) fn event_details(event: &Event, close: impl Fn() + 'static) -> AnyVie
         view! { <span>"Ephemeral, session " {session_link(session, None)}</span> }.into_any()
     });
 
-    // ZooKeeper before 3.9 sends no zxid with an event. For a creation, the znode's `czxid` is the same number.
+    // ZooKeeper before 3.9 sends no zxid with an event. For a creation, the znode's `czxid` is the
+    // same number.
     let czxid = known.filter(|_| event.kind == EventKind::Created);
     let zxid = event.zxid.or(czxid.and_then(|meaning| meaning.czxid));
     let zxid = zxid.map(|zxid| {

@@ -78,7 +78,9 @@ fn changes_panel(activity: &FilesActivity) -> AnyView {
         .read()
         .as_ref()
         .and_then(|info| info.files);
-    // If the logs have a gap that ends the usable part of the files, `last_good` is the last moment before it. That gap is missing from `rewind.gaps()`, so it is added to the chart below. Empty bars inside it are shown as unknown.
+    // If the logs have a gap that ends the usable part of the files, `last_good` is the last moment
+    // before it. That gap is missing from `rewind.gaps()`, so it is added to the chart below. Empty
+    // bars inside it are shown as unknown.
     let last_good = files
         .filter(|files| files.ends_before_gap)
         .map(|files| files.until);

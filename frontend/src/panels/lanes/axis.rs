@@ -1,4 +1,6 @@
-//! The time axis below the lanes, and their background. The background shows the grid, the gaps of the recording, the *thinned* periods, whose short holds were removed to save space, and the time since the blocker took the lock.
+//! The time axis below the lanes, and their background. The background shows the grid, the gaps of
+//! the recording, the *thinned* periods, whose short holds were removed to save space, and the time
+//! since the blocker took the lock.
 
 use leptos::html::Div;
 use leptos::prelude::*;
@@ -98,7 +100,9 @@ impl Axis {
                 .into_iter()
                 .map(|(at, text)| ("axis-tick", at, text));
 
-            // `room` is the width of a label, converted from pixels to the units of the chart. A label within a third of that from the left edge would be cut off, so a tick there is dropped and any other label is moved inwards.
+            // `room` is the width of a label, converted from pixels to the units of the chart. A
+            // label within a third of that from the left edge would be cut off, so a tick there is
+            // dropped and any other label is moved inwards.
             let room = LABEL_WIDTH / self.width.get().max(LABEL_WIDTH) * CHART_WIDTH;
             let mut taken: Vec<f64> = Vec::new();
             let place = |(class, at, text): (&'static str, f64, String)| {

@@ -192,7 +192,8 @@ where
             false => SAMPLE_INTERVAL_MS,
         };
         let wait = copied_at.get_value() + interval_ms - browser_time_ms();
-        // A wait of more than one interval means that the browser's clock was set back, so it is skipped. The early return does not read the view, so only the timer continues the wait.
+        // A wait of more than one interval means that the browser's clock was set back, so it is
+        // skipped. The early return does not read the view, so only the timer continues the wait.
         if is_live && (1..=interval_ms).contains(&wait) {
             return scoped_timeout(
                 move || due.notify(),
@@ -281,7 +282,8 @@ where
 {
     /// A range is loaded again after it has moved by this fraction of its length: 1/200.
     const RELOADS_PER_SPAN: i64 = 200;
-    /// The minimum pause between two requests, as a multiple of the time that the last answer took. No pause is longer than a minute.
+    /// The minimum pause between two requests, as a multiple of the time that the last answer took.
+    /// No pause is longer than a minute.
     const PAUSE_FACTOR: i64 = 5;
 
     let router = expect_context::<Router>();

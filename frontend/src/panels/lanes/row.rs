@@ -269,7 +269,8 @@ fn present_bar(row: LaneRow, above: Memo<Option<LaneKey>>) -> AnyView {
     });
 
     let number = row.select(|place| place.is_waiting().then(|| place.index + 1));
-    // The knot is the badge at the right end of the bar. It shows a waiter's place in the line, or an icon for a holder.
+    // The knot is the badge at the right end of the bar. It shows a waiter's place in the line, or
+    // an icon for a holder.
     let knot = move || match (number.get(), state.kind.get()) {
         (Some(number), _) => format_number(number as u64).into_any(),
         (None, LockKind::Election | LockKind::Group | LockKind::Barrier) => {

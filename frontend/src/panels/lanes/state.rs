@@ -69,7 +69,8 @@ impl LockState {
             }
         });
 
-        // After an action that has ended the problem, the automatic range shows that action. Otherwise it fits the current holds and waits.
+        // After an action that has ended the problem, the automatic range shows that action.
+        // Otherwise it fits the current holds and waits.
         let auto = move |since, acted_at: Option<Timestamp>, now| {
             let acted_at = acted_at.filter(|_| blame.read().severity.is_none());
             range_after_action(acted_at, now).unwrap_or_else(|| match &*line.read() {

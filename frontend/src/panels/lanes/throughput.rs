@@ -24,7 +24,8 @@ pub(super) fn use_throughput(state: LockState) -> Memo<Throughput> {
             let delay = if is_recent { RECORDING_DELAY_MS } else { 0 };
             let recorded_until = Timestamp(timeline.to.0 - delay);
 
-            // While one client keeps an exclusive lock, no other client can acquire it. The rate is then known to be 0 up to the present, although the recording lags behind.
+            // While one client keeps an exclusive lock, no other client can acquire it. The rate is
+            // then known to be 0 up to the present, although the recording lags behind.
             let is_still_held = is_recent
                 && has_evidence.get()
                 && state.lock.read().as_ref().is_some_and(|lock| {
@@ -79,7 +80,8 @@ pub(super) fn throughput_chart(state: LockState, throughput: Memo<Throughput>) -
         let marks = bars(state.recording.range.get(), &state.unrecorded_failures());
         Vec::from_iter((!marks.is_empty()).then_some(("failed-attempt", marks)))
     };
-    // The line is drawn twice, in two colours. One copy is clipped to the left of `split`, and this one to the right.
+    // The line is drawn twice, in two colours. One copy is clipped to the left of `split`, and this
+    // one to the right.
     let blocked_line = move || {
         view! { <div class="flow blocked" style:clip-path=move || format!("inset(-2px 0 -2px {})", percent(split.get()))>{line()}</div> }
     };

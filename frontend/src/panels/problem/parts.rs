@@ -186,7 +186,9 @@ pub(crate) fn main_action(problem: ProblemMemo) -> AnyView {
     })
 }
 
-/// Renders the button "This is normal…", which opens the setting of the problem's lock or queue so that the user can raise its limit. It renders nothing unless the problem comes from an exceeded limit.
+/// Renders the button "This is normal…", which opens the setting of the problem's lock or queue so
+/// that the user can raise its limit. It renders nothing unless the problem comes from an exceeded
+/// limit.
 pub(crate) fn normal_button(problem: ProblemMemo) -> AnyView {
     let start = |problem: &ProblemRow| {
         let is_alarm =
@@ -248,7 +250,9 @@ fn left_over_action(problem: ProblemMemo) -> AnyView {
 }
 
 fn fix_action(problem: ProblemMemo) -> AnyView {
-    // The target is left out so that the button is not redrawn and keeps its focus. The target changes often for a poison item, an item that fails again and again, because each retry gives it a new znode.
+    // The target is left out so that the button is not redrawn and keeps its focus. The target
+    // changes often for a poison item, an item that fails again and again, because each retry gives
+    // it a new znode.
     let fix = |problem: &ProblemRow| {
         let fix = problem.fix.clone()?;
         Some(Fix {

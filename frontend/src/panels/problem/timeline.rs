@@ -85,13 +85,16 @@ pub(crate) fn timeline(problem: ProblemMemo, detail: Fetch<ProblemDetail>) -> An
     })
 }
 
-/// Returns the period of a problem, with a fifth of its length as a margin on both sides. A lock may have been held for days before anybody waited, so the period starts at most an hour before the problem was detected.
+/// Returns the period of a problem, with a fifth of its length as a margin on both sides. A lock
+/// may have been held for days before anybody waited, so the period starts at most an hour before
+/// the problem was detected.
 fn range_around(
     problem: Option<&ProblemRow>,
     recorded_since: Option<Timestamp>,
     now: Timestamp,
 ) -> TimeRange {
-    // `began` is the start of the cause, such as a hold. `since` is when the problem was detected, and `until` is when it ended.
+    // `began` is the start of the cause, such as a hold. `since` is when the problem was detected,
+    // and `until` is when it ended.
     let (began, since, until) = problem.map_or((None, None, None), |problem| {
         (problem.began, problem.since, problem.until)
     });

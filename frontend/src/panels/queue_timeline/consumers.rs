@@ -1,4 +1,5 @@
-//! One lane for each consumer: its past claims, and the item that it has now. A *claim* lasts from the moment a consumer takes an item until it finishes or loses that item.
+//! One lane for each consumer: its past claims, and the item that it has now. A *claim* lasts from
+//! the moment a consumer takes an item until it finishes or loses that item.
 
 use leptos::prelude::*;
 use zooscope_protocol::history::Incident;
@@ -20,7 +21,8 @@ use crate::timeline::{CHART_WIDTH, ConsumerLane, ConsumerSources, bars, consumer
 
 type LaneMemo = Memo<Option<ConsumerLane>>;
 
-/// Returns the name of the znode and the time of detection for each incident in which an item of `queue` was taken for too long.
+/// Returns the name of the znode and the time of detection for each incident in which an item of
+/// `queue` was taken for too long.
 fn long_claims(incidents: &[Incident], queue: &ZnodePath) -> Vec<(String, Timestamp)> {
     incidents
         .iter()

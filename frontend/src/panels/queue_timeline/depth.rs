@@ -109,7 +109,8 @@ pub(super) fn depth_chart(picture: QueuePicture) -> AnyView {
     });
 
     let line = move || time_shapes(Vec::new, move || shapes.get(), Vec::new);
-    // The line is drawn twice, in two colours. One copy is clipped to the left of `split`, and the other to the right.
+    // The line is drawn twice, in two colours. One copy is clipped to the left of `split`, and the
+    // other to the right.
     let before = move || format!("inset(-2px {} -2px 0)", percent(CHART_WIDTH - split.get()));
     let after = move || format!("inset(-2px 0 -2px {})", percent(split.get()));
     let blocked_line =

@@ -163,7 +163,8 @@ impl QueuePicture {
         let has_past = Memo::new(move |before: Option<&bool>| {
             before == Some(&true) || given.is_some() || queue.read().is_some()
         });
-        // After an action that has left no stuck claim, the automatic range shows that action. Otherwise it includes the start of the problem.
+        // After an action that has left no stuck claim, the automatic range shows that action.
+        // Otherwise it includes the start of the problem.
         let auto = move |since, acted_at: Option<Timestamp>, now| {
             let acted_at = acted_at.filter(|_| stuck_claim.read().is_none());
             range_after_action(acted_at, now)

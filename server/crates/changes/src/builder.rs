@@ -84,7 +84,8 @@ impl<'a, P: Probe> TreeBuilder<'a, P> {
             return true;
         };
 
-        // The protection is checked again on the tree without the imported znodes. The warning stays if the path is protected there too, or if there is no such tree.
+        // The protection is checked again on the tree without the imported znodes. The warning
+        // stays if the path is protected there too, or if there is no such tree.
         let earlier = || without_imports(self.side.revision, &self.scope);
         let earlier = self.without_imports.get_or_init(earlier).as_ref();
         earlier.is_none_or(|earlier| new_children(earlier, path).protection.is_some())
@@ -288,7 +289,8 @@ impl<'a, P: Probe> TreeBuilder<'a, P> {
         let mut untouched = HashSet::new();
 
         for (path, wanted) in std::mem::take(&mut self.wanted_counters) {
-            // Each child that the plan creates raises the counter by one anyway, so only the rest is missing.
+            // Each child that the plan creates raises the counter by one anyway, so only the rest
+            // is missing.
             let new = self.new_children.get(&path).copied().unwrap_or(0);
             let missing = self
                 .missing_numbers(&path, wanted.saturating_sub(new))

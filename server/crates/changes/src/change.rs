@@ -226,7 +226,8 @@ impl Change {
     /// Returns an upper bound for the size of this change in a request.
     fn request_bytes(&self, limit: RequestLimit) -> usize {
         let path = &self.path;
-        // A temporary znode, for a counter or a claim, is created and deleted again, which takes two operations.
+        // A temporary znode, for a counter or a claim, is created and deleted again, which takes
+        // two operations.
         let temporary = |path| 2 * limit.write_bytes(path, 0, &[]) + OWN_ZNODE_BYTES;
 
         let own = match &self.kind {

@@ -119,7 +119,8 @@ mod tests {
         shortfalls.extend((0..10).map(|index| shortfall(&index.to_string(), MAX_PER_DIRECTORY)));
         shortfalls.push(shortfall("small", 5));
 
-        // The ten directories `0` to `9` would use the whole budget of the job. `small` goes first, so the last of them no longer fits.
+        // The ten directories `0` to `9` would use the whole budget of the job. `small` goes first,
+        // so the last of them no longer fits.
         let counters = Counters::choose(shortfalls);
         let too_low: Vec<_> = counters.too_low.iter().map(ZnodePath::name).collect();
         assert_eq!(too_low, ["9", "forbidden", "high"]);

@@ -47,7 +47,8 @@ fn split_deletions(
     deletions: Vec<Change>,
     writes: &[Change],
 ) -> (HashMap<ZnodePath, Change>, Vec<Change>) {
-    // `written` has the copies that get data. `written_again` has those with a further change, such as a new ACL or a raised counter, which are not complete after one write.
+    // `written` has the copies that get data. `written_again` has those with a further change, such
+    // as a new ACL or a raised counter, which are not complete after one write.
     let mut written = HashSet::new();
     let mut written_again = HashSet::new();
     for write in writes {

@@ -201,7 +201,8 @@ impl Promise {
         }
 
         let mut effects = vec![Effect::CanBeRestored { saved }];
-        // A deleted znode may have been a container or have had a TTL, but it is restored as a plain persistent one. That is not worth mentioning for a queue item.
+        // A deleted znode may have been a container or have had a TTL, but it is restored as a
+        // plain persistent one. That is not worth mentioning for a queue item.
         let has_types = self.deletes && saved != SavedContent::Item;
         effects.extend(has_types.then_some(Effect::RestoredAsPersistent));
         (Vec::from_iter(self.counters), effects)
@@ -352,7 +353,9 @@ fn has_room_for_undo<'a>(
 }
 
 impl<P: Probe> UndoCheck<'_, P> {
-    /// Records the ACL that a change creates or sets. For a deletion or an ACL change, it also reads the present ACL, and stores in `change` what the undo needs of it. An ACL that cannot be read completely is an obstacle.
+    /// Records the ACL that a change creates or sets. For a deletion or an ACL change, it also
+    /// reads the present ACL, and stores in `change` what the undo needs of it. An ACL that cannot
+    /// be read completely is an obstacle.
     async fn add_acl(&mut self, change: &mut Change) -> Result<(), Refusal> {
         let path = &change.path;
         let (expected, old_acl) = match &mut change.kind {
@@ -396,7 +399,8 @@ impl<P: Probe> UndoCheck<'_, P> {
         let path = &change.path;
         let parent = || path.parent().unwrap_or_default();
 
-        // The arms that do not return yield the permission that the undo needs in the parent: CREATE to undo a deletion, and DELETE to undo a creation.
+        // The arms that do not return yield the permission that the undo needs in the parent:
+        // CREATE to undo a deletion, and DELETE to undo a creation.
         let (directory, permission) = match &change.kind {
             ChangeKind::RaiseCounter { .. } | ChangeKind::Delete { acl: None, .. } => {
                 return Ok(None);
@@ -502,7 +506,8 @@ impl<P: Probe> UndoCheck<'_, P> {
 
         let mut shortfalls = Vec::new();
         for (path, stat) in saved() {
-            // A restored directory starts with a counter of 0, and each restored child raises it by one.
+            // A restored directory starts with a counter of 0, and each restored child raises it by
+            // one.
             let restored = children.get(path).copied().unwrap_or(0);
             let missing = stat.children_created().saturating_sub(restored);
             if missing == 0 {
@@ -522,7 +527,8 @@ impl<P: Probe> UndoCheck<'_, P> {
     }
 }
 
-/// Turns the answer of [`Probe::grants`] into an obstacle, unless the permission is known to be granted.
+/// Turns the answer of [`Probe::grants`] into an obstacle, unless the permission is known to be
+/// granted.
 fn lacks(
     is_granted: Option<bool>,
     path: &ZnodePath,

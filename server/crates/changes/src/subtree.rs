@@ -51,7 +51,8 @@ pub async fn plan_deletion<P: Probe>(
     draft.warnings = tree.warnings;
     draft.effects = tree.effects;
 
-    // The effect was computed from the mirror, so it lacks the znodes that are too deep for the mirror. It is corrected here.
+    // The effect was computed from the mirror, so it lacks the znodes that are too deep for the
+    // mirror. It is corrected here.
     if let Some(Effect::ZnodesDeleted { count, size }) = draft.effects.first_mut() {
         *count = to_u32(changes.len());
         *size = changes.iter().map(Change::saved_bytes).sum::<usize>() as u64;

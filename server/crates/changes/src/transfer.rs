@@ -1,6 +1,7 @@
 //! Plans an import, a copy or a move from the comparison of its source and its target.
 //!
-//! Paths are those in the target, unless their name says otherwise. A *surplus* znode is one that exists only in the target.
+//! Paths are those in the target, unless their name says otherwise. A *surplus* znode is one that
+//! exists only in the target.
 
 mod deletions;
 mod input;
@@ -314,7 +315,8 @@ impl<'a, P: Probe> TransferPlanner<'a, P> {
         };
 
         let mut kinds = Vec::new();
-        // The kind is `Data`, `Acl` or `DataAndAcl` here, so the last of them passes both of the next two tests.
+        // The kind is `Data`, `Acl` or `DataAndAcl` here, so the last of them passes both of the
+        // next two tests.
         if difference.kind != DifferenceKind::Acl {
             warnings.extend(checked_data_warning(self.target.side.revision, path));
             match self.source_data(path) {
@@ -529,7 +531,9 @@ impl<'a, P: Probe> TransferPlanner<'a, P> {
             return Ok(());
         }
 
-        // The target does not have the locks and queues yet, so they are recognized in the source, which may be a file. Building a revision from the source tree does that, and its time does not matter.
+        // The target does not have the locks and queues yet, so they are recognized in the source,
+        // which may be a file. Building a revision from the source tree does that, and its time
+        // does not matter.
         let never = Timestamp::default();
         let first = Revision::first(ClusterInfo::default(), never);
         let tree = self.compared.source.tree.clone();
@@ -594,7 +598,8 @@ impl<'a, P: Probe> TransferPlanner<'a, P> {
         let subtree = deletions(source, top, movable_tree, delete)?;
         check_deletable(&mut source.probe, &subtree.changes).await?;
 
-        // A sequential znode whose equal copy already exists is only deleted. If the two are separate queue items, only one of them remains, which deserves a warning.
+        // A sequential znode whose equal copy already exists is only deleted. If the two are
+        // separate queue items, only one of them remains, which deserves a warning.
         let is_merged = |change: &&Change| {
             let copy = change.moved_to();
             copy.is_some_and(|copy| !self.target.creates(&copy.path)) && is_numbered(&change.path)
@@ -799,7 +804,8 @@ impl<'a, P: Probe> TransferPlanner<'a, P> {
         interleave(writes, deletions)
     }
 
-    /// Returns the refusal for a plan without changes: the reason why the first znode was left out, or else a general one.
+    /// Returns the refusal for a plan without changes: the reason why the first znode was left out,
+    /// or else a general one.
     fn nothing_to_do(mut self) -> Refusal {
         let counts = self.compared.counts;
         let nothing = TreeRefusal::NothingToWrite {

@@ -96,7 +96,8 @@ pub async fn plan_undo<P: Probe>(
         undo.finish(&mut draft).await?;
     }
 
-    // If an original is gone, its copy holds the only data. The undo of a move keeps such a copy, and the undo of a copy warns about it.
+    // If an original is gone, its copy holds the only data. The undo of a move keeps such a copy,
+    // and the undo of a copy warns about it.
     match input.transfer {
         Some(moved) if is_move => keep_last_copies(moved, &mut draft),
         Some(copied) => draft.warn(last_copies_warnings(copied, &draft)),

@@ -98,7 +98,8 @@ impl Cluster {
         );
         let recorder = Recorder::start(&options, &mirror, &demand, retention, tasks, stop);
 
-        // The session poller and the ensemble watcher share one budget for their queries to the servers.
+        // The session poller and the ensemble watcher share one budget for their queries to the
+        // servers.
         let budget = Arc::default();
         let (poller, session_reports) = SessionPoller::new(
             &options,
@@ -201,7 +202,8 @@ impl Cluster {
         }
     }
 
-    /// Waits until one of the cluster's tasks fails. It then stops the mirror and reports the halt, so that outdated data is not shown as live.
+    /// Waits until one of the cluster's tasks fails. It then stops the mirror and reports the halt,
+    /// so that outdated data is not shown as live.
     async fn halt_on_failure(self, tasks: Tasks, stop_mirror: CancellationToken) {
         let Some(task) = stop_mirror.run_until_cancelled(tasks.failed()).await else {
             return;
@@ -213,7 +215,8 @@ impl Cluster {
         run_blocking(move || self.monitor.report_halt()).await;
     }
 
-    /// Opens the cluster's recording. If the existing one must give way to a new one, it is set aside first.
+    /// Opens the cluster's recording. If the existing one must give way to a new one, it is set
+    /// aside first.
     fn select_recording(
         options: &Options,
         services: &Services,

@@ -76,7 +76,9 @@ impl Demand {
         self.request_watches(None, Timestamp::default(), Instant::now());
     }
 
-    /// Requests session details only for long enough to get two reports from the servers, so that the second can confirm the first. Reports are expensive: with 3,000 sessions, each is over 1 MB.
+    /// Requests session details only for long enough to get two reports from the servers, so that
+    /// the second can confirm the first. Reports are expensive: with 3,000 sessions, each is over 1
+    /// MB.
     pub(crate) fn request_sessions_briefly(&self, now: Instant) {
         self.0.requests.lock().brief_sessions = Some(now);
         self.0.changed.notify_one();

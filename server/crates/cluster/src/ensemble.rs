@@ -82,7 +82,8 @@ struct State {
     quotas: Vec<Finding>,
     unsaved_marks: Vec<EnsembleMark>,
     unsaved_states: Vec<Arc<Ensemble>>,
-    /// The findings of [`EnsembleWatcher::watch_listings`], or the reason why it cannot check. `None` until its first attempt.
+    /// The findings of [`EnsembleWatcher::watch_listings`], or the reason why it cannot check.
+    /// `None` until its first attempt.
     unlisted: Option<Result<Vec<Finding>, CheckGap>>,
     hosts_requested_at: Option<Instant>,
     watches: WatchCounter,
@@ -254,7 +255,8 @@ impl EnsembleWatcher {
         }
     }
 
-    /// Decides which details the next round asks for. The size on disk is read at least ten times within the threshold for unpurged files.
+    /// Decides which details the next round asks for. The size on disk is read at least ten times
+    /// within the threshold for unpurged files.
     fn take_request(&self, options: &Options, now: ClockReading) -> DetailsRequest {
         let state = self.0.lock();
         DetailsRequest {
@@ -287,7 +289,8 @@ impl EnsembleWatcher {
             let revision = mirror.current();
             let (ClusterStatus::Live, Some(session)) = (revision.info.status, mirror.session())
             else {
-                // Without a session, earlier findings stay. An earlier clean result does not, because it proves nothing about the present.
+                // Without a session, earlier findings stay. An earlier clean result does not,
+                // because it proves nothing about the present.
                 let known = unlisted
                     .findings()
                     .ok()

@@ -183,7 +183,8 @@ impl MemoryShare {
             false => budget.percent(LIVE_PERCENT),
         };
         let negligible = budget.percent(NEGLIGIBLE_PERCENT);
-        // `is_first` means that memory is short, that the mirrors are the cause, and that this mirror is the first one to stop.
+        // `is_first` means that memory is short, that the mirrors are the cause, and that this
+        // mirror is the first one to stop.
         let is_first = used + need.upcoming_bytes > ceiling
             && state.total_bytes() + need.upcoming_bytes > negligible
             && state.first_to_stop(self.id, need.upcoming_bytes) == Some(self.id);
@@ -267,7 +268,8 @@ impl MemoryShare {
     /// [`RELEASE_TIMEOUT`] has passed.
     pub(crate) async fn wait_for_release(&self) {
         let started = Instant::now();
-        // The memory counts as returned once the process uses at most two thirds of the ceiling for scans.
+        // The memory counts as returned once the process uses at most two thirds of the ceiling for
+        // scans.
         let is_full = |used| used > self.budget.percent(SCAN_PERCENT * 2 / 3);
 
         while resident_memory().is_some_and(is_full) && started.elapsed() < RELEASE_TIMEOUT {
@@ -297,7 +299,8 @@ mod tests {
 
     const LATER: Duration = Duration::from_secs(60);
 
-    /// Returns a budget of 1,000 bytes. Memory is then short above 750 bytes in a first scan and above 850 afterwards, and an emergency begins above 920.
+    /// Returns a budget of 1,000 bytes. Memory is then short above 750 bytes in a first scan and
+    /// above 850 afterwards, and an emergency begins above 920.
     fn budget() -> Arc<MemoryBudget> {
         Arc::new(MemoryBudget::new(Some(1_000)))
     }

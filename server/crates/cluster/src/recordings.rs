@@ -106,7 +106,8 @@ impl Label {
             .is_some_and(|own| own.names_same_tree(connect))
     }
 
-    /// Returns whether a cluster may use this recording. The address must match, and a recording that was made with a login needs a login.
+    /// Returns whether a cluster may use this recording. The address must match, and a recording
+    /// that was made with a login needs a login.
     fn is_for(&self, access: &ConnectOptions) -> bool {
         self.is_at(&access.connect) && (access.has_login() || !self.has_login)
     }
@@ -178,7 +179,8 @@ impl Recordings {
 
             let keep_days = Label::read(&folder).map_or(keep_days, |label| label.keep_days);
             let keep_ms = i64::from(keep_days) * DAY_MS;
-            // The files with the recorded periods expire after `keep_days`. The rest of the folder, such as the summary, is kept for at least `KEEP_MS`.
+            // The files with the recorded periods expire after `keep_days`. The rest of the folder,
+            // such as the summary, is kept for at least `KEEP_MS`.
             let files = list_folder(&folder);
             if files
                 .iter()
@@ -366,7 +368,8 @@ impl ActiveRecording {
 }
 
 impl TreeCheck for ActiveRecording {
-    /// Returns whether the active recording may continue with a scanned tree. If not, this chooses the successor: an earlier recording of that tree, or else a new one.
+    /// Returns whether the active recording may continue with a scanned tree. If not, this chooses
+    /// the successor: an earlier recording of that tree, or else a new one.
     fn admits(&self, tree: &Tree, lost_at: Option<Timestamp>) -> bool {
         let likeness = self.label.lock().compare(tree);
         let earlier = (likeness != Likeness::Same)

@@ -128,7 +128,8 @@ impl ReplayRecorder {
                     sender.send(std::mem::take(&mut batch)).ok();
                 }
             };
-            // The recording thread ends early only if it has failed. The replay then stops too, and `join` below returns the error.
+            // The recording thread ends early only if it has failed. The replay then stops too, and
+            // `join` below returns the error.
             let last = files.replay(&empty, &mut send, |done, total| {
                 match recording.is_finished() {
                     true => ControlFlow::Break(()),

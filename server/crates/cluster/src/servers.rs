@@ -234,7 +234,8 @@ impl SessionPoller {
         let mut candidates = Vec::new();
         if with_sessions && is_due(self.candidates_at, CANDIDATES_INTERVAL) {
             candidates = self.mirror.current().lock_candidates();
-            // Each round takes the next `MAX_CANDIDATES` directories, and wraps around at the end of the list.
+            // Each round takes the next `MAX_CANDIDATES` directories, and wraps around at the end
+            // of the list.
             let first =
                 self.candidate_rounds.wrapping_mul(MAX_CANDIDATES) % candidates.len().max(1);
             candidates.rotate_left(first);
@@ -534,7 +535,8 @@ impl SessionPoller {
         self.owners = (self.owners_at.map(|at| at.time).unwrap_or_default(), owners);
     }
 
-    /// Notes that the owners of unreadable znodes are being queried now, and returns the filter that picks those znodes from a `dump`.
+    /// Notes that the owners of unreadable znodes are being queried now, and returns the filter
+    /// that picks those znodes from a `dump`.
     fn start_owners_query(&mut self) -> OwnerFilter {
         self.demand.clear_owners_request();
         self.owners_at = Some(self.mirror.clock().read());

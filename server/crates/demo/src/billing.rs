@@ -79,7 +79,8 @@ impl Billing {
         }
     }
 
-    /// Starts the hang if it is due on this beat, and if the console has had the chance to recognise the directory as a lock.
+    /// Starts the hang if it is due on this beat, and if the console has had the chance to
+    /// recognise the directory as a lock.
     fn begin_hang(&self, beat_of_batch: u32) -> Option<ActiveFault> {
         let finished_holds = self.finished_holds.load(Ordering::Relaxed);
         if beat_of_batch != HANGING_BEAT || !self.story.is_known_as_lock(LOCK, finished_holds) {
@@ -109,7 +110,8 @@ fn next_beat(worker: u32, current: u32) -> u32 {
 
 /// The number of beats since the worker's last batch began.
 fn beat_of_batch(worker: u32, beat: u32) -> u32 {
-    // The worker's batch begins at `worker * BATCH_DISTANCE` in each round. Adding `ROUND` keeps the difference from becoming negative.
+    // The worker's batch begins at `worker * BATCH_DISTANCE` in each round. Adding `ROUND` keeps
+    // the difference from becoming negative.
     (beat % ROUND + ROUND - worker * BATCH_DISTANCE) % ROUND
 }
 

@@ -63,7 +63,8 @@ impl Child {
             process,
             watchdog: None,
         };
-        // Nothing is ever written to the watchdog's input, so `read` returns only when the owner is gone. `$1` is the child's process group, and `$2` is its directory, if it has one.
+        // Nothing is ever written to the watchdog's input, so `read` returns only when the owner is
+        // gone. `$1` is the child's process group, and `$2` is its directory, if it has one.
         let watchdog = Command::new("sh")
             .args([
                 "-c",

@@ -57,7 +57,8 @@ fn start_turns(clients: &Clients) {
 
     let minutes = |minutes: u64| Duration::from_secs(60 * minutes);
     let millis = Duration::from_millis;
-    // Each group has the name and the number of its clients, followed by the fields of `Turns`: the path, the naming scheme, the hold and the pause.
+    // Each group has the name and the number of its clients, followed by the fields of `Turns`: the
+    // path, the naming scheme, the hold and the pause.
     let groups = [
         (
             "indexer",
@@ -153,7 +154,8 @@ async fn process_orders(client: Client, opened: Instant) -> Result<(), Error> {
     loop {
         tokio::time::sleep(millis(500, 3_000)).await;
 
-        // One order arrives each second, so the seconds since the start number the oldest order that is still open.
+        // One order arrives each second, so the seconds since the start number the oldest order
+        // that is still open.
         let oldest = opened.elapsed().as_secs();
         let order = match random_below(2) {
             0 => HOT_ORDER,

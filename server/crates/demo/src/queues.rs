@@ -105,7 +105,8 @@ async fn has_failing_item(client: &Client) -> Result<bool, Error> {
     Ok(false)
 }
 
-/// Returns whether consumers fail on an item, because it contains [`FAILING_ITEM`] or cannot be decoded.
+/// Returns whether consumers fail on an item, because it contains [`FAILING_ITEM`] or cannot be
+/// decoded.
 fn is_failing(data: &[u8]) -> bool {
     decode_item(data)
         .and_then(|item| std::str::from_utf8(item).ok())

@@ -47,7 +47,8 @@ pub(crate) struct Story {
     pub(crate) pace: Pace,
     started: Instant,
     observer: Option<Arc<dyn Observer>>,
-    /// Signals that a billing worker has hung for the first time. The token serves as a one-time event, so cancelling it stops nothing.
+    /// Signals that a billing worker has hung for the first time. The token serves as a one-time
+    /// event, so cancelling it stops nothing.
     first_hang: CancellationToken,
 }
 

@@ -74,7 +74,8 @@ impl Format {
             [0xfe, 0xed, 0xfe, 0xed, ..] => Self::Java("JKS"),
             [0xce, 0xce, 0xce, 0xce, ..] => Self::Java("JCEKS"),
             [0x30, length, rest @ ..] => {
-                // `0x30` begins a DER sequence. A length byte above `0x80` says how many more bytes the length has. The first field follows those.
+                // `0x30` begins a DER sequence. A length byte above `0x80` says how many more bytes
+                // the length has. The first field follows those.
                 let length_bytes = usize::from(length.saturating_sub(0x80));
                 match rest.get(length_bytes..) {
                     Some(fields) if fields.starts_with(VERSION_3) => Self::Pkcs12,

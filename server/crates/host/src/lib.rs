@@ -67,7 +67,8 @@ fn powershell_word(text: &str) -> Cow<'_, str> {
         return format!("\"{text}\"").into();
     }
 
-    // Between single quotes, PowerShell interprets nothing except a single quote, which is escaped by doubling it.
+    // Between single quotes, PowerShell interprets nothing except a single quote, which is escaped
+    // by doubling it.
     let mut word = String::from("'");
     for c in text.chars() {
         if matches!(c, '\'' | '\u{2018}'..='\u{201b}') {

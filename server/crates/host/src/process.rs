@@ -68,7 +68,9 @@ pub fn usage() -> Option<Usage> {
         return None;
     }
 
-    // Fields are numbered as in proc(5): 14 and 15 are the CPU times, 20 is the number of threads, and 22 is the start time since the boot. The second field may contain spaces, so the line is split only after it, and `fields` begins with field 3.
+    // Fields are numbered as in proc(5): 14 and 15 are the CPU times, 20 is the number of threads,
+    // and 22 is the start time since the boot. The second field may contain spaces, so the line is
+    // split only after it, and `fields` begins with field 3.
     let stat = std::fs::read_to_string("/proc/self/stat").ok()?;
     let fields: Vec<&str> = stat.rsplit_once(')')?.1.split_whitespace().collect();
     let field = |number: usize| fields.get(number - 3)?.parse::<f64>().ok();

@@ -62,7 +62,8 @@ fn lowest_limit(mount: &Path, groups: &str) -> Option<u64> {
         Path::new(group.unwrap_or_default())
     };
 
-    // The line of cgroup v2, the unified hierarchy, has an empty list of controllers. A file that says `max` sets no limit, and is skipped because that is not a number.
+    // The line of cgroup v2, the unified hierarchy, has an empty list of controllers. A file that
+    // says `max` sets no limit, and is skipped because that is not a number.
     let unified = group_of("").ancestors();
     let unified = unified.map(|group| mount.join(group).join("memory.max"));
     let legacy = group_of("memory").ancestors();

@@ -143,7 +143,9 @@ mod tests {
             is_simulated: false,
         };
 
-        // Takes the real seconds since the start and the wall clock's time, and returns the retention clock's time. In ten real seconds, that clock can move by at most 20 seconds in either direction.
+        // Takes the real seconds since the start and the wall clock's time, and returns the
+        // retention clock's time. In ten real seconds, that clock can move by at most 20 seconds in
+        // either direction.
         let advance = |seconds: u64, wall_ms: i64| {
             let instant = instant + Duration::from_secs(seconds);
             clock

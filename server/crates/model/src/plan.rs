@@ -115,7 +115,8 @@ pub(crate) fn assess(state: &ClusterState, action: &Action) -> Result<Vec<Warnin
     Ok(draft(state, action, TakenPolicy::Refuse)?.warnings)
 }
 
-/// Drafts an action with all its warnings and notes. `taken` says what to do if a consumer has taken the action's item.
+/// Drafts an action with all its warnings and notes. `taken` says what to do if a consumer has
+/// taken the action's item.
 fn draft(state: &ClusterState, action: &Action, taken: TakenPolicy) -> Result<Draft, Refusal> {
     let mut draft = draft_without_notes(state, action, taken)?;
 

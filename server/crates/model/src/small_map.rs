@@ -148,7 +148,8 @@ impl<K: Ord + Clone, V: Clone> SmallMap<K, V> {
             Self::Large(map) => return Right(map.range(range)),
         };
 
-        // `below` counts the entries that are less than a key, and `up_to` also counts an equal one.
+        // `below` counts the entries that are less than a key, and `up_to` also counts an equal
+        // one.
         let below = |key: &Q| search(entries, key).unwrap_or_else(|index| index);
         let up_to = |key: &Q| search(entries, key).map_or_else(|index| index, |index| index + 1);
         let start = match range.start_bound() {
@@ -183,7 +184,8 @@ impl<K: Ord + Clone, V: Clone> SmallMap<K, V> {
         let mut new = other.iter().peekable();
         Left(std::iter::from_fn(move || {
             loop {
-                // Merge the two sorted lists: advance the side with the smaller key, or both sides if the keys are equal.
+                // Merge the two sorted lists: advance the side with the smaller key, or both sides
+                // if the keys are equal.
                 let order = match (old.peek(), new.peek()) {
                     (Some((old, _)), Some((new, _))) => old.cmp(new),
                     (Some(_), None) => Ordering::Less,

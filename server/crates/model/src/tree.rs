@@ -439,7 +439,8 @@ impl Tree {
                 return Some(path);
             }
 
-            // A subtree can reach the depth limit only if it has at least one znode for each remaining level.
+            // A subtree can reach the depth limit only if it has at least one znode for each
+            // remaining level.
             let deep = znode
                 .children()
                 .filter(|(_, child)| child.descendants() + 1 >= levels_left);

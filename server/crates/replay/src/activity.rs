@@ -47,7 +47,8 @@ impl DataDirectory {
     ) -> FilesActivity {
         let from = self.summary.first.time;
         let period_ms = from.millis_until(self.step(until).time);
-        // Adding 1 keeps the width above zero, and makes the end of the period fall within the last of at most `BARS` bars.
+        // Adding 1 keeps the width above zero, and makes the end of the period fall within the last
+        // of at most `BARS` bars.
         let bar_ms = period_ms / BARS + 1;
 
         let last_bar = (period_ms / bar_ms) as usize;
@@ -60,14 +61,16 @@ impl DataDirectory {
         let mut finder = DeletionFinder::default();
         let mut omitted = 0;
         let mut pruned_at = until;
-        // Growth is only counted up to the last good position, because after a gap, the earlier size of a znode is unknown.
+        // Growth is only counted up to the last good position, because after a gap, the earlier
+        // size of a znode is unknown.
         let last_good = self.last_good().min(until);
 
         let filter = ChangeFilter {
             until: Some(until),
             ..ChangeFilter::default()
         };
-        // The changes come newest first, so the creation of a znode is seen after all its other changes.
+        // The changes come newest first, so the creation of a znode is seen after all its other
+        // changes.
         for change in self.changes(&filter).filter(|change| visible(&change.path)) {
             let bar = bar_of(&change);
             bars[bar] += 1;
@@ -98,7 +101,8 @@ impl DataDirectory {
                 directories.remove(change.path.as_str());
             }
 
-            // A client's delete of a znode that once had children may be the end of a recursive delete, unless it is part of one that is already followed.
+            // A client's delete of a znode that once had children may be the end of a recursive
+            // delete, unless it is part of one that is already followed.
             if finder.visit(&change)
                 && change.had_children
                 && change.kind == Effect::Deleted(DeleteCause::Client)
@@ -223,7 +227,8 @@ impl DirectoryGrowth {
         self.znodes == 0 && self.bytes == 0
     }
 
-    /// Returns roughly how many bytes this growth adds to a snapshot. Besides its data, each znode counts as 100 bytes: 76 for its fixed fields, and the rest as a guess for its path.
+    /// Returns roughly how many bytes this growth adds to a snapshot. Besides its data, each znode
+    /// counts as 100 bytes: 76 for its fixed fields, and the rest as a guess for its path.
     fn weight(&self) -> i64 {
         self.bytes + 100 * self.znodes
     }
@@ -284,7 +289,8 @@ fn largest_growth(directories: Directories) -> Vec<(ZnodePath, DirectoryGrowth)>
         weights.push(growth.weight());
     }
 
-    // A top-level directory gets one row if its growth is spread over many children. Otherwise, its children get the rows. The weights of the children are sorted, largest first.
+    // A top-level directory gets one row if its growth is spread over many children. Otherwise, its
+    // children get the rows. The weights of the children are sorted, largest first.
     let is_listed_whole = |(path, growth): &&(String, DirectoryGrowth)| {
         let children = child_weights.get(path.as_str()).into_iter().flatten();
         let main_weight: i64 = children.take(MAIN_CHILDREN).sum();

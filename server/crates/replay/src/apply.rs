@@ -121,7 +121,8 @@ impl Applier {
                 time = time.max(znode.stat.mtime);
             }
 
-            // The ACLs are only available once the whole file is read, so each znode gets a provisional id, which `replace` translates.
+            // The ACLs are only available once the whole file is read, so each znode gets a
+            // provisional id, which `replace` translates.
             let acl = *acl_ids.entry(znode.acl).or_insert_with(|| {
                 acl_keys.push(znode.acl);
                 AclId(acl_keys.len() as u32 - 1)
@@ -181,7 +182,8 @@ impl Applier {
             return Fit::Impossible;
         };
 
-        // The server changes some of its own znodes without logging that, so a mismatch there does not show that transactions are missing.
+        // The server changes some of its own znodes without logging that, so a mismatch there does
+        // not show that transactions are missing.
         let unlogged = is_unlogged(path.as_str());
         let fit = self.write_znode(transaction, operation, path);
         if unlogged { Fit::Consistent } else { fit }
@@ -302,7 +304,8 @@ impl Applier {
         self.index.set_timeout(transaction.session, None);
     }
 
-    /// Adds a change to the index. `znode` is the version before the change, or the new version for a create. `after` is the written data.
+    /// Adds a change to the index. `znode` is the version before the change, or the new version for
+    /// a create. `after` is the written data.
     fn record(
         &mut self,
         path: &ZnodePath,

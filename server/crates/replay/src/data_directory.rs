@@ -123,12 +123,14 @@ impl DataDirectory {
         self.steps.get(position.min(self.last()).0)
     }
 
-    /// Returns the position `count` steps before `until`. It goes back less far if those steps average more than three changes each, because one multi can have thousands.
+    /// Returns the position `count` steps before `until`. It goes back less far if those steps
+    /// average more than three changes each, because one multi can have thousands.
     pub fn go_back(&self, until: Position, count: usize) -> Position {
         const CHANGES_PER_STEP: usize = 3;
 
         let mut changes = self.index.changes.cursor();
-        // The budget of changes is counted back from `until`. `by_changes` is the position just before the step in which that budget runs out, or 0 if there are fewer changes.
+        // The budget of changes is counted back from `until`. `by_changes` is the position just
+        // before the step in which that budget runs out, or 0 if there are fewer changes.
         let first_row = changes
             .rows_until(until)
             .checked_sub(count.saturating_mul(CHANGES_PER_STEP));
@@ -204,14 +206,17 @@ impl DataDirectory {
         position: Position,
     ) -> impl Iterator<Item = Version> {
         let previous = move |newer: &Version| {
-            // `newer` got its data in the transaction `mzxid`, so the tree just before that transaction has the previous data.
+            // `newer` got its data in the transaction `mzxid`, so the tree just before that
+            // transaction has the previous data.
             let overwritten = self.at_zxid(Zxid(newer.stored.mzxid.0.checked_sub(1)?))?;
             let older = self.state_at(overwritten).version(path)?;
             // An equal `czxid` rules out an earlier znode that had the same path.
             let is_older =
                 older.stored.czxid == newer.stored.czxid && older.stored.mzxid < newer.stored.mzxid;
 
-            // `since` is the step at which `older` entered the replayed tree: its write, or a later snapshot. A snapshot is accepted even if it is fuzzy, because each of its versions really existed at some time, although the tree as a whole may not have.
+            // `since` is the step at which `older` entered the replayed tree: its write, or a later
+            // snapshot. A snapshot is accepted even if it is fuzzy, because each of its versions
+            // really existed at some time, although the tree as a whole may not have.
             let since = self
                 .at_zxid(older.stored.mzxid)
                 .max(self.index.replacement(overwritten))?;
@@ -235,7 +240,9 @@ impl DataDirectory {
             .map_err(IndexError)
     }
 
-    /// Builds a [`Change`] from its stored row. The row's `before` and `had_children` were read from the tree of the previous step. If that tree is unreliable, both are reported as unknown, which is `None` and `true`.
+    /// Builds a [`Change`] from its stored row. The row's `before` and `had_children` were read
+    /// from the tree of the previous step. If that tree is unreliable, both are reported as
+    /// unknown, which is `None` and `true`.
     pub(crate) fn change(
         &self,
         position: Position,

@@ -45,7 +45,8 @@ pub(crate) struct ChangeRow<'a> {
 
 /// A row of the table `versions`. The version is `None` if the znode was deleted.
 pub(crate) type VersionRow<'a> = (Slot, &'a str, Option<Version>);
-/// The leading fields of a [`VersionRow`], which are faster to decode than the whole row. The `bool` decodes the tag of the `Option`, so it says whether the znode exists.
+/// The leading fields of a [`VersionRow`], which are faster to decode than the whole row. The
+/// `bool` decodes the tag of the `Option`, so it says whether the znode exists.
 type VersionKey<'a> = (Slot, &'a [u8], bool);
 
 /// A session id and its timeout. The timeout is `None` in the row that ends the session.
@@ -250,7 +251,8 @@ impl Index {
         self.replacements.first().copied()
     }
 
-    /// Returns the version of a znode at a position, by searching backwards for the last row with its path.
+    /// Returns the version of a znode at a position, by searching backwards for the last row with
+    /// its path.
     pub(crate) fn version(&self, path: &str, position: Position) -> Option<Version> {
         let mut cursor = self.versions.cursor();
         let blocks = self
@@ -297,7 +299,8 @@ impl Index {
         sessions.timeouts
     }
 
-    /// Decodes the last baseline at or before a position. `T` is [`Baseline`], or [`OpenSessions`] to decode only its first field.
+    /// Decodes the last baseline at or before a position. `T` is [`Baseline`], or [`OpenSessions`]
+    /// to decode only its first field.
     fn baseline<T: Default + for<'a> Deserialize<'a>>(&self, position: Position) -> T {
         let mut cursor = self.baselines.cursor();
         let row = cursor.rows_until(position).checked_sub(1);

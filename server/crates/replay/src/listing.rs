@@ -118,7 +118,8 @@ impl DirectoryListing {
         let mut snapshots = Vec::new();
         let mut logs = Vec::new();
         for (index, (folder, listing)) in folders.iter().enumerate() {
-            // A member's number is the index of its folder of logs. A folder with only snapshots shares the number of the folder that has its logs.
+            // A member's number is the index of its folder of logs. A folder with only snapshots
+            // shares the number of the folder that has its logs.
             let member = if listing.logs.is_empty() {
                 log_folder(folder, &folders).unwrap_or(index)
             } else {
@@ -163,7 +164,8 @@ impl DirectoryListing {
         self.logs
             .chunk_by(|a, b| a.member == b.member)
             .flat_map(move |logs| {
-                // The first log that is needed is the last one that starts no later than transaction `after + 1`.
+                // The first log that is needed is the last one that starts no later than
+                // transaction `after + 1`.
                 let earlier = logs.partition_point(|log| log.zxid.0 - 1 <= after.0);
                 logs[earlier.saturating_sub(1)..]
                     .iter()
@@ -217,7 +219,8 @@ impl Listing {
                 && metadata.is_file()
                 && snapshot::has_magic(&read_start(path, 8)?)
             {
-                // A file with another kind of name, such as a download from the AdminServer, was recognized as a snapshot by its first bytes.
+                // A file with another kind of name, such as a download from the AdminServer, was
+                // recognized as a snapshot by its first bytes.
                 listing.snapshots.push(DataFile {
                     path: path.to_owned(),
                     zxid: Zxid(0),

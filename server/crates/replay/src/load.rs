@@ -317,7 +317,8 @@ impl<'a> Replay<'a> {
         self.applier.start_empty(first.digest.is_some());
     }
 
-    /// Notes that a new epoch begins with the next step. An earlier start that may hide a fork is kept instead, because the doubt reaches back to it.
+    /// Notes that a new epoch begins with the next step. An earlier start that may hide a fork is
+    /// kept instead, because the doubt reaches back to it.
     fn start_epoch(&mut self) {
         if self
             .unchecked_epoch
@@ -352,7 +353,8 @@ impl<'a> Replay<'a> {
         }
     }
 
-    /// Compares the digest that was logged with the current transaction to that of the replayed tree. The first mismatch also marks the earlier steps that no digest has confirmed.
+    /// Compares the digest that was logged with the current transaction to that of the replayed
+    /// tree. The first mismatch also marks the earlier steps that no digest has confirmed.
     fn check_digest(&mut self, logged: u64) {
         let epoch_start = self.unchecked_epoch.take();
         let current = self.steps.len() - 1;
@@ -425,7 +427,9 @@ impl<'a> Replay<'a> {
             let is_in_doubt = self
                 .unchecked_epoch
                 .is_some_and(|start| start.may_have_forked);
-            // The replayed tree is sound and has reached this snapshot, so the file is not read. The server began this snapshot after it had finished the loaded one, so a name beyond `exact_from` shows that the tree is no longer fuzzy.
+            // The replayed tree is sound and has reached this snapshot, so the file is not read.
+            // The server began this snapshot after it had finished the loaded one, so a name beyond
+            // `exact_from` shows that the tree is no longer fuzzy.
             if self.defect.is_none() && !is_in_doubt && file.zxid <= self.last_zxid {
                 if file.zxid > self.exact_from {
                     self.unproven_since = None;
@@ -537,7 +541,9 @@ impl<'a> Replay<'a> {
         self.mark(start..end, Certainty::NotConfirmed);
     }
 
-    /// Returns the index of the first step in the last `UNCONFIRMED_SECONDS` of the epoch that ends before the step `end`. A leader that has lost its quorum can have logged those steps without committing them.
+    /// Returns the index of the first step in the last `UNCONFIRMED_SECONDS` of the epoch that ends
+    /// before the step `end`. A leader that has lost its quorum can have logged those steps without
+    /// committing them.
     fn last_seconds_of_epoch(&self, end: usize) -> usize {
         let Some(last) = end.checked_sub(1).map(|index| self.steps.get(index)) else {
             return end;
@@ -587,7 +593,8 @@ impl<'a> Replay<'a> {
     }
 }
 
-/// Returns whether `next` can directly follow `previous`: it is the next zxid, or the first of a later epoch.
+/// Returns whether `next` can directly follow `previous`: it is the next zxid, or the first of a
+/// later epoch.
 fn follows(previous: Zxid, next: Zxid) -> bool {
     previous.0.checked_add(1) == Some(next.0)
         || (epoch(next) > epoch(previous) && counter(next) == 1)

@@ -124,7 +124,9 @@ impl LogReader {
     /// The offset of the first intact record at or after `offset`.
     pub(crate) fn search(&mut self, mut offset: u64) -> Option<u64> {
         while self.rejected_bytes < MAX_REJECTED_BYTES {
-            // A record begins with four zeros and a checksum of four bytes, which is not zero. So one of its bytes 4 to 7 is not zero, and it starts at most 7 bytes before the next such byte. This skips the padding quickly.
+            // A record begins with four zeros and a checksum of four bytes, which is not zero. So
+            // one of its bytes 4 to 7 is not zero, and it starts at most 7 bytes before the next
+            // such byte. This skips the padding quickly.
             let checksum_byte = self.skip_zeros(offset + 4).ok()??;
             offset = offset.max(checksum_byte.saturating_sub(7));
 

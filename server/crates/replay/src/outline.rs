@@ -124,7 +124,9 @@ impl<'a> Outline<'a> {
         let mut later = starts
             .iter()
             .filter(|start| start.zxid > last.zxid || start.time > last.time);
-        // The range ends at the first log that starts more than `CLOCK_LOOKAHEAD_MS` after the first log beyond the period. It begins at the second-last log that starts before the period.
+        // The range ends at the first log that starts more than `CLOCK_LOOKAHEAD_MS` after the
+        // first log beyond the period. It begins at the second-last log that starts before the
+        // period.
         let end = later.next().and_then(|next| {
             later.find(|start| next.time.millis_until(start.time) > CLOCK_LOOKAHEAD_MS)
         });
@@ -144,7 +146,9 @@ impl<'a> Outline<'a> {
                 continue;
             }
 
-            // The transactions between this snapshot and `zxid` are deducted from `distance`. Across epochs, only those of the later epoch are counted, because the length of the earlier one is unknown.
+            // The transactions between this snapshot and `zxid` are deducted from `distance`.
+            // Across epochs, only those of the later epoch are counted, because the length of the
+            // earlier one is unknown.
             let earlier = if epoch(file.zxid) == epoch(zxid) {
                 counter(file.zxid)
             } else {
@@ -200,7 +204,9 @@ impl DataDirectory {
             Self::load_from_best_snapshot(listing, moment, options.clone(), progress)
         })?;
 
-        // The replay is repeated in three cases: with all files if the requested time occurs twice, further if the clock goes back just after the end, and from the same snapshot if too few steps were kept.
+        // The replay is repeated in three cases: with all files if the requested time occurs twice,
+        // further if the clock goes back just after the end, and from the same snapshot if too few
+        // steps were kept.
         if is_ambiguous && directory.summary.is_partial {
             options.since = Zxid(0);
             options.until = Zxid(i64::MAX);
@@ -264,7 +270,8 @@ impl DataDirectory {
             .is_none_or(|first| self.at(moment) >= Some(Position(first.0 + options.min_kept_steps)))
     }
 
-    /// Returns whether a replay from an earlier snapshot could make the tree at the moment more certain.
+    /// Returns whether a replay from an earlier snapshot could make the tree at the moment more
+    /// certain.
     fn depends_on_start(&self, moment: Moment, has_tried_another: bool) -> bool {
         let position = self.at(moment);
         let Some((position, snapshot)) =
@@ -319,7 +326,8 @@ fn last_with_earlier_time(listing: &DirectoryListing, zxid: Zxid) -> Option<Zxid
     Some(last.zxid)
 }
 
-/// Returns whether the clock went back after it had first passed `time`, to before the first transaction that is later than `time`.
+/// Returns whether the clock went back after it had first passed `time`, to before the first
+/// transaction that is later than `time`.
 fn occurs_twice(listing: &DirectoryListing, time: Timestamp) -> bool {
     let mut times = moments(listing, Zxid(0)).map(|moment| moment.time);
     let next = times.find(|other| *other > time);

@@ -69,7 +69,8 @@ impl PathIndex {
     /// The blocks before `end` that may have the path, the newest first.
     pub(crate) fn blocks(&self, path: &str, end: usize) -> impl Iterator<Item = usize> {
         let lowest = self.lowest_key(path);
-        // The keys of this path are those in `lowest..end`. Each run is read backwards, from the last page that can have such a key.
+        // The keys of this path are those in `lowest..end`. Each run is read backwards, from the
+        // last page that can have such a key.
         let end = lowest + end as u64;
 
         let keys = self.runs.iter().rev().flat_map(move |run| {

@@ -66,7 +66,8 @@ impl DataDirectory {
 impl<'a> PeakFinder<'a> {
     fn new(directory: &DataDirectory, deletion: &'a SubtreeDeletion) -> Self {
         let began = directory.step(Position(deletion.before.0 + 1)).time;
-        // `excluded` is the last position before the searched range. The range reaches back one hour, but not beyond the first known tree.
+        // `excluded` is the last position before the searched range. The range reaches back one
+        // hour, but not beyond the first known tree.
         let excluded = directory.at_time(Timestamp(began.0.saturating_sub(LOOKBACK_MS)));
         let excluded = directory
             .first_with_tree()
@@ -91,7 +92,8 @@ impl<'a> PeakFinder<'a> {
             self.update_peak();
         }
 
-        // The changes are undone, newest first: before a delete there was one znode more, and before a create one fewer.
+        // The changes are undone, newest first: before a delete there was one znode more, and
+        // before a create one fewer.
         let removed = match change.kind {
             Effect::Created => -1,
             Effect::Deleted(_) => 1,

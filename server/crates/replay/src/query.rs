@@ -93,7 +93,8 @@ impl DeletionFinder {
                 continue;
             };
 
-            // The changes come newest first, so `true` means that this change is from before the deletion, whose start is thereby found.
+            // The changes come newest first, so `true` means that this change is from before the
+            // deletion, whose start is thereby found.
             let has_started = match change.kind {
                 _ if change.time.millis_until(*since) > MAX_DELETE_PAUSE_MS => true,
                 Effect::Created | Effect::Deleted(_) if top == path => true,
@@ -121,7 +122,8 @@ impl DeletionFinder {
     /// Starts tracking the deletion that ends with `change`, in order to find its start. `change`
     /// must be the change that was visited last.
     pub(crate) fn follow(&mut self, change: &Change) {
-        // `visit` only notices a pause at another change in the same subtree. The other paused deletions are completed here, each time the map has doubled.
+        // `visit` only notices a pause at another change in the same subtree. The other paused
+        // deletions are completed here, each time the map has doubled.
         if self.open.len() > 2 * self.swept_size {
             let paused = self
                 .open
@@ -223,7 +225,8 @@ impl DataDirectory {
             .rows_between(from, until)
             .rev()
             .filter_map(move |row| {
-                // Only the path, which is the first field, is decoded for the test. That is faster than decoding the row.
+                // Only the path, which is the first field, is decoded for the test. That is faster
+                // than decoding the row.
                 cursor.get(row).filter(|&(_, path)| matches(path))?;
                 let (position, row) = cursor.get::<ChangeRow<'_>>(row)?;
                 self.change(position, &steps.get(position.0), &row)
@@ -354,7 +357,8 @@ fn last_deletions(
     finder.finish()
 }
 
-/// Returns the first `depth` segments of a path, such as `/a` for `/a/b` and depth 1. Depth 0 gives `/`.
+/// Returns the first `depth` segments of a path, such as `/a` for `/a/b` and depth 1. Depth 0 gives
+/// `/`.
 pub(crate) fn prefix(path: &str, depth: usize) -> &str {
     let slash = path.match_indices('/').nth(depth);
     slash.map_or(path, |(end, _)| &path[..end.max(1)])

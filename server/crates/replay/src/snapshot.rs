@@ -33,7 +33,8 @@ const ZNODE_NUMBERS_BYTES: usize = 68;
 /// string `/`.
 const SEAL_BYTES: usize = 13;
 pub(crate) const END_OF_SEAL: &[u8] = b"\0\0\0\x01/";
-/// The size of an optional block after the tree: a zxid (8 bytes), the digest's version (4), the digest (8), and a seal.
+/// The size of an optional block after the tree: a zxid (8 bytes), the digest's version (4), the
+/// digest (8), and a seal.
 const DIGEST_BLOCK_BYTES: usize = 20 + SEAL_BYTES;
 const ZXID_BLOCK_BYTES: usize = 8 + SEAL_BYTES;
 

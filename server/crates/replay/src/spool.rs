@@ -95,7 +95,8 @@ impl Spool {
     /// shorter at the end of the file, and empty after an error.
     pub(crate) fn read(&self, offset: u64, length: u64, bytes: &mut Vec<u8>) {
         self.finish_writing();
-        // The first `written` bytes are in the file, and the rest is in `unwritten`. The range can span both.
+        // The first `written` bytes are in the file, and the rest is in `unwritten`. The range can
+        // span both.
         let end = offset.saturating_add(length).min(self.len());
 
         *bytes = vec![0; end.min(self.written).saturating_sub(offset) as usize];

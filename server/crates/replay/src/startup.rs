@@ -82,7 +82,8 @@ fn check_files(
     epochs: &EpochFiles,
     snapshots: Snapshots,
 ) -> Checked<StartCheck> {
-    // `repair` describes the server after the suggested fixes, and `replay` describes it with the files as they are. If nothing needs a fix, both are the same, so the logs are not read again.
+    // `repair` describes the server after the suggested fixes, and `replay` describes it with the
+    // files as they are. If nothing needs a fix, both are the same, so the logs are not read again.
     let mut repair = plan_repair(server, &files, &snapshots)?;
 
     let is_healthy = snapshots.obstacles.is_empty()

@@ -227,14 +227,16 @@ impl Steps {
             return;
         }
 
-        // The runs of equal certainty are split at both ends of the range, so that the steps outside keep theirs.
+        // The runs of equal certainty are split at both ends of the range, so that the steps
+        // outside keep theirs.
         for edge in [steps.start, steps.end] {
             if edge < self.len() {
                 self.certainties.insert(edge, self.certainty(edge));
             }
         }
 
-        // This updates each run in the range, and removes the entry of a run that now equals the run before it.
+        // This updates each run in the range, and removes the entry of a run that now equals the
+        // run before it.
         let mut previous = steps
             .start
             .checked_sub(1)
@@ -281,7 +283,9 @@ impl Steps {
         let mut next_time = Timestamp(i64::MIN);
         let mut reader = self.reader();
 
-        // The walk goes backwards. `lowest_later` is the lowest time to which the clock was set back later on, and `next_time` is the time of the following step, until which this step's tree lasted. If the first is below the second, the clock passed that period again.
+        // The walk goes backwards. `lowest_later` is the lowest time to which the clock was set
+        // back later on, and `next_time` is the time of the following step, until which this step's
+        // tree lasted. If the first is below the second, the clock passed that period again.
         for index in (0..=last_behind).rev() {
             let step = reader.get(index);
             let is_behind = step.logged_time < step.time;
@@ -303,7 +307,8 @@ impl Steps {
         }
     }
 
-    /// Returns the runs of steps that are not exact. A gap is given by the steps on both sides of it, because a hole has no real zxid or time.
+    /// Returns the runs of steps that are not exact. A gap is given by the steps on both sides of
+    /// it, because a hole has no real zxid or time.
     pub(crate) fn uncertain_ranges(&self) -> Vec<UncertainRange> {
         let ends = self.certainties.keys().copied().skip(1).chain([self.len()]);
 

@@ -90,7 +90,8 @@ impl Table {
     /// Appends a row, and returns the number of the block that contains it.
     pub(crate) fn push(&mut self, position: Position, row: &impl Serialize) -> usize {
         let offset = self.spool.len();
-        // A new block begins if the last one is full, or if the position's distance from its start does not fit the two bytes in the header.
+        // A new block begins if the last one is full, or if the position's distance from its start
+        // does not fit the two bytes in the header.
         let open = self
             .blocks
             .last()
@@ -184,7 +185,8 @@ impl Cursor<'_> {
     }
 
     fn locate(&mut self, row: usize) -> Option<(Position, Range<usize>)> {
-        // The subtraction wraps for a row before the cached block, so one comparison covers both sides.
+        // The subtraction wraps for a row before the cached block, so one comparison covers both
+        // sides.
         if row.wrapping_sub(self.first_row) >= self.rows.len() && row < self.table.rows {
             self.read_block(
                 self.table

@@ -142,7 +142,9 @@ impl Tree {
         };
 
         let stored = &mut parent.version.stored;
-        // The stored `cversion` counts the children ever created. If the record lacks that number, it goes up by one, unless the parent's `pzxid` shows that this create is already included.
+        // The stored `cversion` counts the children ever created. If the record lacks that number,
+        // it goes up by one, unless the parent's `pzxid` shows that this create is already
+        // included.
         let is_counted = stored.pzxid >= content.version.stored.czxid;
         let creates =
             parent_creates.unwrap_or(stored.cversion.wrapping_add(i32::from(!is_counted)));
@@ -277,7 +279,8 @@ impl Tree {
         }
     }
 
-    /// Replaces or clears the content of a slot, and updates the ephemerals and the tree's digest, which is the sum of the znodes' digests.
+    /// Replaces or clears the content of a slot, and updates the ephemerals and the tree's digest,
+    /// which is the sum of the znodes' digests.
     fn set_content(&mut self, slot: Slot, content: Option<Content>) {
         let node = &mut self.nodes[slot as usize];
         let old_owner = node.content.version.session();

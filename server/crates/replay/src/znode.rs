@@ -8,7 +8,8 @@ use crate::{CreateMode, StoredStat};
 /// The special value of the stored owner that marks a container. This value and that for TTL znodes
 /// come from ZooKeeper's `EphemeralType`.
 const CONTAINER_OWNER: i64 = i64::MIN;
-/// The stored owner of a TTL znode has `0xff` in its top byte, and the TTL in milliseconds in its lowest 40 bits.
+/// The stored owner of a TTL znode has `0xff` in its top byte, and the TTL in milliseconds in its
+/// lowest 40 bits.
 const TTL_OWNER: i64 = -1 << 56;
 const TTL_MASK: i64 = (1 << 40) - 1;
 

@@ -127,7 +127,9 @@ impl SmallLog {
     }
 }
 
-/// Writes a member's folder with one log of the transactions `zxids`, and a snapshot for each zxid in `snapshots`. Each transaction starts a session, one second after the one before. The snapshots are empty, because the stream only uses their names.
+/// Writes a member's folder with one log of the transactions `zxids`, and a snapshot for each zxid
+/// in `snapshots`. Each transaction starts a session, one second after the one before. The
+/// snapshots are empty, because the stream only uses their names.
 fn write_member(
     parent: &Path,
     name: &str,
@@ -144,7 +146,8 @@ fn write_member(
     let mut log = b"ZKLG\0\0\0\x02\0\0\0\0\0\0\0\0".to_vec();
     for zxid in &zxids {
         let time = (zxid >> 32) * 1_000_000 + (zxid & 0xffff) * 1000;
-        // The fields are the session id, the cxid, the zxid, the time, the type (-10 is `createSession`), and the session's timeout.
+        // The fields are the session id, the cxid, the zxid, the time, the type (-10 is
+        // `createSession`), and the session's timeout.
         let payload = [
             &zxid.to_be_bytes()[..],
             &[0; 4],
@@ -326,7 +329,8 @@ fn modes_multis_and_failures_are_decoded() {
             .any(|mode| matches!(mode, CreateMode::Ttl { millis: 1.. }))
     );
 
-    // Each failure is listed with its error code and its number of paths. The code -110 is `NodeExists`, and only a failed multi has paths.
+    // Each failure is listed with its error code and its number of paths. The code -110 is
+    // `NodeExists`, and only a failed multi has paths.
     let failures = collect(&listing, |transaction| {
         Some((
             transaction.error()?,
@@ -429,7 +433,9 @@ fn a_log_cut_at_any_byte_gives_its_whole_records() {
             .iter()
             .take_while(|record| record.end <= length)
             .count();
-        // The cut is expected at the start of the first incomplete record, or at 0 within the 16 bytes of the header. If only zeros remain of that record, they look like padding, and no damage is reported.
+        // The cut is expected at the start of the first incomplete record, or at 0 within the 16
+        // bytes of the header. If only zeros remain of that record, they look like padding, and no
+        // damage is reported.
         let start = if length < 16 {
             0
         } else {
@@ -503,7 +509,8 @@ fn zeros_in_the_middle_are_not_the_end_of_a_log() {
     );
 }
 
-/// The stream reads ahead while the log has zeros from the middle of the sixth record on. The log is then completed, as by a running server.
+/// The stream reads ahead while the log has zeros from the middle of the sixth record on. The log
+/// is then completed, as by a running server.
 #[test]
 fn a_record_that_is_completed_meanwhile_is_no_damage() {
     let log = SmallLog::new();

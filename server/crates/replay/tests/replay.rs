@@ -22,7 +22,8 @@ use zooscope_replay::{
 
 const FIXTURES: [&str; 4] = ["incident-3.8", "old-3.4", "fuzzy-3.9", "ensemble-3.9"];
 
-/// An unpacked data directory. `truth` is its `truth.json`, with what the live server showed while the directory was recorded.
+/// An unpacked data directory. `truth` is its `truth.json`, with what the live server showed while
+/// the directory was recorded.
 struct Recording {
     top: PathBuf,
     truth: Value,
@@ -90,7 +91,8 @@ fn changes_of(text: &str) -> ChangeFilter {
     }
 }
 
-/// Returns the znodes in the order of their paths, except for those below `/zookeeper`, which the server changes without logging.
+/// Returns the znodes in the order of their paths, except for those below `/zookeeper`, which the
+/// server changes without logging.
 fn logged(state: State<'_>) -> impl Iterator<Item = Znode<'_>> {
     let sorted: BTreeMap<_, _> = state.versions().collect();
     sorted
@@ -167,7 +169,8 @@ fn assert_no_wrong_tree(
     }
 }
 
-/// Returns the byte ranges of the payloads in a log. The log has a header of 16 bytes. Each record has a checksum of 8 bytes, a length of 4, the payload, and one final byte.
+/// Returns the byte ranges of the payloads in a log. The log has a header of 16 bytes. Each record
+/// has a checksum of 8 bytes, a length of 4, the payload, and one final byte.
 fn payloads(log: &[u8]) -> Vec<Range<usize>> {
     let mut found = Vec::new();
     let mut start = 16 + 12;
@@ -184,7 +187,8 @@ fn repair_checksum(log: &mut [u8], payload: &Range<usize>) {
     log[payload.start - 12..payload.start - 4].copy_from_slice(&checksum.to_be_bytes());
 }
 
-/// Edits the payload of one record, and repairs its checksum. In a payload, the bytes 12..20 are the zxid, 20..28 the time, and 28..32 the type. A digest takes the last 12 bytes.
+/// Edits the payload of one record, and repairs its checksum. In a payload, the bytes 12..20 are
+/// the zxid, 20..28 the time, and 28..32 the type. A digest takes the last 12 bytes.
 fn edit_record(file: &Path, index: usize, edit: impl FnOnce(&mut [u8])) {
     let mut log = fs::read(file).unwrap();
     let payload = payloads(&log).swap_remove(index);
@@ -199,7 +203,9 @@ fn certainties(directory: &DataDirectory) -> Vec<Certainty> {
     ranges.map(|range| range.certainty).collect()
 }
 
-/// Asserts that loading only the files for one moment gives the same tree and certainty as loading all files, at every `stride`th step. Returns how many of the moments needed only some of the files.
+/// Asserts that loading only the files for one moment gives the same tree and certainty as loading
+/// all files, at every `stride`th step. Returns how many of the moments needed only some of the
+/// files.
 fn assert_parts_equal_the_whole(listing: &DirectoryListing, stride: usize) -> usize {
     let whole = load(listing);
     let outline = Outline::of(listing);
@@ -332,7 +338,8 @@ fn lost_end_of_an_epoch_is_a_gap_from_its_snapshot_too() {
     assert_parts_equal_the_whole(&listing, 11);
 }
 
-/// The creates below the subtree get an unknown type, so the replay loses them and must count the znodes from their deletes.
+/// The creates below the subtree get an unknown type, so the replay loses them and must count the
+/// znodes from their deletes.
 #[test]
 fn deletion_without_a_reliable_tree_has_all_its_znodes() {
     let recording = Recording::unpack("old-3.4");
@@ -363,7 +370,8 @@ fn creates_without_the_parents_counter_give_the_same_tree() {
     let intact = recording.load();
 
     let log = fs::read(recording.file("log.1")).unwrap();
-    // The log is rewritten in the format of ZooKeeper 3.3, in which a create (type 1) lacks its last 4 bytes, the parent's counter.
+    // The log is rewritten in the format of ZooKeeper 3.3, in which a create (type 1) lacks its
+    // last 4 bytes, the parent's counter.
     let mut old = log[..16].to_vec();
     for range in payloads(&log) {
         let is_create = log[range.clone()][28..32] == [0, 0, 0, 1];
@@ -541,7 +549,8 @@ fn late_first_digest_of_an_epoch_doubts_its_start() {
     assert_eq!(directory.certainty(old_end), Certainty::NotConfirmed);
 }
 
-/// A snapshot that is named after the second-last transaction of an epoch suggests that the last one was never committed. Only a digest in the next epoch can dispel that doubt.
+/// A snapshot that is named after the second-last transaction of an epoch suggests that the last
+/// one was never committed. Only a digest in the next epoch can dispel that doubt.
 #[test]
 fn possible_rejoin_without_digests_is_not_confirmed() {
     let recording = Recording::unpack("ensemble-3.9");

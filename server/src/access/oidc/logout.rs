@@ -66,7 +66,8 @@ impl Provider {
 
     fn mark_used(&self, id: &str) -> Result<(), Error> {
         let mut tokens = self.logout_tokens.lock();
-        // An id is remembered for longer than its token can pass the check of its age, even if the provider's clock is off.
+        // An id is remembered for longer than its token can pass the check of its age, even if the
+        // provider's clock is off.
         let lifetime = Duration::from_secs(
             MAX_AGE_SECONDS.unsigned_abs() + 2 * Self::MAX_CLOCK_SKEW_SECONDS.unsigned_abs(),
         );

@@ -13,7 +13,8 @@ pub(in crate::actions) fn conflict(
     stat: Result<&Stat, &Error>,
 ) -> Option<Refusal> {
     let path = (&change.path).into();
-    // A change without an expected Stat creates its znode. If that znode is one of the job's items, it must not exist yet. `NoAuth` also shows that it exists.
+    // A change without an expected Stat creates its znode. If that znode is one of the job's items,
+    // it must not exist yet. `NoAuth` also shows that it exists.
     let Some(expected) = change.expected() else {
         let exists = change.is_item() && matches!(stat, Ok(_) | Err(Error::NoAuth));
         return exists.then(|| TransactionRefusal::ExistsAtCommit { path }.into());

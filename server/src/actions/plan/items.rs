@@ -64,7 +64,8 @@ pub(super) async fn plan_item_job(
 
     if draft.action == (JobAction::Delete {}) {
         let promise = promise_steps(caller, &revision, &draft.steps, SavedContent::Znodes);
-        // The promise consists of the warnings and effects that say whether the deletion can be undone.
+        // The promise consists of the warnings and effects that say whether the deletion can be
+        // undone.
         let (warnings, effects) = promise.await?;
         draft.warnings.splice(0..0, Statement::all(warnings));
         draft.effects.extend(effects);

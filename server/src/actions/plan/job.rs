@@ -237,7 +237,8 @@ pub(in crate::actions) mod tests {
         let [old, new] = [(); 2].map(|()| Arc::new(crate::config::policy::tests::policy("")));
         assert!(job.cached_decision(&old, Role::Admin, Permission::Restore, || true));
 
-        // The first decision was `true`, and each later one would be `false`. So a result of `true` comes from the cache.
+        // The first decision was `true`, and each later one would be `false`. So a result of `true`
+        // comes from the cache.
         for (policy, role, permission, is_cached) in [
             (&old, Role::Operator, Permission::Restore, false),
             (&old, Role::Admin, Permission::Replay, false),

@@ -16,7 +16,8 @@ use zooscope_protocol::{Permission, Refusal, ZnodePath};
 use crate::access::Need;
 use crate::actions::caller::Caller;
 
-/// The protected znodes that an operation would change in one cluster, and the permissions that no rule grants for them by name.
+/// The protected znodes that an operation would change in one cluster, and the permissions that no
+/// rule grants for them by name.
 #[derive(Default)]
 struct RefusedZnodes<'a> {
     all: BTreeSet<&'a ZnodePath>,
@@ -116,7 +117,8 @@ fn missing_rules(caller: &Caller, mut refused: RefusedZnodes<'_>, needs: &[Need]
                 refused.permissions.extend(writes);
             }
         }
-        // If `top` lies above the roots of the applications, `levels` is the distance down to them. The rule must skip those levels, or it would count as too broad.
+        // If `top` lies above the roots of the applications, `levels` is the distance down to them.
+        // The rule must skip those levels, or it would count as too broad.
         paths.push(RulePath {
             levels: to_u32(group.root_depth.unwrap_or(0).saturating_sub(top.depth())),
             recursive: members.len() > 1,

@@ -194,7 +194,8 @@ impl Store {
         self.changes.send_modify(|count| *count += 1);
     }
 
-    /// Locks the operations, removes the expired ones, and calls `access`. Afterwards, it notifies the streams if a listed operation has changed.
+    /// Locks the operations, removes the expired ones, and calls `access`. Afterwards, it notifies
+    /// the streams if a listed operation has changed.
     fn with<T>(&self, access: impl FnOnce(&mut Operations) -> T) -> T {
         let mut operations = self.operations.lock();
         operations.expire(Instant::now());

@@ -151,7 +151,10 @@ impl Read for LockTimelineRequest {
         });
         let sums = sums.await?;
 
-        // A timeline has two sources: the records of single holds, and sums over periods. The records alone are used if they can cover the whole range. If the range is too wide or has too many clients, they cover only its end, from `start` on, and the sums fill in the rest. A queue never uses the sums.
+        // A timeline has two sources: the records of single holds, and sums over periods. The
+        // records alone are used if they can cover the whole range. If the range is too wide or has
+        // too many clients, they cover only its end, from `start` on, and the sums fill in the
+        // rest. A queue never uses the sums.
         let mut records = match sums.as_ref().is_some_and(SummedRange::is_wide) {
             true => None,
             false => recorder.lock_records(lock.clone(), from, to).await?,

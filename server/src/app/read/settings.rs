@@ -132,7 +132,8 @@ fn path_setting(
     configured.retain(|setting| {
         PathPattern::parse(&setting.path).is_ok_and(|own| own.matches(pattern.as_path()))
     });
-    // This finds the saved setting that the caller would edit. A caller who may only set limits cannot edit a setting for all clusters.
+    // This finds the saved setting that the caller would edit. A caller who may only set limits
+    // cannot edit a setting for all clusters.
     let is_replaced = |setting: &Declaration| {
         setting.path == new.path && (may_declare || setting.cluster.is_some())
     };
@@ -178,7 +179,8 @@ fn activity(visible: &VisibleCluster, pattern: &PathPattern) -> PathActivity {
     activity
 }
 
-/// Returns the time limit that an ended incident exceeded, and the duration to compare with it: the longest hold of a blocker, or else the duration of the whole problem.
+/// Returns the time limit that an ended incident exceeded, and the duration to compare with it: the
+/// longest hold of a blocker, or else the duration of the whole problem.
 fn past_incident(record: &IncidentRecord) -> Option<PastIncident> {
     let limit = record.finding.limit().filter(|it| *it != Limit::GiveUps)?;
     let longest_hold_ms = record.blockers.iter().map(Blocker::held_ms).max();

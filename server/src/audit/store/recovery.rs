@@ -97,7 +97,8 @@ impl Store {
         }
 
         let writer = self.open_writer()?;
-        // Entries were lost if the log lacks the entry that `audit.head` names. Without that file, they were lost if the log is empty although a console has used this folder before.
+        // Entries were lost if the log lacks the entry that `audit.head` names. Without that file,
+        // they were lost if the log is empty although a console has used this folder before.
         let is_lost = match &head {
             Some(head) => !contains(&writer, *head).map_err(self.database_error("read"))?,
             None => is_empty && RetentionClock::was_saved(&self.folder),
@@ -163,10 +164,12 @@ impl Store {
             return;
         }
 
-        // Nothing is sent on this channel. The thread drops the sender when it ends, which ends the wait below early.
+        // Nothing is sent on this channel. The thread drops the sender when it ends, which ends the
+        // wait below early.
         let (done, finished) = sync_channel::<()>(0);
         let (store, folder) = (Arc::downgrade(self), self.folder.clone());
-        // If the log is set aside during the verification, the result concerns the old file and is ignored.
+        // If the log is set aside during the verification, the result concerns the old file and is
+        // ignored.
         let generation = self.generation.load(Ordering::Relaxed);
 
         let spawned = std::thread::Builder::new().spawn(move || {
@@ -299,7 +302,8 @@ fn is_fault_of_system(error: &rusqlite::Error) -> bool {
 /// Returns whether the log contains an entry. An archived entry counts as contained.
 fn contains(log: &Connection, entry: Link) -> rusqlite::Result<bool> {
     let (seq, _) = entry;
-    // The anchor is the number and hash of the newest archived entry. The hashes of older entries are no longer in the log, so they cannot be compared.
+    // The anchor is the number and hash of the newest archived entry. The hashes of older entries
+    // are no longer in the log, so they cannot be compared.
     if let Some(anchor) = last_anchor(log)?.filter(|anchor| anchor.0 >= seq) {
         return Ok(anchor.0 > seq || anchor == entry);
     }

@@ -56,12 +56,14 @@ pub(super) fn print(flags: &LogFlags, rules: &Rules) -> Result<(), Failure> {
     let mut stream = TransactionStream::open(&listing, first);
     // The number of warnings of each kind so far.
     let mut warnings = HashMap::new();
-    // `is_partial` says that the loop skips the start or the end of the logs. `covered`, the first and last moment that it has read, is then not the range of all logs.
+    // `is_partial` says that the loop skips the start or the end of the logs. `covered`, the first
+    // and last moment that it has read, is then not the range of all logs.
     let mut is_partial = first > Zxid(0);
     let mut covered: Option<(LogMoment, LogMoment)> = None;
     let mut previous_time = Timestamp(i64::MIN);
     while let Some(entry) = stream.next_entry() {
-        // A transaction is added to the output, and causes a warning only if the server's clock went back. Any other entry is a doubt about the logs.
+        // A transaction is added to the output, and causes a warning only if the server's clock
+        // went back. Any other entry is a doubt about the logs.
         let mut warning = if let Entry::Transaction(transaction) = &entry {
             let Transaction { zxid, time, .. } = *transaction;
             if zxid > last {
@@ -69,7 +71,8 @@ pub(super) fn print(flags: &LogFlags, rules: &Rules) -> Result<(), Failure> {
                 break;
             }
 
-            // The time of a moment never decreases, so that a period stays one continuous range even if the server's clock went back.
+            // The time of a moment never decreases, so that a period stays one continuous range
+            // even if the server's clock went back.
             let moment = LogMoment {
                 zxid,
                 time: covered.map_or(time, |(_, last)| last.time.max(time)),
@@ -103,7 +106,8 @@ pub(super) fn print(flags: &LogFlags, rules: &Rules) -> Result<(), Failure> {
             }
         }
 
-        // The buffer is also printed before a warning, so that the warning appears at its place in the list.
+        // The buffer is also printed before a warning, so that the warning appears at its place in
+        // the list.
         let is_due = warning.is_some() || printer.buffer.len() >= BUFFER_BYTES;
         if is_due && !printer.flush()? {
             return Ok(());
@@ -190,7 +194,8 @@ fn report_coverage(covered: Option<(LogMoment, LogMoment)>) {
 impl Period {
     fn resolve(flags: &LogFlags, outline: &Outline<'_>) -> Result<Self, Failure> {
         let end = std::cell::LazyCell::new(|| outline.end().unwrap_or_default().time);
-        // The user limits either the zxid or the time. The other one keeps the extreme value `open`, which excludes nothing.
+        // The user limits either the zxid or the time. The other one keeps the extreme value
+        // `open`, which excludes nothing.
         let limit = |at: Option<&Moment>, open: i64| {
             let mut moment = LogMoment {
                 zxid: Zxid(open),
@@ -233,7 +238,8 @@ impl Printer<'_> {
                 continue;
             };
 
-            // In a failed transaction, one operation has the error that caused the failure. `has_failed` marks the others, which were rolled back.
+            // In a failed transaction, one operation has the error that caused the failure.
+            // `has_failed` marks the others, which were rolled back.
             let is_cause = matches!(operation, Operation::Error { code } if Some(code) == error);
             let has_failed = error.is_some() && !is_cause;
             let line = Line {

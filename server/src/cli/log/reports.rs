@@ -155,7 +155,8 @@ fn load(flags: &LogFlags) -> Result<(Arc<DataDirectory>, Option<Positions>), Fai
     let resolve = |at: Option<_>| at.map(|at| resolve(&listing, &outline, at)).transpose();
 
     let until = resolve(flags.until.as_ref())?;
-    // `excluded` is the last moment before `--since`. The replay starts from the tree at that moment, and the range begins one position later.
+    // `excluded` is the last moment before `--since`. The replay starts from the tree at that
+    // moment, and the range begins one position later.
     let excluded = resolve(flags.since.as_ref())?.map(|since| match since {
         Moment::Zxid(zxid) => Moment::Zxid(Zxid(zxid.0.saturating_sub(1))),
         Moment::Time(time) => Moment::Time(Timestamp(time.0.saturating_sub(1))),
@@ -218,7 +219,8 @@ fn sum_up(
         return rows;
     }
 
-    // The rows are sessions from here on. A failed write has no path, so failures are counted only if no path is selected. A session that has nothing but failures gets a new row.
+    // The rows are sessions from here on. A failed write has no path, so failures are counted only
+    // if no path is selected. A session that has nothing but failures gets a new row.
     if flags.path.is_none() {
         let mut failures = BTreeMap::new();
         for step in directory.steps(from, until) {

@@ -31,7 +31,8 @@ impl Cluster {
         let connect = parse_address(settings)?;
         check_name("name", &settings.name)?;
 
-        // The address loses its `tcp+tls://` here, because the table would then need TLS files. The real address and the form's certificates are set below.
+        // The address loses its `tcp+tls://` here, because the table would then need TLS files. The
+        // real address and the form's certificates are set below.
         let table = ClusterTable {
             name: settings.name.clone(),
             zookeeper: connect.to_string().replace("tcp+tls://", ""),

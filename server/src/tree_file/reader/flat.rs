@@ -150,7 +150,8 @@ pub(super) fn read_zk_shell(
     znodes.finish().map_err(|error| error.at(1))
 }
 
-/// Wraps a field that is present in `Some`, even if it is null, so that it differs from a missing field.
+/// Wraps a field that is present in `Some`, even if it is null, so that it differs from a missing
+/// field.
 fn present<'de, D: Deserializer<'de>>(content: D) -> Result<Option<Option<Bytes>>, D::Error> {
     Option::deserialize(content).map(Some)
 }

@@ -20,7 +20,8 @@ pub(super) fn add_counters(file: &mut TreeFile) {
 
         if let Some(counter) = counters.max().filter(|counter| *counter > 0) {
             update(&mut file.tree, &path, |record| {
-                // The counter is computed as half the sum of `cversion` and `num_children`, and the stats of a file have no `num_children`.
+                // The counter is computed as half the sum of `cversion` and `num_children`, and the
+                // stats of a file have no `num_children`.
                 record.stat.cversion = counter.wrapping_mul(2);
             });
         }
@@ -30,7 +31,8 @@ pub(super) fn add_counters(file: &mut TreeFile) {
 /// Marks the members of locks as ephemeral, so that they are neither compared nor imported. A
 /// member that is imported as persistent would hold its lock for ever.
 pub(super) fn leave_out_lock_members(file: &mut TreeFile) {
-    // The members are found by building a revision from the file's tree, which recognises its locks as a mirror would. The time does not matter for that.
+    // The members are found by building a revision from the file's tree, which recognises its locks
+    // as a mirror would. The time does not matter for that.
     let never = Timestamp::default();
     let first = Revision::first(ClusterInfo::default(), never);
     let recognized = first.next(file.tree.clone(), ClusterInfo::default(), never);

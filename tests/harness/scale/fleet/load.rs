@@ -114,7 +114,8 @@ impl Clients {
                 (Job::Visit, VISITS_PER_SECOND * churn),
                 (Job::FailedWrite, FAILED_WRITES_PER_SECOND * churn),
             ] {
-                // This is the number of jobs that are due before a step. Rounding the total, and not the share of each step, keeps rates such as 1.5 jobs a step exact.
+                // This is the number of jobs that are due before a step. Rounding the total, and
+                // not the share of each step, keeps rates such as 1.5 jobs a step exact.
                 let due_before = |step: usize| step * per_second / STEPS_PER_SECOND;
                 for number in due_before(step)..due_before(step + 1) {
                     jobs.spawn(self.clone().perform(job, number));

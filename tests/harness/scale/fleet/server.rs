@@ -143,7 +143,8 @@ async fn fill(connect: &str, znodes: usize, random: &mut Random) -> Result<(), B
 
     for part in 0..znodes / ZNODES_PER_DIRECTORY {
         let directory = format!("/tables/{}/parts_{part}", part % DIRECTORIES);
-        // The directory counts as the first znode of its part, so it has one child less than `ZNODES_PER_DIRECTORY`.
+        // The directory counts as the first znode of its part, so it has one child less than
+        // `ZNODES_PER_DIRECTORY`.
         let first = part * ZNODES_PER_DIRECTORY;
         let children = (first + 1..first + ZNODES_PER_DIRECTORY)
             .map(|number| format!("{directory}/all_{number}_0"));

@@ -54,7 +54,8 @@ impl Session {
         let stream = BufReader::with_capacity(READ_BUFFER_BYTES, stream);
         let session = Self(Mutex::new(stream));
 
-        // The fields of the connect request are the protocol version and the last zxid (together 12 bytes), the timeout, the session id, its password, and the flag for read-only mode.
+        // The fields of the connect request are the protocol version and the last zxid (together 12
+        // bytes), the timeout, the session id, its password, and the flag for read-only mode.
         let timeout = (SESSION_TIMEOUT.as_millis() as i32).to_be_bytes();
         let request: [&[u8]; 5] = [&[0; 12], &timeout, &[0; 8], &sized(&[0; 16]), &[0]];
         session.exchange(&request.concat()).await?;
@@ -142,7 +143,8 @@ impl Session {
     }
 }
 
-/// Returns the bytes with their length in front, as ZooKeeper encodes strings, data and whole requests.
+/// Returns the bytes with their length in front, as ZooKeeper encodes strings, data and whole
+/// requests.
 fn sized(bytes: &[u8]) -> Vec<u8> {
     [&(bytes.len() as u32).to_be_bytes()[..], bytes].concat()
 }

@@ -57,7 +57,8 @@ impl Holders {
         }
     }
 
-    /// Returns the layers of the stacked chart of waiting. Only a client with a colour of its own gets a layer. All clients with the colour `rest` are summed up in one last layer. Reactive.
+    /// Returns the layers of the stacked chart of waiting. Only a client with a colour of its own
+    /// gets a layer. All clients with the colour `rest` are summed up in one last layer. Reactive.
     fn layers(self) -> Option<Vec<Layer>> {
         let rest = match self.blamed.read().is_some() {
             true => "series-1",
@@ -92,7 +93,8 @@ pub(super) fn clients_panel(
     let rewind = expect_context::<Rewind>();
 
     let is_pointed = RwSignal::new(false);
-    // The user counts as reading while the pointer or the focus is in the table or the chart. The ranking keeps its order during that time.
+    // The user counts as reading while the pointer or the focus is in the table or the chart. The
+    // ranking keeps its order during that time.
     let is_read = Signal::derive(move || is_pointed.get() || rewind.pointed.read().is_some());
     let weights = |profile: &ContentionProfile| {
         let first = clients(profile).0.iter().take(MAX_CLIENTS);

@@ -47,7 +47,8 @@ impl Quantity {
                 starts
             }
             Self::Waits => {
-                // In a long line only every n-th waiter is marked, so that the marks still span the whole line.
+                // In a long line only every n-th waiter is marked, so that the marks still span the
+                // whole line.
                 let step = line.waiters.len().div_ceil(MAX_MARKS).max(1);
                 line.waiters
                     .iter()

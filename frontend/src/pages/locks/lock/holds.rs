@@ -45,7 +45,8 @@ const COLUMNS: &[Column<Row<RecordedContender>>] = &[
     }),
 ];
 
-/// Returns the text of the column "End". If the console did not see the end or the acquisition itself, the text also names the times between which it happened.
+/// Returns the text of the column "End". If the console did not see the end or the acquisition
+/// itself, the text also names the times between which it happened.
 fn end_reason(contender: &RecordedContender) -> String {
     let reason = match (contender.end, contender.ended) {
         (Some(ContenderEnd::ConsoleAction), _) if contender.acquired.is_none() => {

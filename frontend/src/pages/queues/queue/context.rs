@@ -58,7 +58,8 @@ impl QueueContext {
             .or_else(|| self.sampled.claim(name)?.item)
     }
 
-    /// Whether the item `name` is a poison item, which keeps coming back because its consumers fail on it. Without a name, whether the queue has any poison item. Reactive.
+    /// Whether the item `name` is a poison item, which keeps coming back because its consumers fail
+    /// on it. Without a name, whether the queue has any poison item. Reactive.
     pub(crate) fn is_returning(self, name: Option<&str>) -> bool {
         self.queue.with(|queue| {
             let findings = queue.iter().flat_map(|queue| &queue.findings);
@@ -205,7 +206,9 @@ impl ItemSelection {
         self.anchor.set_value(None);
     }
 
-    /// Handles a click on the checkbox of the item `name`. `order` holds the listed items, in which a range runs from the previous click to this one. If all items were selected, the click only ends that selection.
+    /// Handles a click on the checkbox of the item `name`. `order` holds the listed items, in which
+    /// a range runs from the previous click to this one. If all items were selected, the click only
+    /// ends that selection.
     pub(crate) fn toggle(self, name: &str, mode: SelectionMode, order: &[Item]) {
         if self.all.get_untracked() {
             return self.all.set(false);

@@ -57,7 +57,8 @@ pub(super) fn item_panel(context: QueueContext, name: String, story: Option<AnyV
         Some(view! { <p class="warn">{prose(&error)}</p> })
     };
 
-    // A missing item counts as gone only if the whole queue is loaded. Otherwise it may be further back than the loaded items.
+    // A missing item counts as gone only if the whole queue is loaded. Otherwise it may be further
+    // back than the loaded items.
     let loaded = context.sampled.select(|detail| detail.items.len());
     let is_gone = move || {
         item.read().is_none()
@@ -70,7 +71,9 @@ pub(super) fn item_panel(context: QueueContext, name: String, story: Option<AnyV
 
     // A poison item gets a new name each time that it is put back.
     let item_name = name.clone();
-    // A poison item gets a new name each time that it is put back. So the name is checked only until the item is known to be one. After that it is enough that the queue still has any poison item.
+    // A poison item gets a new name each time that it is put back. So the name is checked only
+    // until the item is known to be one. After that it is enough that the queue still has any
+    // poison item.
     let is_returning = Memo::new(move |before: Option<&bool>| {
         context.is_returning((before != Some(&true)).then_some(&item_name))
     });

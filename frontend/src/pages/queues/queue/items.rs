@@ -22,7 +22,8 @@ use crate::router::Router;
 use crate::state::Stream;
 use crate::text;
 
-/// Renders the table of items. `has_dead_letters` says that the listed items are themselves dead letters.
+/// Renders the table of items. `has_dead_letters` says that the listed items are themselves dead
+/// letters.
 pub(super) fn item_list(
     context: QueueContext,
     open_item: Memo<Option<String>>,

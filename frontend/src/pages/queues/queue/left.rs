@@ -204,7 +204,8 @@ pub(super) fn story(picture: QueuePicture, context: QueueContext, name: String) 
     };
     found.refresh_every(REFRESH_INTERVAL, may_change);
 
-    // An item that keeps coming back gets a new znode each time. The recording links those znodes by a chain number, and `relatives` loads all znodes of this item's chain.
+    // An item that keeps coming back gets a new znode each time. The recording links those znodes
+    // by a chain number, and `relatives` loads all znodes of this item's chain.
     let chain = Memo::new(move |_| match item.get() {
         Some(item) if context.is_returning(Some(&item.name)) => picture
             .waits

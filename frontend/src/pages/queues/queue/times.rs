@@ -59,7 +59,8 @@ fn distribution(picture: QueuePicture, phase: Phase) -> AnyView {
 
     let start = picture.sampled.select(move |detail| match phase {
         Phase::Processing => Some(detail.claims.first()?.consumer.created),
-        // A delay queue gets no mark, because the wait of its items begins when they are due, not when they were created.
+        // A delay queue gets no mark, because the wait of its items begins when they are due, not
+        // when they were created.
         Phase::Waiting if detail.queue.as_ref()?.kind == QueueKind::Delay => None,
         Phase::Waiting => Some(
             detail

@@ -105,7 +105,8 @@ impl Draft {
         self.has_tls() && self.authentication.get() != Authentication::None
     }
 
-    /// Whether the server would reuse the saved password and key for the current input, so that the user may leave those fields empty. Reactive.
+    /// Whether the server would reuse the saved password and key for the current input, so that the
+    /// user may leave those fields empty. Reactive.
     pub(super) fn keeps_secrets(self) -> bool {
         let saved = self.saved.read_value();
         saved

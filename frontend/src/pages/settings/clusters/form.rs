@@ -48,7 +48,8 @@ pub(super) fn cluster_form(saved: Option<ClusterSettings>, clusters: Clusters) -
     let save = saver(draft, submission, clusters);
     let testing = Submission::default();
     let saves_after_test = StoredValue::new(false);
-    // This tests the connection. With `then_save`, the cluster is saved afterwards unless the test has failed.
+    // This tests the connection. With `then_save`, the cluster is saved afterwards unless the test
+    // has failed.
     let test = move |then_save: bool| {
         let request = untrack(|| draft.request());
         saves_after_test.set_value(then_save);
@@ -74,7 +75,8 @@ pub(super) fn cluster_form(saved: Option<ClusterSettings>, clusters: Clusters) -
         event.prevent_default();
         testing.error.set(None);
 
-        // A new address is tested before it is saved. Once a result is shown, submitting saves the cluster even if the test has failed.
+        // A new address is tested before it is saved. Once a result is shown, submitting saves the
+        // cluster even if the test has failed.
         let is_new_address = saved_address != Some(connection.get_untracked().settings.address);
         if is_new_address && result.read_untracked().is_none() {
             test(true);
@@ -83,7 +85,8 @@ pub(super) fn cluster_form(saved: Option<ClusterSettings>, clusters: Clusters) -
         }
     };
 
-    // The form of the first start has no Cancel button. It is the only form for a new cluster that was not opened with "Add a cluster…".
+    // The form of the first start has no Cancel button. It is the only form for a new cluster that
+    // was not opened with "Add a cluster…".
     let cancel = (!draft.is_new() || clusters.is_adding.get_untracked()).then(|| {
         Effect::new(|| set_focus(find_element(".cluster-form input")));
         button("cluster-cancel", "Cancel", move || {

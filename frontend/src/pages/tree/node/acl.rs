@@ -40,7 +40,8 @@ enum Grantee {
     OtherScheme,
 }
 
-/// The options of the grantee field, each with its value, its key in the `select` element and its label.
+/// The options of the grantee field, each with its value, its key in the `select` element and its
+/// label.
 const GRANTEES: [(Grantee, &str, &str); 5] = [
     (Grantee::Anyone, "world", "Anyone"),
     (Grantee::UserWithPassword, "password", "User with password"),
@@ -76,7 +77,8 @@ pub(super) fn acl_section(fetched: FetchedNode) -> impl IntoView {
     let current = move || fetched.value(OpenedAcl::of).flatten();
     let path = move || Some(current()?.znode.path);
     let unknown = move || current().is_none().then(|| text::ACL_UNKNOWN.to_owned());
-    // The first `path` is where the permission is checked, and the second is the target of the action.
+    // The first `path` is where the permission is checked, and the second is the target of the
+    // action.
     let edit = action_button(EDIT_ACL, path, path, unknown, move |_| {
         opened.set(untrack(current));
     });
@@ -187,7 +189,8 @@ impl EntryFields {
             Grantee::UserWithPassword if password.is_empty() => {
                 ("digest", self.digest_of(&name).ok_or("Enter a password.")?)
             }
-            // `password` is not a scheme of ZooKeeper. The console turns such an entry into a `digest` entry.
+            // `password` is not a scheme of ZooKeeper. The console turns such an entry into a
+            // `digest` entry.
             Grantee::UserWithPassword => ("password", format!("{name}:{password}")),
             Grantee::Address => ("ip", name),
             Grantee::SaslUser => ("sasl", name),
@@ -280,7 +283,9 @@ fn entry_list(rows: RwSignal<Vec<EntryFields>>) -> impl IntoView {
     }
 }
 
-/// Renders the choice between the znode alone and its whole subtree. The choice is hidden if the znode has no children, or if a part of its subtree is left out of the mirror, the console's copy of the tree.
+/// Renders the choice between the znode alone and its whole subtree. The choice is hidden if the
+/// znode has no children, or if a part of its subtree is left out of the mirror, the console's copy
+/// of the tree.
 fn scope_choice(path: ZnodePath, includes_tree: RwSignal<bool>) -> impl IntoView {
     let view = use_view(move || views::Children(ChildRange::first(path.clone(), 1)));
     let below = view.select(|list: &ChildList| list.descendants);

@@ -1,6 +1,9 @@
 //! The state of the editor of a znode.
 //!
-//! The *draft* is the user's text, and an *edit* is a draft together with the version from which it started. If someone else writes the znode in the meantime, the draft stays and is merged with the new version. Saving opens the review dialog. The edit ends when the saved data comes back as a new version.
+//! The *draft* is the user's text, and an *edit* is a draft together with the version from which it
+//! started. If someone else writes the znode in the meantime, the draft stays and is merged with
+//! the new version. Saving opens the review dialog. The edit ends when the saved data comes back as
+//! a new version.
 
 mod conflict;
 mod pane;
@@ -168,7 +171,9 @@ impl Editor {
             return;
         }
 
-        // Text may happen to look like an encoded value, such as a protobuf message after a header. If the decoded view (`false`) cannot be edited, the data is therefore shown as it is stored (`true`).
+        // Text may happen to look like an encoded value, such as a protobuf message after a header.
+        // If the decoded view (`false`) cannot be edited, the data is therefore shown as it is
+        // stored (`true`).
         self.view.reset(false);
         if !self.shows_draft() {
             self.view.reset(true);
@@ -370,7 +375,9 @@ fn data_to_save(draft: &Draft, current: Option<&Node>) -> Result<Vec<u8>, SaveEr
     }
 }
 
-/// Loads the name of the user who wrote the current version, while there is a merge. The audit log identifies a write by the version that it replaced, so the search is for the version before the current one.
+/// Loads the name of the user who wrote the current version, while there is a merge. The audit log
+/// identifies a write by the version that it replaced, so the search is for the version before the
+/// current one.
 fn fetch_author(current: Memo<Option<Node>>, merge: Memo<Option<Merge>>) -> Fetch<Option<String>> {
     let router = expect_context::<Router>();
 

@@ -12,7 +12,8 @@ use crate::router::Router;
 use crate::state::{CurrentUser, Stream, use_view, views};
 use crate::{api, text};
 
-/// The most znodes for which an export includes the ACLs by default. This limit must match the one on the server.
+/// The most znodes for which an export includes the ACLs by default. This limit must match the one
+/// on the server.
 const MAX_DEFAULT_ACLS: u64 = 10_000;
 
 pub(super) fn export_button(path: ZnodePath) -> impl IntoView {

@@ -58,7 +58,9 @@ pub(super) fn values_section(
         open.write().clear();
     });
 
-    // The page scrolls to the selected change only once, although the changes are rendered again when the znode changes. The effect returns the change that it has scrolled to, and gets it back as `shown` in its next run.
+    // The page scrolls to the selected change only once, although the changes are rendered again
+    // when the znode changes. The effect returns the change that it has scrolled to, and gets it
+    // back as `shown` in its next run.
     Effect::new(move |shown: Option<Option<Zxid>>| {
         let selected = selected.get();
         if selected.is_none() || is_pending() {
@@ -106,7 +108,8 @@ struct Change<'a> {
 }
 
 impl Change<'_> {
-    /// Whether this change is the first one after `previous_zxid`, the last transaction that the console knew before the selected event.
+    /// Whether this change is the first one after `previous_zxid`, the last transaction that the
+    /// console knew before the selected event.
     fn is_selected(self, previous_zxid: Option<Zxid>) -> bool {
         previous_zxid.is_some_and(|zxid| (self.before.mzxid..self.after.mzxid).contains(&zxid))
     }

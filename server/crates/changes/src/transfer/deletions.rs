@@ -40,7 +40,8 @@ pub(super) fn deletions<P>(
     let protected = ProtectedZnodes::in_tree(side.cluster, Permission::Delete, &tree);
 
     let mut changes = Vec::new();
-    // The loop visits children before their parents. `with_children` collects the parents of the znodes that stay, which must then stay too.
+    // The loop visits children before their parents. `with_children` collects the parents of the
+    // znodes that stay, which must then stay too.
     let mut with_children = HashSet::new();
     let mut kept = 0;
     for (path, znode) in tree.znodes.iter().rev() {

@@ -72,7 +72,9 @@ pub(super) fn keep_last_copies(moved: UndoneTransfer<'_>, draft: &mut TreeDraft)
             && (excluded.contains(source) || source_tree.get(source).is_none())
     };
 
-    // `kept` collects the copies that the undo must not touch. Their parents go into `not_empty`, because they can no longer be deleted. Children come before their parents, so one pass is enough.
+    // `kept` collects the copies that the undo must not touch. Their parents go into `not_empty`,
+    // because they can no longer be deleted. Children come before their parents, so one pass is
+    // enough.
     let mut kept: Vec<(ZnodePath, Refusal)> = Vec::new();
     let mut not_empty: HashSet<ZnodePath> = HashSet::new();
     for part in &mut draft.job.parts {

@@ -53,7 +53,8 @@ impl Execution {
                 let count = batch_len(rest.iter(), part.limit, batch_size);
                 let batch = rest.split_off(..count).unwrap();
 
-                // If only the temporary child of a counter exceeds the quota, the batch is repeated without raising counters.
+                // If only the temporary child of a counter exceeds the quota, the batch is repeated
+                // without raising counters.
                 match self.commit(part, batch, job.saving) {
                     Err((write, Error::QuotaExceeded)) if write.path().name() == COUNTER_CHILD => {
                         self.skipped_counters = true;
@@ -94,7 +95,8 @@ impl Execution {
             .map_err(|(index, error)| (all_writes[index].clone(), error))?;
         self.states.push(clusters);
 
-        // Like the audit log, this keeps creations only if the job asks for that, and no ephemeral znodes. The order is reversed, because an undo begins with the last change.
+        // Like the audit log, this keeps creations only if the job asks for that, and no ephemeral
+        // znodes. The order is reversed, because an undo begins with the last change.
         znodes.retain(|znode| match znode.change {
             SavedChange::Created { .. } => saving == Saving::ChangedAndCreated,
             SavedChange::Deleted => znode.stat.owner().is_none(),

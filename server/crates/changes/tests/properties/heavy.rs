@@ -231,7 +231,8 @@ impl Trial {
         excluded.any(|znode| path.is_within(&znode.path))
     }
 
-    /// Asserts that each source znode has an equal copy with a sequence counter that is high enough, unless the plan says otherwise.
+    /// Asserts that each source znode has an equal copy with a sequence counter that is high
+    /// enough, unless the plan says otherwise.
     fn assert_source_arrived(&self) {
         let target = &self.execution.end()[TARGET];
         let mirrored = self.start()[self.scenario.source_cluster()].mirrored();
@@ -243,7 +244,8 @@ impl Trial {
             .collect();
 
         for (path, copy, source) in self.sources() {
-            // The plan must name each znode that it leaves out. Only a znode that the mirror cannot list may be covered by an ancestor.
+            // The plan must name each znode that it leaves out. Only a znode that the mirror cannot
+            // list may be covered by an ancestor.
             let is_unlisted = mirrored.get(&path).is_none();
             if named.contains(&copy) || is_unlisted && self.is_left_out(&copy) {
                 continue;
@@ -300,7 +302,8 @@ impl Trial {
                 let is_moved =
                     self.scenario.kind == TransferKind::Move && path.is_within(&source_top());
 
-                // A znode may be overwritten only from its source. It may be deleted only as surplus in the target, or as the source of a move.
+                // A znode may be overwritten only from its source. It may be deleted only as
+                // surplus in the target, or as the source of a move.
                 let may_change = match after.znodes.get(path) {
                     Some(new) if (&new.data, &new.acl) == (&old.data, &old.acl) => continue,
                     Some(_) => {

@@ -137,7 +137,8 @@ fn differences(
 
     let mut differences = Vec::new();
     compare_trees(from, to, EqualZnodes::All, &mut |mut znode| {
-        // For a znode that exists on both sides, the kind is decided again from the full data and the ACLs. `is_same_acl` is `None` if the console cannot read enough to tell.
+        // For a znode that exists on both sides, the kind is decided again from the full data and
+        // the ACLs. `is_same_acl` is `None` if the console cannot read enough to tell.
         if let None | Some(DifferenceKind::Data | DifferenceKind::Counter) = znode.kind {
             let source_path = znode.path.rebased(to.top, from.top).unwrap();
             let is_same_data = source.ensemble.znodes[&source_path].data

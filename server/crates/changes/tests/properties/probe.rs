@@ -74,7 +74,8 @@ impl Probe for MemoryProbe<'_> {
             return Ok(Vec::new());
         };
 
-        // The quota is reported for the part that it shares with `scope`, which is the deeper of the two paths.
+        // The quota is reported for the part that it shares with `scope`, which is the deeper of
+        // the two paths.
         let path = if scope.is_within(&quota.top) {
             scope
         } else if quota.top.is_within(scope) {

@@ -277,7 +277,8 @@ impl NewZnode {
         }
 
         let stat = &mut ensemble.znodes.get_mut(&path).unwrap().stat;
-        // Only a znode that has never had children can be made ephemeral. For any other, each deleted child has raised `cversion` twice: by its creation and by its deletion.
+        // Only a znode that has never had children can be made ephemeral. For any other, each
+        // deleted child has raised `cversion` twice: by its creation and by its deletion.
         if self.is_ephemeral && stat.cversion == 0 && path != *top {
             stat.ephemeral_owner = 1;
         } else {

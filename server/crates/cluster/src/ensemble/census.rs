@@ -90,10 +90,12 @@ impl Census {
         }
         fill_in_roles(servers, &scenarios);
 
-        // `losses` is `None` if the scenarios disagree, `Some(None)` if none of them has a quorum, and otherwise the number of further losses that the quorum survives.
+        // `losses` is `None` if the scenarios disagree, `Some(None)` if none of them has a quorum,
+        // and otherwise the number of further losses that the quorum survives.
         let losses = with_quorum.known(|up| rule.tolerated_losses(|id| up.contains(&id)));
         let tolerated_losses = losses.flatten();
-        // An ensemble that tolerates no loss even when it is complete, such as one of two voters, is not reported as at risk.
+        // An ensemble that tolerates no loss even when it is complete, such as one of two voters,
+        // is not reported as at risk.
         let has_reserve_if_whole = rule.tolerated_losses(|_| true) > Some(0);
         let risk = (tolerated_losses == Some(0) && has_reserve_if_whole).then(|| QuorumAtRisk {
             available: scenarios.known(|up| narrow(voters_in(up, rule))),
@@ -140,7 +142,8 @@ fn from_answers(
             && !(role == ServerRole::NoAnswer && matches!(by_leader, LeaderCount::Exactly(_)))
     };
 
-    // Each member is certainly up, certainly down (the two empty arms), or unseen. The leader's count covers only voters, so an observer that is out always counts as down.
+    // Each member is certainly up, certainly down (the two empty arms), or unseen. The leader's
+    // count covers only voters, so an observer that is out always counts as down.
     let mut up = Scenario::new();
     let mut unseen = Vec::new();
     let mut without_row = BTreeSet::new();
@@ -173,7 +176,9 @@ fn from_answers(
         matching.count().saturating_sub(surplus)
     };
 
-    // `up & &without_row` is the set of members without a row that run in a scenario. It must be large enough to explain the answers at those addresses, provided that they come from different servers.
+    // `up & &without_row` is the set of members without a row that run in a scenario. It must be
+    // large enough to explain the answers at those addresses, provided that they come from
+    // different servers.
     if round.are_distinct {
         let voting = at_least(&|role| matches!(role, ServerRole::Leader | ServerRole::Follower));
         let serving = at_least(&ServerRole::is_serving);
@@ -202,7 +207,8 @@ fn add_indirect_evidence(
     rule: &QuorumRule,
     by_leader: LeaderCount,
 ) {
-    // The sightings are the servers that were seen through a load balancer. A console that cannot query any server makes no statement about them.
+    // The sightings are the servers that were seen through a load balancer. A console that cannot
+    // query any server makes no statement about them.
     let seen = &round.sightings;
     if round.statistics().next().is_none() && seen.servers() == 0 {
         return;
@@ -221,7 +227,8 @@ fn add_indirect_evidence(
     for id in &seen.ids {
         scenarios.require(|up| up.contains(id));
     }
-    // The minimum is raised one step at a time, because `require` ignores a condition that no scenario fits. The highest minimum that is still possible then applies.
+    // The minimum is raised one step at a time, because `require` ignores a condition that no
+    // scenario fits. The highest minimum that is still possible then applies.
     for voters in 1..=seen.voters {
         scenarios.require(|up| voters_in(up, rule) >= voters);
     }

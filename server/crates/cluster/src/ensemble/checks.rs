@@ -20,7 +20,8 @@ enum Coverage {
     Nothing(CheckGap),
 }
 
-/// Returns the result of each check. `is_split_open` says that it is still undecided whether all servers belong to one ensemble.
+/// Returns the result of each check. `is_split_open` says that it is still undecided whether all
+/// servers belong to one ensemble.
 pub(super) fn checks(
     round: &Round,
     servers: &[EnsembleServer],
@@ -47,7 +48,8 @@ pub(super) fn checks(
             Err(gap) => Coverage::Nothing(gap),
         },
         _ => {
-            // All other checks need evidence from every server. If the list of members is unknown, there may be more servers, which counts as one more gap.
+            // All other checks need evidence from every server. If the list of members is unknown,
+            // there may be more servers, which counts as one more gap.
             let missing = Coverage::Nothing(CheckGap::ServersMissing);
             let known = servers.iter().zip(&round.samples);
             let known = known.filter(|(server, _)| server.role != ServerRole::Removed);
@@ -161,7 +163,8 @@ impl Coverage {
         }
     }
 
-    /// Combines the coverage of two servers. It is partial unless both are full or both are nothing.
+    /// Combines the coverage of two servers. It is partial unless both are full or both are
+    /// nothing.
     fn join(self, other: Self) -> Self {
         match (self, other) {
             (Self::Full, Self::Full) | (Self::Nothing(_), Self::Nothing(_)) => self,

@@ -55,7 +55,8 @@ impl DiskWatch {
             let Some(bytes) = server.disk_bytes else {
                 continue;
             };
-            // The low point stays while the size does not fall. A fall is a purge, and starts a new low point, as does the first report of a server.
+            // The low point stays while the size does not fall. A fall is a purge, and starts a new
+            // low point, as does the first report of a server.
             let low = match self.servers.get(&server.name) {
                 Some(known) if bytes >= known.bytes.unwrap_or(known.low.bytes) => known.low,
                 known => DiskLow {

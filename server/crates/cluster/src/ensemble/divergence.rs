@@ -86,7 +86,8 @@ impl Divergence {
             } else {
                 difference.interrupted_at.get_or_insert(now);
             }
-            // While one of its servers has no count, an unconfirmed difference is dropped at once, and a confirmed one is kept for a while.
+            // While one of its servers has no count, an unconfirmed difference is dropped at once,
+            // and a confirmed one is kept for a while.
             difference.interrupted_at.is_none_or(|at| {
                 difference.confirmed_since.is_some() && now.duration_since(at) < MAX_UNVERIFIED_TIME
             })

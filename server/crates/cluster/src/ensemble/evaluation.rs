@@ -185,7 +185,8 @@ impl Evaluation {
         let count = census.count;
         let findings = self.findings(&servers, census.risk, &round);
         let findings = self.kept.complete(findings, &round, count);
-        // It is undecided whether the servers form one ensemble while a split is suspected, or while two answers may be from the same server.
+        // It is undecided whether the servers form one ensemble while a split is suspected, or
+        // while two answers may be from the same server.
         let is_split_open = !round.are_distinct || self.split.is_suspected();
         let health = match health(&servers, count, &findings, &round) {
             EnsembleHealth::Healthy if is_split_open => EnsembleHealth::PartlyKnown,
@@ -239,7 +240,8 @@ impl Evaluation {
 
     fn row(&self, sample: &Sample, round: &Round) -> EnsembleServer {
         let has_console = round.has_console(sample);
-        // Silence shows that a server is down only if the console should be able to reach it: its address is in the connect string, or it has answered before.
+        // Silence shows that a server is down only if the console should be able to reach it: its
+        // address is in the connect string, or it has answered before.
         let is_reachable = sample.is_configured || sample.has_answered;
         let is_blocked = sample.is_configured && !sample.has_answered && are_queries_blocked(round);
 
@@ -402,7 +404,8 @@ impl Evaluation {
         let (removed, members): (Vec<_>, Vec<_>) =
             rows.partition(|(server, _)| server.role == ServerRole::Removed);
 
-        // The console can still reach a member if the connect string has a load balancer or that member's address.
+        // The console can still reach a member if the connect string has a load balancer or that
+        // member's address.
         let has_way = round.has_balancer || members.iter().any(|(_, sample)| sample.is_configured);
         self.outdated
             .advance(!removed.is_empty() && !has_way, round.now);
@@ -437,7 +440,8 @@ impl Evaluation {
                 .servers
                 .values()
                 .filter(|history| history.out.start.is_some());
-            // The risk has lasted for its current period, or for the `risk_time` of a lost voter if that is longer.
+            // The risk has lasted for its current period, or for the `risk_time` of a lost voter if
+            // that is longer.
             let longest = lost
                 .map(|history| history.risk_time)
                 .fold(self.at_risk.duration(round.now), Duration::max);

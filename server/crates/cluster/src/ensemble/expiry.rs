@@ -53,7 +53,8 @@ impl SessionExpiry {
         self.usual_at_start = self.usual_at_start.or_else(|| lifetime_mean(round));
 
         let expired = self.newly_expired(round);
-        // Every server knows all global sessions, so they are counted once. Local sessions belong to one server, so they are added up.
+        // Every server knows all global sessions, so they are counted once. Local sessions belong
+        // to one server, so they are added up.
         let global = round
             .statistics()
             .filter_map(|(_, found)| found.global_sessions)
@@ -99,7 +100,9 @@ impl SessionExpiry {
         growth.fold(0, u64::saturating_add)
     }
 
-    /// Returns the expirations of the last [`WINDOW`] if they are both many and unusual. Many means a fifth of all sessions, within [`MIN_SESSIONS`] and [`MANY_SESSIONS`]. Unusual means at least three times the usual number.
+    /// Returns the expirations of the last [`WINDOW`] if they are both many and unusual. Many means
+    /// a fifth of all sessions, within [`MIN_SESSIONS`] and [`MANY_SESSIONS`]. Unusual means at
+    /// least three times the usual number.
     fn loss_in_window(&self, now: Instant) -> Option<Loss> {
         let is_recent = |counts: &&RoundCounts| now.duration_since(counts.at.instant) < WINDOW;
         let (recent, earlier): (Vec<_>, Vec<_>) = self.rounds.iter().partition(is_recent);
@@ -114,7 +117,8 @@ impl SessionExpiry {
         let sessions = recent.iter().map(|counts| counts.sessions).max()?;
         let is_many = count >= (sessions / 5).clamp(MIN_SESSIONS, MANY_SESSIONS);
 
-        // The usual number is that of the earlier rounds, scaled to the length of the window. It needs at least a whole window of them.
+        // The usual number is that of the earlier rounds, scaled to the length of the window. It
+        // needs at least a whole window of them.
         let usual = if earlier.len() >= recent.len() {
             sum(&earlier)
                 .saturating_mul(recent.len() as u64)

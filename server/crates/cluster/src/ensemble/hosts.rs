@@ -56,7 +56,8 @@ fn client_hosts(samples: &[Sample]) -> ClientHosts {
 
             let limit = details.host_limit();
             let is_at_limit = limit.is_some_and(|limit| load.connections >= limit);
-            // The limit applies to each server separately, so the row names one server: one where the host is at its limit, or else the one with most of its connections.
+            // The limit applies to each server separately, so the row names one server: one where
+            // the host is at its limit, or else the one with most of its connections.
             if (is_at_limit, load.connections) > (row.is_at_limit(), row.server_connections) {
                 row.busiest_server.clone_from(name);
                 row.server_connections = load.connections;

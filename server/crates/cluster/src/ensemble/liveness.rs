@@ -102,7 +102,8 @@ impl Liveness {
         if !self.is_reported && stalled >= MAX_STALL {
             self.is_reported = true;
 
-            // If enough of the stalled time lies before the mirror was last live, the problem consists of repeated interruptions, and dates from the first of them.
+            // If enough of the stalled time lies before the mirror was last live, the problem
+            // consists of repeated interruptions, and dates from the first of them.
             let last_live = self.last_live;
             let earlier = self
                 .stalls
@@ -126,7 +127,8 @@ impl Liveness {
         })
     }
 
-    /// Adds the time since the last round to the stalls, unless the mirror is live or has a good reason not to be.
+    /// Adds the time since the last round to the stalls, unless the mirror is live or has a good
+    /// reason not to be.
     fn count(&mut self, round: &Round, is_outage: bool) {
         let (mirror, now) = (&round.mirror, round.now.instant);
         let length = now.duration_since(self.last_round.replace(now).unwrap_or(now));
@@ -200,7 +202,8 @@ mod tests {
 
     #[test]
     fn two_minutes_count_without_a_scan_or_an_outage() {
-        // Returns the second at which a stale mirror is first reported, if its scan advances at the given rate and an outage lasts for the first `outage_seconds`.
+        // Returns the second at which a stale mirror is first reported, if its scan advances at the
+        // given rate and an outage lasts for the first `outage_seconds`.
         let reported_after = |batches_per_second: u64, outage_seconds: u32| {
             let mut liveness = Liveness::default();
             let mut round = round_with(ClusterStatus::Stale);
@@ -216,7 +219,8 @@ mod tests {
         assert_eq!(reported_after(1, 0), None);
     }
 
-    /// Simulates one hour, and returns the seconds at which there is a finding. `status_at` returns the mirror's status and its count of scanned batches for each second.
+    /// Simulates one hour, and returns the seconds at which there is a finding. `status_at` returns
+    /// the mirror's status and its count of scanned batches for each second.
     fn reported_seconds(status_at: impl Fn(u64) -> (ClusterStatus, u64)) -> Vec<u64> {
         let mut liveness = Liveness::default();
         let mut round = round_with(ClusterStatus::Live);
@@ -231,7 +235,9 @@ mod tests {
 
     #[test]
     fn frequent_lapses_are_one_problem_and_rare_ones_are_none() {
-        // For half an hour, the mirror is stale for 3 s of every `period`. With a period of 5 s, that adds up to two minutes after about 200 s. With 20 s, it never does within one window.
+        // For half an hour, the mirror is stale for 3 s of every `period`. With a period of 5 s,
+        // that adds up to two minutes after about 200 s. With 20 s, it never does within one
+        // window.
         let with_lapses = |period: u64| {
             reported_seconds(|second| match second < 1_800 && second % period < 3 {
                 true => (ClusterStatus::Stale, 0),
@@ -249,7 +255,8 @@ mod tests {
 
     #[test]
     fn slow_scan_is_no_problem_until_it_stands_still() {
-        // The scan finishes a batch every 30 s, and stops at second 1,800. It is reported two minutes later.
+        // The scan finishes a batch every 30 s, and stops at second 1,800. It is reported two
+        // minutes later.
         let seconds = reported_seconds(|second| (ClusterStatus::Scanning, second.min(1_800) / 30));
         assert_eq!(seconds[0], 1_920);
     }

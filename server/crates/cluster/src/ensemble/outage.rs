@@ -252,7 +252,8 @@ fn may_be_electing(round: &Round, servers: &[EnsembleServer], roles: Roles) -> b
     roles.outside_quorum > 0 && rule.is_quorum(|id| !is_silent(id))
 }
 
-/// Builds the fact about an outage. Its `doubt` is the reason why applications may still be served, and is `None` if nothing suggests that.
+/// Builds the fact about an outage. Its `doubt` is the reason why applications may still be served,
+/// and is `None` if nothing suggests that.
 fn explain(
     since: Timestamp,
     session: SessionState,

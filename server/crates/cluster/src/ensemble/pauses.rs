@@ -33,7 +33,8 @@ impl KeptFindings {
         count: ServerCount,
     ) -> Vec<Finding> {
         let mut earlier = std::mem::take(&mut self.0);
-        // Returns the servers that a finding concerns: those whose query for it is paused, or those whose query is not.
+        // Returns the servers that a finding concerns: those whose query for it is paused, or those
+        // whose query is not.
         let servers = |finding: &Finding, are_paused: bool| {
             let samples = round
                 .samples
@@ -58,7 +59,8 @@ impl KeptFindings {
             self.0.push(KeptFinding { finding, sources });
         }
 
-        // The remaining earlier findings were not found in this round. Each is kept as long as one of its sources is paused.
+        // The remaining earlier findings were not found in this round. Each is kept as long as one
+        // of its sources is paused.
         for KeptFinding { finding, sources } in earlier {
             let sources = &sources & &servers(&finding, true);
             if !sources.is_empty() {

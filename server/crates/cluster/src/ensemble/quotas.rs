@@ -59,7 +59,8 @@ pub async fn hard_quotas(
 
     let keys = LIMIT_KEYS.into_iter().filter(|(.., is_hard)| *is_hard);
     let limits = keys.flat_map(|key| quotas.all.iter().map(move |quota| (quota, key)));
-    // `read` has treated `scope` like a chroot, so its paths are relative to `scope`, and are converted back here.
+    // `read` has treated `scope` like a chroot, so its paths are relative to `scope`, and are
+    // converted back here.
     let hard_quota = |(quota, (key, unit, _)): (&Quota, _)| {
         Some(HardQuota {
             path: quota.path.rebased(&root, scope)?,

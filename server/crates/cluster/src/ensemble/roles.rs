@@ -69,7 +69,8 @@ impl HiddenLeader {
             let mut voters = servers.iter().filter(|server| may_vote(server));
             voters.any(|server| server.role == role)
         };
-        // A follower proves that a leader exists. But if this ensemble's leaders normally serve clients, that leader is more likely a voter that the console cannot reach.
+        // A follower proves that a leader exists. But if this ensemble's leaders normally serve
+        // clients, that leader is more likely a voter that the console cannot reach.
         let has_unseen = has_voter(ServerRole::Unknown);
         let may_lead_elsewhere =
             self.do_leaders_serve && (has_unseen || has_voter(ServerRole::NoAnswer));
@@ -88,7 +89,8 @@ impl HiddenLeader {
             candidates.retain(|server| is_previous(server));
         }
 
-        // A single candidate is the leader, unless an unseen voter could lead instead. Otherwise each candidate is only marked as a possible leader.
+        // A single candidate is the leader, unless an unseen voter could lead instead. Otherwise
+        // each candidate is only marked as a possible leader.
         match &mut candidates[..] {
             [leader] if is_still_there || !has_unseen => {
                 leader.role = ServerRole::Leader;

@@ -40,7 +40,8 @@ pub(super) struct Round {
     /// The total number of queries in all rounds so far.
     pub(super) query_count: u64,
     pub(super) quotas: Vec<Finding>,
-    /// The findings about ephemeral znodes that are missing from their parent's list of children, or the reason why that was not checked.
+    /// The findings about ephemeral znodes that are missing from their parent's list of children,
+    /// or the reason why that was not checked.
     pub(super) unlisted: Result<Vec<Finding>, CheckGap>,
 }
 

@@ -179,7 +179,8 @@ fn record(
     let Some(millis) = millis else { return };
     let known = periods.remove(server);
 
-    // A slow round extends a recent period, or else starts a new one, at the time when the slow write began. The count of slow rounds carries over in both cases.
+    // A slow round extends a recent period, or else starts a new one, at the time when the slow
+    // write began. The count of slow rounds carries over in both cases.
     let period = if millis >= SLOW_MS {
         let running = known.as_ref().filter(|known| known.is_recent(now));
         Some(SlowPeriod {
@@ -246,7 +247,8 @@ fn estimated_latency_ms(earlier: &Statistics, later: &Statistics) -> Option<u64>
     let rise = new_mean.checked_sub(old_mean.saturating_add(rounding))?;
 
     let requests = later.received?.checked_sub(earlier.received?)?;
-    // Only the new requests can have raised the mean over all requests. Their own mean therefore exceeds the old mean by the rise, times all requests, divided by the new requests.
+    // Only the new requests can have raised the mean over all requests. Their own mean therefore
+    // exceeds the old mean by the rise, times all requests, divided by the new requests.
     let excess = rise.saturating_mul(later.received?).checked_div(requests)?;
     Some(old_mean.saturating_add(excess) / 1_000)
 }

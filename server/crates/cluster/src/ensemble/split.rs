@@ -82,7 +82,8 @@ fn suspects(
         let with_id = serving.iter().filter(|(other, _)| other.id == server.id);
         server.id.is_some() && with_id.count() > 1
     };
-    // A member cannot have had a zxid in the previous round that its leader has not reached even now.
+    // A member cannot have had a zxid in the previous round that its leader has not reached even
+    // now.
     let was_ahead = |server: &EnsembleServer| {
         let (_, leader) = round.leader()?;
         Some(previous?.statistics_of(&server.name)?.zxid? > leader.zxid?)

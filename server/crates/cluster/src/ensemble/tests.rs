@@ -270,7 +270,8 @@ fn risk_to_the_quorum_ends_with_the_loss() {
 #[test]
 fn lost_voter_is_critical_only_after_five_minutes() {
     let mut servers = Servers::healthy();
-    // Two voters are down one after the other, each for 150 rounds, which is five minutes. Their times must not add up, so only one more round makes the risk critical.
+    // Two voters are down one after the other, each for 150 rounds, which is five minutes. Their
+    // times must not add up, so only one more round makes the risk critical.
     for answers in [[LEADER, SILENT, FOLLOWER], [LEADER, FOLLOWER, SILENT]] {
         for _ in 0..150 {
             let findings = servers.answer(answers).findings;
@@ -288,7 +289,8 @@ fn lost_voter_is_critical_only_after_five_minutes() {
 
 #[test]
 fn voter_with_short_returns_becomes_critical() {
-    // One voter is down three times for 62 rounds, about two minutes each, and serves for `rounds_of_return` in between.
+    // One voter is down three times for 62 rounds, about two minutes each, and serves for
+    // `rounds_of_return` in between.
     let is_critical = |rounds_of_return| {
         let mut servers = Servers::healthy();
         let mut worst = None;
@@ -421,7 +423,8 @@ fn piled_up_requests_and_mixed_versions_are_found() {
 #[test]
 fn latency_covers_only_the_last_round() {
     let mut servers = Servers::new();
-    // The arguments are running totals. There is no mean in the first round, without new requests, or after the totals were reset.
+    // The arguments are running totals. There is no mean in the first round, without new requests,
+    // or after the totals were reset.
     let mut latency_us = |sum: u32, count: u32| {
         let leader = format!(
             "{LEADER}\nzk_sum_readlatency\t{sum}\nzk_cnt_readlatency\t{count}\nzk_sum_updatelatency\t0\nzk_cnt_updatelatency\t0"
@@ -462,7 +465,8 @@ fn busy_server_that_keeps_up_is_healthy() {
 
 #[test]
 fn one_pause_is_no_slow_disk() {
-    // Each round has one fsync, and `sums` are the running totals of their milliseconds. The first case has only two slow rounds in a row, and the second has three.
+    // Each round has one fsync, and `sums` are the running totals of their milliseconds. The first
+    // case has only two slow rounds in a row, and the second has three.
     let syncs = |sums: [u32; 6]| {
         let answers = sums.into_iter().enumerate();
         codes_by_round(answers.map(|(count, sum)| {
@@ -496,7 +500,8 @@ fn partition_and_read_only_member_are_no_slow_writes() {
 
 #[test]
 fn steady_expiry_is_no_mass_loss() {
-    // Two sessions expire in each of 100 rounds. Then about 100 expire at once, and none for a minute after that.
+    // Two sessions expire in each of 100 rounds. Then about 100 expire at once, and none for a
+    // minute after that.
     let counts = (0..100).map(|round| 1_000 + round * 2).chain([1_300; 31]);
     let rounds = codes_by_round(counts.map(|count| {
         format!("{LEADER}\nzk_uptime\t1000000\nzk_global_sessions\t100\nzk_stale_sessions_expired\t{count}")
@@ -524,7 +529,8 @@ fn uptime_after_an_election_gives_no_usual_rate() {
 
 #[test]
 fn zxid_is_reported_a_day_before_its_end() {
-    // The 32-bit counter has about 268 million values left. They last a month at 200 writes per round, but only 15 hours at 10,000.
+    // The 32-bit counter has about 268 million values left. They last a month at 200 writes per
+    // round, but only 15 hours at 10,000.
     let writes = |per_round: i64| {
         let zxids = (0..40).map(|round| 0x1_f000_0000 + round * per_round);
         codes_by_round(zxids.map(|zxid| format!("Mode: leader\nZxid: {zxid:#x}"))).concat()
@@ -573,7 +579,9 @@ fn growth_on_disk_outlasts_a_short_restart() {
         )
     };
 
-    // The first run records 5 GB at minute 0, with a threshold of ten minutes. Each call of `is_reported` is a restarted console. It reports nothing without growth, before the threshold, or after a gap of over an hour.
+    // The first run records 5 GB at minute 0, with a threshold of ten minutes. Each call of
+    // `is_reported` is a restarted console. It reports nothing without growth, before the
+    // threshold, or after a gap of over an hour.
     let (_, recorded) = observe(&mut DiskWatch::new(600, &Ensemble::default()), 0, 5);
     let is_reported =
         |minute, gigabytes| observe(&mut DiskWatch::new(600, &recorded), minute, gigabytes).0;

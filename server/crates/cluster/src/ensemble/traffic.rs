@@ -43,7 +43,8 @@ impl TrafficMeter {
         let newest = Reading::of(&self.counter, now);
         self.recent.push_back(newest);
 
-        // Drop the oldest reading only if the next one is old enough too, so that the readings still span the whole window.
+        // Drop the oldest reading only if the next one is old enough too, so that the readings
+        // still span the whole window.
         let covers_window = |reading: &Reading| now.duration_since(reading.at) >= WINDOW;
         while self.recent.get(1).is_some_and(covers_window) {
             self.recent.pop_front();
@@ -87,7 +88,8 @@ mod tests {
         assert_eq!(meter.read(start), None);
 
         counter.add_received(6_000_000);
-        // The 6 MB above stand for a scan. The rounds are two seconds apart, so the scan is still inside the window in round 30, and has left it in round 31.
+        // The 6 MB above stand for a scan. The rounds are two seconds apart, so the scan is still
+        // inside the window in round 30, and has left it in round 31.
         let round = |number: u64| {
             counter.add_received(2_000);
             counter.add_sent(100);

@@ -53,7 +53,8 @@ impl UnlistedZnodes {
         self.gap = Some(CheckGap::Pending);
     }
 
-    /// Returns a finding for each confirmed znode. If there is none, but the check cannot run or still has suspects, the reason is returned as the error.
+    /// Returns a finding for each confirmed znode. If there is none, but the check cannot run or
+    /// still has suspects, the reason is returned as the error.
     pub(super) fn findings(&self) -> Result<Vec<Finding>, CheckGap> {
         let gap = self
             .gap
@@ -86,7 +87,8 @@ impl UnlistedZnodes {
         self.confirmed
             .retain(|known| known.server != server || revision.tree.get(&known.path).is_none());
 
-        // Check the first confirmed znode and move it to the end of the list. If it no longer exists, remove it from there.
+        // Check the first confirmed znode and move it to the end of the list. If it no longer
+        // exists, remove it from there.
         for _ in 0..self.confirmed.len().min(MAX_CHECKS) {
             let exists = session.exists(&self.confirmed[0].path).await?;
             self.confirmed.rotate_left(1);

@@ -11,7 +11,8 @@ use zooscope_protocol::{FindingFact, Zxid};
 use super::lag::epoch;
 use super::round::Round;
 
-/// The highest value of the counter. It is also the mask for the counter, which is the lower 32 bits of a zxid.
+/// The highest value of the counter. It is also the mask for the counter, which is the lower 32
+/// bits of a zxid.
 const LAST: i64 = 0xffff_ffff;
 /// The minimum time over which the write rate is measured. A shorter burst of writes says little
 /// about the next day.
@@ -27,7 +28,8 @@ pub(super) struct ZxidCounter(Option<LastTenth>);
 #[derive(Debug)]
 struct LastTenth {
     leader: String,
-    /// The first zxid that was seen in the last tenth, and when it was seen. The write rate is measured from there.
+    /// The first zxid that was seen in the last tenth, and when it was seen. The write rate is
+    /// measured from there.
     first: (Zxid, Instant),
     /// The number of transactions that remain until the counter overflows.
     left: i64,
@@ -91,7 +93,9 @@ impl ZxidCounter {
     }
 }
 
-/// Returns the period within which the `left` zxids will run out, given that `used` zxids were used in the time `elapsed`. Returns `None` if the rate is unknown, or if the zxids last for more than a week.
+/// Returns the period within which the `left` zxids will run out, given that `used` zxids were used
+/// in the time `elapsed`. Returns `None` if the rate is unknown, or if the zxids last for more than
+/// a week.
 fn estimate(left: i64, used: i64, elapsed: Duration) -> Option<Period> {
     if elapsed < MIN_MEASUREMENT || used <= 0 {
         return None;

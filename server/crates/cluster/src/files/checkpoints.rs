@@ -105,7 +105,9 @@ impl Checkpoints {
         )
     }
 
-    /// Adds up the memory of the trees from the newest to the oldest, and drops all trees from the one that exceeds [`MAX_TREE_BYTES`]. Each tree counts only with the znodes that it does not share with the next newer one.
+    /// Adds up the memory of the trees from the newest to the oldest, and drops all trees from the
+    /// one that exceeds [`MAX_TREE_BYTES`]. Each tree counts only with the znodes that it does not
+    /// share with the next newer one.
     fn drop_old_trees(&mut self) {
         let mut next: Option<Tree> = None;
         let mut total = 0;
@@ -125,7 +127,8 @@ impl Checkpoints {
     /// a time, so the other requests of a page can reuse it and memory stays limited.
     fn rebuild_tree(&self, timeline: &Timeline, position: Position) -> Tree {
         let mut rebuilt = self.rebuilt.lock();
-        // There are two trees to start from: the oldest one that a checkpoint still has, and the one that was rebuilt last.
+        // There are two trees to start from: the oldest one that a checkpoint still has, and the
+        // one that was rebuilt last.
         let kept = self
             .all
             .iter()

@@ -29,7 +29,8 @@ const IDLE_TICK_DIVISOR: u64 = 8;
 /// After this many revisions since the last tick, a transaction on a known lock publishes only its
 /// own changes. Changes elsewhere in the tree then wait for the next tick.
 const WHOLE_REVISIONS_PER_TICK: u32 = if cfg!(test) { 5 } else { 100 };
-/// Once this many znodes have deferred changes, they are published without waiting for the next tick.
+/// Once this many znodes have deferred changes, they are published without waiting for the next
+/// tick.
 const MAX_DEFERRED: usize = 5_000;
 
 /// The estimated cost of making a revision, as a multiple of the cost of reading one transaction.
@@ -270,7 +271,8 @@ impl<'a> Replay<'a> {
             .apply(Input::Sessions(Arc::new(report)), at)
     }
 
-    /// Returns whether the replay is outside a gap. In a gap, the tree may be one that never existed on the server.
+    /// Returns whether the replay is outside a gap. In a gap, the tree may be one that never
+    /// existed on the server.
     fn is_live(&self) -> bool {
         self.state.info.status == ClusterStatus::Live
     }
@@ -349,7 +351,9 @@ impl<'a> Replay<'a> {
                 urgency = Urgency::WithWholeTree;
             }
 
-            // A change to a known lock goes straight into the tree, ahead of the deferred changes. If that fails because the znode's parent is still deferred, all changes must be published.
+            // A change to a known lock goes straight into the tree, ahead of the deferred changes.
+            // If that fails because the znode's parent is still deferred, all changes must be
+            // published.
             if urgency == Urgency::KnownLock {
                 self.deferred.remove(&path);
                 if self.apply(&path, version) {
@@ -426,7 +430,8 @@ impl<'a> Replay<'a> {
             .revision
             .next(self.tree.clone(), self.state.info.clone(), at);
 
-        // If contenders were deleted because their session expired, a second revision follows that marks them as expired. Each is identified by its path and its `czxid`.
+        // If contenders were deleted because their session expired, a second revision follows that
+        // marks them as expired. Each is identified by its path and its `czxid`.
         let before = &self.state.revision.tree;
         let expired = ends
             .iter()

@@ -94,7 +94,8 @@ fn logged_end(hold: &Value) -> Option<ContenderEnd> {
     })
 }
 
-/// Checks one hold that a client has logged: in the middle of the hold, that client holds the lock, and the lock's timeline shows the hold with the logged end.
+/// Checks one hold that a client has logged: in the middle of the hold, that client holds the lock,
+/// and the lock's timeline shows the hold with the logged end.
 async fn assert_hold(cluster: &Cluster, hold: &Value) {
     let lock = ZnodePath::parse(hold["lock"].as_str().unwrap()).unwrap();
     let holder = Some(session(hold["session"].as_str().unwrap()));

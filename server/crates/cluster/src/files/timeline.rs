@@ -87,7 +87,8 @@ impl Deref for Timeline {
 }
 
 impl Timeline {
-    /// Adds paths to the past secrets. The list may grow to one more than [`MAX_PAST_SECRETS`], which marks it as overflowed.
+    /// Adds paths to the past secrets. The list may grow to one more than [`MAX_PAST_SECRETS`],
+    /// which marks it as overflowed.
     pub(super) fn remember_secrets(&self, secrets: impl IntoIterator<Item = PathPattern>) {
         let mut known = self.past_secrets.lock();
         for secret in secrets {
@@ -97,7 +98,8 @@ impl Timeline {
         }
     }
 
-    /// Returns the remembered paths with secrets. If there were too many, it returns patterns for all places where an application may keep secrets.
+    /// Returns the remembered paths with secrets. If there were too many, it returns patterns for
+    /// all places where an application may keep secrets.
     pub(super) fn past_secrets(&self) -> Vec<PathPattern> {
         let known = self.past_secrets.lock();
         if known.len() > MAX_PAST_SECRETS {
@@ -118,7 +120,8 @@ impl Timeline {
         let from = files.from.clamp(first, until);
 
         let time = |position| time_of(&directory.step(position));
-        // A pause is the time between two consecutive transactions. Once the pauses are summed up, `last` is the time of the transaction at `until`.
+        // A pause is the time between two consecutive transactions. Once the pauses are summed up,
+        // `last` is the time of the transaction at `until`.
         let mut last = time(from);
         let pauses = directory.steps(from, until).map(|step| {
             let at = time_of(&step);

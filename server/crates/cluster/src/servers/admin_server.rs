@@ -183,7 +183,8 @@ impl AdminServer {
             .await
     }
 
-    /// Sends a command, parses its JSON answer and converts the result. An answer of more than `max_mib` MiB is rejected.
+    /// Sends a command, parses its JSON answer and converts the result. An answer of more than
+    /// `max_mib` MiB is rejected.
     async fn query<T: DeserializeOwned + 'static, U: Send + 'static>(
         &self,
         command: &'static str,

@@ -30,7 +30,8 @@ const MAX_PAUSE: Duration = Duration::from_secs(300);
 /// counts the watches under a lock that writes also need: with 100,000 watches, another client's
 /// longest write took 17 to 48 ms instead of 9 (observed with 3.9.6).
 const MANY_WATCHES: u64 = 50_000;
-/// The length of a rest grows by this much for each watch, so 100,000 watches cause a rest of one minute.
+/// The length of a rest grows by this much for each watch, so 100,000 watches cause a rest of one
+/// minute.
 const REST_PER_WATCH: Duration = Duration::from_micros(600);
 /// The number of `mntr` answers between two rests. A health check compares each answer with the
 /// previous one, and reports a problem only after two such comparisons, which takes three answers.
@@ -175,7 +176,8 @@ impl ServerBudget {
             Some(QueryError::ProxyFailed | QueryError::TlsFailed) => return,
             _ => PauseCause::Slow,
         };
-        // The time on the network is no load for the server. Behind a load balancer, the load is spread over all servers that share the address.
+        // The time on the network is no load for the server. Behind a load balancer, the load is
+        // spread over all servers that share the address.
         let cost =
             took.saturating_sub(self.round_trip.unwrap_or_default()) / self.servers.unwrap_or(1);
 
@@ -189,7 +191,8 @@ impl ServerBudget {
         account.paid_at = now + debt.min(MAX_PAUSE);
 
         let mut pause = debt.saturating_sub(MAX_DEBT);
-        // `Slow` covers every query that neither timed out nor was too long, however fast it was. Only the debt can pause such a query.
+        // `Slow` covers every query that neither timed out nor was too long, however fast it was.
+        // Only the debt can pause such a query.
         if cause == PauseCause::Slow {
             account.penalty /= 2;
         } else {
@@ -251,7 +254,8 @@ impl ServerBudget {
     }
 
     pub(super) fn is_lost(&self) -> bool {
-        // If the AdminServer answers but `srvr` never has, the four-letter words are blocked, and their failures say nothing about the server.
+        // If the AdminServer answers but `srvr` never has, the four-letter words are blocked, and
+        // their failures say nothing about the server.
         let are_words_blocked = self.has_admin && self.round_trip.is_none();
         !are_words_blocked && self.silence >= TIMEOUTS_UNTIL_LOST * self.servers.unwrap_or(1)
     }
@@ -337,7 +341,8 @@ mod tests {
 
     #[test]
     fn pause_ends_only_if_the_server_was_lost() {
-        // Pauses the query, records these outcomes of `srvr`, and returns whether the query may be sent. `None` stands for an answer.
+        // Pauses the query, records these outcomes of `srvr`, and returns whether the query may be
+        // sent. `None` stands for an answer.
         let after = |probes: &[Option<QueryError>]| {
             let now = Instant::now();
             let mut budget = ServerBudget::default();

@@ -247,7 +247,8 @@ impl DetailsPoller {
             load.has_console |= own.is_some() && socket.session == own;
 
             if let Some(period) = period {
-                // `received` is the connection's total of requests. If that total has fallen, a new connection has reused the address, and all its requests count.
+                // `received` is the connection's total of requests. If that total has fallen, a new
+                // connection has reused the address, and all its requests count.
                 let known = earlier
                     .get(&socket.client)
                     .map_or(0, |known| known.received);

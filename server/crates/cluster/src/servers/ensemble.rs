@@ -95,7 +95,9 @@ impl PolledEnsemble {
                 keep_hosts(&mut members, self.membership.members());
                 Membership::Known(members)
             }
-            // `listed` is `Some` for an empty list of members, and `None` if the list is unreadable or invalid. An empty list means a standalone server, unless the server says otherwise.
+            // `listed` is `Some` for an empty list of members, and `None` if the list is unreadable
+            // or invalid. An empty list means a standalone server, unless the server says
+            // otherwise.
             listed => match (self.is_standalone(own).await, listed) {
                 (Some(true), _) | (None, Some(_)) => Membership::Known(Vec::new()),
                 // The known members are kept, because a leader that once ran standalone serves an
@@ -332,7 +334,9 @@ pub(super) fn distinct(answers: &[ServerAnswer]) -> Vec<ServerAnswer> {
 
     let mut kept: BTreeMap<usize, ServerAnswer> = BTreeMap::new();
     for (index, answer) in by_preference {
-        // If a kept answer comes from the same server, this one is dropped. But if the two addresses belong to different members, this address leads to the wrong server, and its member is kept as misdirected.
+        // If a kept answer comes from the same server, this one is dropped. But if the two
+        // addresses belong to different members, this address leads to the wrong server, and its
+        // member is kept as misdirected.
         match kept.values().find(|other| is_same_server(other, answer)) {
             None if answer.is_balanced && all_members_answered => {}
             None => drop(kept.insert(index, answer.clone())),

@@ -210,7 +210,8 @@ async fn query(
         bytes.clear();
     }
 
-    // If `first` is still set, the server has not sent a single line. If the reader's remaining limit is 0, the answer was cut off at `max_mib`.
+    // If `first` is still set, the server has not sent a single line. If the reader's remaining
+    // limit is 0, the answer was cut off at `max_mib`.
     match (first, answer.into_inner().limit()) {
         (true, _) => Err(QueryError::Closed),
         (_, 0) => Err(QueryError::AnswerTooLong {

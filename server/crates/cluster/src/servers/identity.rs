@@ -128,7 +128,8 @@ impl Trace {
         }
     }
 
-    /// Returns whether the answers of both addresses, in the order in which they were given, look like those of one server.
+    /// Returns whether the answers of both addresses, in the order in which they were given, look
+    /// like those of one server.
     fn interleaves_with(&self, earlier: &Self) -> bool {
         let turns = earlier.answers.iter().zip(&self.answers);
         let answers: Vec<&Statistics> = turns.flat_map(|(first, second)| [first, second]).collect();

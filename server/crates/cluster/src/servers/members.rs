@@ -179,7 +179,8 @@ impl Targets {
         });
     }
 
-    /// Matches each member with an address of the connect string. A member without a match gets an address from its line in the configuration, or stays without one.
+    /// Matches each member with an address of the connect string. A member without a match gets an
+    /// address from its line in the configuration, or stays without one.
     fn combine(connect: &ConnectString, members: &[Member], addresses: &Addresses) -> Self {
         let mut targets = Self::configured(connect);
         let Some(first) = connect.servers().next() else {
@@ -206,7 +207,8 @@ impl Targets {
                 .any(IpAddr::is_loopback)
         };
 
-        // A member's loopback address is usable only if the console itself reaches ZooKeeper on this machine.
+        // A member's loopback address is usable only if the console itself reaches ZooKeeper on
+        // this machine.
         let is_local = connect.servers().any(|server| is_loopback(&server.host));
 
         for member in members {
@@ -221,7 +223,8 @@ impl Targets {
 
             let on_host = || members.iter().filter(|other| other.host == member.host);
             let is_listed = |port: u16| on_host().any(|other| port_of(other) == Some(port));
-            // The rivals are the members, including this one, that cannot be told apart: they have the same host, and the same port or no known port.
+            // The rivals are the members, including this one, that cannot be told apart: they have
+            // the same host, and the same port or no known port.
             let rivals = on_host()
                 .filter(|other| port_of(other) == port_of(member))
                 .count();

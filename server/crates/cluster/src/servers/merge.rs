@@ -41,7 +41,8 @@ impl SessionMerger {
         now: ClockReading,
     ) -> BTreeMap<SessionId, ClientInfo> {
         let mut clients: BTreeMap<SessionId, ClientInfo> = BTreeMap::new();
-        // Each answer adds what it knows. A server lists its own connections, a follower's dump has the timeouts, and the leader's dump has the expiries.
+        // Each answer adds what it knows. A server lists its own connections, a follower's dump has
+        // the timeouts, and the leader's dump has the expiries.
         let mut remaining_ms = BTreeMap::new();
         for answer in answers {
             for connection in answer.connections.iter().flatten() {
@@ -97,7 +98,8 @@ impl SessionMerger {
             .filter_map(|(session, client)| Some((*session, client.timeout_ms?)))
             .collect();
 
-        // A session is silent if its expiry has stopped moving, or if too little of its timeout remains. Only in the second case can it also count as disconnected.
+        // A session is silent if its expiry has stopped moving, or if too little of its timeout
+        // remains. Only in the second case can it also count as disconnected.
         self.silent = self.stalled_sessions(answers);
         for (session, client) in &mut clients {
             if let (Some(remaining), Some(timeout)) = (remaining_ms.get(session), client.timeout_ms)
@@ -130,7 +132,8 @@ impl SessionMerger {
                 .entry(answer.source.server.clone())
                 .or_default();
 
-            // Forget each expiry that has moved. For the others, `since` stays the time of their first report.
+            // Forget each expiry that has moved. For the others, `since` stays the time of their
+            // first report.
             known.retain(|session, (expiry, _)| dump.expiries.get(session) == Some(&*expiry));
             for (session, expiry) in &dump.expiries {
                 let (_, since) = *known.entry(*session).or_insert((*expiry, answer.at));
@@ -274,7 +277,8 @@ mod tests {
     #[test]
     fn session_whose_expiry_stands_still_is_silent() {
         let mut merger = SessionMerger::default();
-        // The expiries of sessions 1 and 2 move with the server's clock, but that of session 3 stands still. Their timeout is 8 s, so a ping is overdue after 3.7 s.
+        // The expiries of sessions 1 and 2 move with the server's clock, but that of session 3
+        // stands still. Their timeout is 8 s, so a ping is overdue after 3.7 s.
         let mut silent_after = |seconds: u64| {
             let now = after_seconds(seconds);
             let server_ms = 500_000 + seconds as i64 * 1_000;

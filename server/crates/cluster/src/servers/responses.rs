@@ -134,7 +134,9 @@ impl WatchFilter {
 }
 
 impl SessionDump {
-    /// Notes the owner of an ephemeral znode: in `owners` if the znode is unreadable, or in `unmirrored` if the tree lacks it although it has the children of its parent. All other znodes are ignored.
+    /// Notes the owner of an ephemeral znode: in `owners` if the znode is unreadable, or in
+    /// `unmirrored` if the tree lacks it although it has the children of its parent. All other
+    /// znodes are ignored.
     pub(super) fn add_ephemeral(
         &mut self,
         filter: &OwnerFilter,

@@ -75,7 +75,8 @@ enum Contact {
 /// Where an address leads. `same_as` is another address of the same server.
 #[derive(Debug)]
 enum Identity {
-    /// The address has not been compared with the others since its answers were last interrupted. `same_as` is the result of the comparison before that, if there was one.
+    /// The address has not been compared with the others since its answers were last interrupted.
+    /// `same_as` is the result of the comparison before that, if there was one.
     Assumed {
         same_as: Option<String>,
     },
@@ -83,7 +84,8 @@ enum Identity {
     Compared {
         same_as: Option<String>,
     },
-    /// The address leads to several servers. `steady_rounds` counts the consecutive answers that could nevertheless all have come from one server.
+    /// The address leads to several servers. `steady_rounds` counts the consecutive answers that
+    /// could nevertheless all have come from one server.
     Balancer {
         steady_rounds: u32,
     },
@@ -103,7 +105,10 @@ pub(crate) struct Sample {
     pub(crate) is_configured: bool,
     /// Whether the server has answered at this address, in this round or an earlier one.
     pub(crate) has_answered: bool,
-    /// Whether a missing answer means that the server is down, even if it has never answered at this address. That is the case if both of these hold: the member has been seen at some address, and an address that was learned from `/zookeeper/config` has answered, so such addresses are reachable from the console.
+    /// Whether a missing answer means that the server is down, even if it has never answered at
+    /// this address. That is the case if both of these hold: the member has been seen at some
+    /// address, and an address that was learned from `/zookeeper/config` has answered, so such
+    /// addresses are reachable from the console.
     pub(crate) is_expected: bool,
     /// Whether the address leads to several servers. The answer then has no counters.
     pub(crate) is_balanced: bool,
@@ -118,7 +123,8 @@ pub(crate) enum Failure {
     /// The connection was closed without an answer. A server does that at its connection limit, and
     /// so does a proxy whose server is down.
     Closed,
-    /// The console cannot see the server for this reason, which says nothing about the server's health.
+    /// The console cannot see the server for this reason, which says nothing about the server's
+    /// health.
     Blind(BlindSpot),
 }
 
@@ -304,7 +310,8 @@ impl Sampler {
             .addresses
             .iter()
             .filter(|address| address.contact.is_answering() && !address.identity.is_balancer());
-        // The members must be known, and at least as many distinct servers must answer as there are members.
+        // The members must be known, and at least as many distinct servers must answer as there are
+        // members.
         let sees_all_members =
             are_distinct && (1..=answering.count()).contains(&self.members().len());
 
@@ -320,7 +327,8 @@ impl Sampler {
         }
     }
 
-    /// Brings `addresses` in line with the servers to query. An address keeps its state unless its origin has changed. If it no longer matches a member, it remembers that member's id.
+    /// Brings `addresses` in line with the servers to query. An address keeps its state unless its
+    /// origin has changed. If it no longer matches a member, it remembers that member's id.
     fn follow_targets(&mut self) {
         let mut known = std::mem::take(&mut self.addresses);
         for server in &self.ensemble.servers {
@@ -338,7 +346,8 @@ impl Sampler {
         }
     }
 
-    /// Runs a survey at each load balancer while some member has never answered at an address of its own, and ends all other surveys.
+    /// Runs a survey at each load balancer while some member has never answered at an address of
+    /// its own, and ends all other surveys.
     fn select_surveys(&mut self) {
         let is_reached = |id: u64| {
             let mut addresses = self.addresses.iter();
@@ -400,7 +409,8 @@ impl Sampler {
         }
     }
 
-    /// Queries the details of each server once. It skips load balancers, and addresses whose server answers at its main address.
+    /// Queries the details of each server once. It skips load balancers, and addresses whose server
+    /// answers at its main address.
     async fn query_details(&mut self, request: DetailsRequest, own: Option<OwnSession>) {
         let is_redundant = |address: &Address| match address.identity.same_as() {
             Some(name) => self
@@ -429,7 +439,8 @@ impl Sampler {
                 answering.push((server, address.id()));
             }
         }
-        // The first address of a server represents it, so the addresses that are known to be members come first.
+        // The first address of a server represents it, so the addresses that are known to be
+        // members come first.
         answering.sort_by_key(|(server, _)| match server.target.origin {
             Origin::Configured(_) => 0,
             Origin::Learned(_) | Origin::GuessedPort(_) => 1,
@@ -504,7 +515,8 @@ impl Sampler {
         samples.collect()
     }
 
-    /// Adds the members that answer, or that serve the console's session, to `seen`. Then it sets [`Sample::is_expected`] for each sample.
+    /// Adds the members that answer, or that serve the console's session, to `seen`. Then it sets
+    /// [`Sample::is_expected`] for each sample.
     fn remember_members(&mut self, samples: &mut [Sample], session: Option<SessionId>) {
         let answering = samples.iter().filter(|sample| sample.answer.is_ok());
         self.seen.extend(answering.filter_map(|sample| sample.id));
@@ -550,7 +562,9 @@ impl Sampler {
             }
         }
 
-        // An unnamed sample, that is, one without an id, stands for one of the unreached members. So the samples of the unreached members are removed, and only those in excess of the unnamed ones come back, without an id.
+        // An unnamed sample, that is, one without an id, stands for one of the unreached members.
+        // So the samples of the unreached members are removed, and only those in excess of the
+        // unnamed ones come back, without an id.
         let is_unreached =
             |sample: &Sample| !sample.is_configured && !sample.is_expected && !sample.has_answered;
         let is_unnamed = |sample: &&Sample| sample.id.is_none() && !sample.is_balanced;
@@ -634,7 +648,8 @@ impl Identity {
         }
     }
 
-    /// Records that the latest answer is missing, or may come from another server than the previous one.
+    /// Records that the latest answer is missing, or may come from another server than the previous
+    /// one.
     fn record_break(&mut self) {
         match self {
             Self::Compared { same_as } => {

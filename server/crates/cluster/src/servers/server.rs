@@ -45,7 +45,9 @@ pub(super) struct PolledServer {
     pub(super) uses_four_letter_words: bool,
     pub(super) budget: Arc<Mutex<ServerBudget>>,
     cluster_budget: Arc<QueryBudget>,
-    /// The id of the console's session, once that session was missing from the connections listed at this address, although it is connected through this address. This proves that the address is a load balancer, so two answers may come from different servers.
+    /// The id of the console's session, once that session was missing from the connections listed
+    /// at this address, although it is connected through this address. This proves that the address
+    /// is a load balancer, so two answers may come from different servers.
     missed_session: Arc<Mutex<Option<SessionId>>>,
     /// The timeout for each query.
     pub(super) timeout: Duration,
@@ -498,7 +500,9 @@ impl PolledServer {
         let verified = self.verify(admin).await;
         self.budget.lock().has_admin |= verified.is_ok();
 
-        // `TurnedOff` tells the caller that there is no AdminServer to ask. An error is passed on only if it concerns the proxy or TLS, or if it is an answer of an AdminServer that is known to be this server's.
+        // `TurnedOff` tells the caller that there is no AdminServer to ask. An error is passed on
+        // only if it concerns the proxy or TLS, or if it is an answer of an AdminServer that is
+        // known to be this server's.
         let result = match &verified {
             Ok(()) => Ok(admin.server.clone()),
             Err(AdminProblem::QueryFailed { error, .. }) => match error {
@@ -553,7 +557,9 @@ impl PolledServer {
         }
     }
 
-    /// Queries `srvr` and then `mntr`, and combines both answers, preferring the values of `srvr`. If `mntr` fails or seems to come from another server, the result has only the values of `srvr`.
+    /// Queries `srvr` and then `mntr`, and combines both answers, preferring the values of `srvr`.
+    /// If `mntr` fails or seems to come from another server, the result has only the values of
+    /// `srvr`.
     pub(super) async fn statistics(&mut self) -> Result<Statistics, QueryError> {
         let basic = self.probe().await?;
         let at = Instant::now();

@@ -110,7 +110,8 @@ mod tests {
                     error <= max_error,
                     "{zero} {sample}: {error} after {max_error}"
                 );
-                // The error must not grow during the first samples. Later it may, because the oldest samples are dropped to follow a drifting clock.
+                // The error must not grow during the first samples. Later it may, because the
+                // oldest samples are dropped to follow a drifting clock.
                 max_error = if sample < 10 { error } else { TICK };
             }
         }

@@ -129,7 +129,9 @@ impl Survey {
                 Err(error) => result = Err(error),
             }
 
-            // Stop early after one query per member, if the leader has answered in this round and the servers are counted: either the leader has reported their number, or all have been seen.
+            // Stop early after one query per member, if the leader has answered in this round and
+            // the servers are counted: either the leader has reported their number, or all have
+            // been seen.
             let leader = self.leader().filter(|leader| leader.at >= start);
             let is_counted = leader
                 .is_some_and(|leader| leader.synced_voters.is_some() || self.has_all(members));
@@ -161,7 +163,8 @@ impl Survey {
         charge_timeouts(server, StatusQuery::Settings, self.wasted, has_answer);
     }
 
-    /// Runs one query with a timeout that depends on the duration of the last one, and notes a timeout or a "not serving".
+    /// Runs one query with a timeout that depends on the duration of the last one, and notes a
+    /// timeout or a "not serving".
     async fn ask<T>(
         &mut self,
         query: impl Future<Output = Result<T, QueryError>>,
@@ -204,7 +207,8 @@ impl Survey {
         answers.rfind(|answer| answer.role == ServerRole::Leader)
     }
 
-    /// Returns whether the recent answers account for all members. The leader's count of voters is trusted only if no query has timed out, because it still includes a server that hangs.
+    /// Returns whether the recent answers account for all members. The leader's count of voters is
+    /// trusted only if no query has timed out, because it still includes a server that hangs.
     fn has_all(&self, members: usize) -> bool {
         let seen = self.sightings();
         let by_leader = seen.leader.as_ref().and_then(|leader| leader.synced_voters);
@@ -245,7 +249,8 @@ impl Survey {
     /// server's request count never falls, so this is the length of the longest subsequence of
     /// answers with falling counts.
     fn distinct(&self, role: ServerRole) -> usize {
-        // For each answer so far, `series` has its request count, and the length of the longest falling subsequence that ends with it.
+        // For each answer so far, `series` has its request count, and the length of the longest
+        // falling subsequence that ends with it.
         let mut series: Vec<(u64, usize)> = Vec::new();
 
         for answer in self.answers.iter().filter(|answer| answer.role == role) {
@@ -290,7 +295,8 @@ fn max_queries(members: usize) -> usize {
 mod tests {
     use super::*;
 
-    /// Returns a survey that has seen answers of followers with these request counts, in this order.
+    /// Returns a survey that has seen answers of followers with these request counts, in this
+    /// order.
     fn followers(counts: &[u32], is_srvr: bool) -> Survey {
         let mut survey = Survey::default();
         for count in counts {

@@ -395,7 +395,8 @@ fn without_repeated_chroots(text: &str) -> Option<String> {
     let first = parts.iter().position(|(_, chroot)| !chroot.is_empty())?;
     let chroot = parts[first].1;
 
-    // A part after the first chroot counts as a server, and not as the rest of that chroot, if it has a port or repeats the chroot.
+    // A part after the first chroot counts as a server, and not as the rest of that chroot, if it
+    // has a port or repeats the chroot.
     let is_server = |(server, own_chroot): &(&str, &str)| {
         Server::parse(server, ConnectString::DEFAULT_PORT).is_ok()
             && (server.contains(':') || *own_chroot == chroot)

@@ -25,7 +25,9 @@ pub(super) fn protect_folder(_path: &Path) -> io::Result<()> {
 pub(super) fn is_exposed(path: &Path) -> io::Result<bool> {
     let metadata = path.metadata()?;
 
-    // A trusted group may read the file, because Kubernetes and systemd grant access to secrets through the group. So `0o037` forbids everything but reading by the group, and `0o077` forbids that too.
+    // A trusted group may read the file, because Kubernetes and systemd grant access to secrets
+    // through the group. So `0o037` forbids everything but reading by the group, and `0o077`
+    // forbids that too.
     let forbidden = if is_trusted_group(metadata.gid()) {
         0o037
     } else {

@@ -137,7 +137,9 @@ fn restrict(path: &Path) -> io::Result<()> {
     let own = own_user()?;
     let mut result = Ok(());
 
-    // If the file is still exposed after the first attempt, its ACL is set again as that of a kernel object. Wine needs this, because it adds the entries of the parent to the protected ACL of a file, but not to that of a kernel object.
+    // If the file is still exposed after the first attempt, its ACL is set again as that of a
+    // kernel object. Wine needs this, because it adds the entries of the parent to the protected
+    // ACL of a file, but not to that of a kernel object.
     for kind in [SeObjectType::SE_FILE_OBJECT, SeObjectType::SE_KERNEL_OBJECT] {
         if is_exposed(path)? {
             result = grant_only(path, kind, &[own.as_str(), SYSTEM, ADMINISTRATORS]);
@@ -146,7 +148,9 @@ fn restrict(path: &Path) -> io::Result<()> {
     result
 }
 
-/// Replaces the ACL with one that gives full access to these SIDs only. The ACL is written in SDDL: `D:P` turns off inheritance from the parent, `A` allows, `FA` is full access, and `OICI` passes an entry on to the files and folders inside.
+/// Replaces the ACL with one that gives full access to these SIDs only. The ACL is written in SDDL:
+/// `D:P` turns off inheritance from the parent, `A` allows, `FA` is full access, and `OICI` passes
+/// an entry on to the files and folders inside.
 fn grant_only(path: &Path, kind: SeObjectType, sids: &[&str]) -> io::Result<()> {
     let inheritance = if path.is_dir() { "OICI" } else { "" };
     let entry = |sid: &&str| format!("(A;{inheritance};FA;;;{sid})");

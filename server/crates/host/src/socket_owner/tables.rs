@@ -151,7 +151,8 @@ fn canonical(address: SocketAddr) -> SocketAddr {
     SocketAddr::new(address.ip().to_canonical(), address.port())
 }
 
-/// Returns whether the user namespace of this process maps every user id to itself. Only then is [`OVERFLOW_USER`] certain to be one real user.
+/// Returns whether the user namespace of this process maps every user id to itself. Only then is
+/// [`OVERFLOW_USER`] certain to be one real user.
 fn maps_all_users() -> bool {
     let map = std::fs::read_to_string("/proc/self/uid_map").unwrap_or_default();
     map.split_ascii_whitespace().eq(["0", "0", "4294967295"])

@@ -48,7 +48,9 @@ pub(crate) enum Victims {
     /// For this many milliseconds, clients have been trying the lock and giving up at once. Some
     /// applications elect their leader this way.
     TurnedAway(u64),
-    /// The tree does not show whether any client waits. Either the lock is a single znode, whose waiters create no znodes. Or the lock may admit several holders at once, so the contenders that look like waiters may in fact hold it too.
+    /// The tree does not show whether any client waits. Either the lock is a single znode, whose
+    /// waiters create no znodes. Or the lock may admit several holders at once, so the contenders
+    /// that look like waiters may in fact hold it too.
     Unknown,
     /// Items wait behind a claimed item.
     Backlog,

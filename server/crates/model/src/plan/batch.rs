@@ -48,7 +48,8 @@ fn combine(
         }
 
         let plan = plan(action)?;
-        // The scope of the batch starts as that of the first action, and widens to the common ancestor of all scopes.
+        // The scope of the batch starts as that of the first action, and widens to the common
+        // ancestor of all scopes.
         if draft.identities.is_empty() {
             draft.scope = plan.scope.clone();
         }

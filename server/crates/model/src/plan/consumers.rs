@@ -30,7 +30,8 @@ pub(super) fn order_warning(state: &ClusterState, steps: &[Step]) -> Option<Warn
     })
 }
 
-/// Warns if a new item with this name prefix would sort before an existing item, in a queue whose consumers work through a list that they have read earlier.
+/// Warns if a new item with this name prefix would sort before an existing item, in a queue whose
+/// consumers work through a list that they have read earlier.
 fn overtaking_warning(state: &ClusterState, prefix: &ZnodePath) -> Option<Warning> {
     let (_, queue) = queue_with_items(state, &prefix.parent()?)?;
     let may_miss_it = match library(queue)? {
@@ -41,7 +42,8 @@ fn overtaking_warning(state: &ClusterState, prefix: &ZnodePath) -> Option<Warnin
     };
 
     let items = state.items(queue)?;
-    // The new item's number is not known yet, so the highest possible one is assumed. Any item after that name is overtaken.
+    // The new item's number is not known yet, so the highest possible one is assumed. Any item
+    // after that name is overtaken.
     let last_name = format!("{}{}", prefix.name(), i32::MAX);
     let (next, _) = state
         .tree
@@ -57,7 +59,8 @@ pub(super) fn deletion_warnings(
     state: &ClusterState,
     znodes: &[(ZnodePath, &Znode)],
 ) -> Vec<Warning> {
-    // `outer` is a queue whose directory of items or claims is the top of the subtree. `inner` are the queues inside the subtree.
+    // `outer` is a queue whose directory of items or claims is the top of the subtree. `inner` are
+    // the queues inside the subtree.
     let outer = znodes.first().and_then(|(top, _)| {
         let (_, path) = recipe_directory(state, top)?;
         let queue = state.queue(&path)?;

@@ -191,7 +191,9 @@ fn check_origin(state: &ClusterState, origin: &DeadLetterOrigin) -> Result<(), R
         prefix,
         ..
     } = origin;
-    // The stored paths must agree with each other: the new name and the item's former path lie in the same directory and share the prefix, and that directory is the queue or one of its children.
+    // The stored paths must agree with each other: the new name and the item's former path lie in
+    // the same directory and share the prefix, and that directory is the queue or one of its
+    // children.
     let is_part = |directory: &ZnodePath| {
         directory == queue_path || directory.parent().as_ref() == Some(queue_path)
     };

@@ -83,7 +83,8 @@ impl Draft {
         )
     }
 
-    /// Like [`Self::finish`], for an action that follows a returning item. Its digest stays the same when the item gets a new znode.
+    /// Like [`Self::finish`], for an action that follows a returning item. Its digest stays the
+    /// same when the item gets a new znode.
     pub(super) fn finish_following(self, salt: &str, action: &Action) -> Plan {
         let guards = self.guards.iter().map(Guard::code).collect();
         let digest = digest(&ItemDigestInput {

@@ -32,7 +32,8 @@ pub(super) fn lock_effects(
         return Vec::new();
     };
 
-    // One directory can hold the contenders of several resources. Only the waiters for a released resource can move up.
+    // One directory can hold the contenders of several resources. Only the waiters for a released
+    // resource can move up.
     let resources: Vec<&str> = released
         .iter()
         .map(|holder| lock.rule.resource(&holder.member.path))
@@ -67,7 +68,8 @@ pub(super) fn lock_effects(
     });
 
     let watchers = saturating_u32(state.lock_watchers(lock_path).len());
-    // The next holders can be named only if waiters have znodes. If the waiters merely watch the lock, only their number is known.
+    // The next holders can be named only if waiters have znodes. If the waiters merely watch the
+    // lock, only their number is known.
     let mut effects = if watchers > 0 {
         vec![Effect::WatchersNotified { count: watchers }]
     } else if !lock.rule.shows_waiters() || state.observations.may_be_shared(lock_path) {
@@ -123,7 +125,9 @@ fn next_holders(
         }];
     };
 
-    // The remaining holders either block the first waiter, or are bystanders that it ignores. `next_count` is the number of waiters that acquire: none if a blocker remains, all leading readers together, one for each released lease of a semaphore, and otherwise one.
+    // The remaining holders either block the first waiter, or are bystanders that it ignores.
+    // `next_count` is the number of waiters that acquire: none if a blocker remains, all leading
+    // readers together, one for each released lease of a semaphore, and otherwise one.
     let (blockers, bystanders): (Vec<&Member>, Vec<&Member>) =
         remaining.iter().partition(|holder| blocks(holder, first));
     let next_count = match lock.kind {
@@ -142,7 +146,8 @@ fn next_holders(
     let mut still_waiting = waiter_count.saturating_sub(saturating_u32(next_count));
 
     let mut effects = Vec::new();
-    // If only readers still block the first waiter, that waiter gets an effect of its own, and is not counted again among the others.
+    // If only readers still block the first waiter, that waiter gets an effect of its own, and is
+    // not counted again among the others.
     if next_count == 0 && blockers.iter().all(|holder| holder.mode == LockMode::Read) {
         effects.push(Effect::NextStillWaits {
             lock: named_lock.cloned(),

@@ -189,7 +189,9 @@ impl<'a> LockMember<'a> {
         Ok(())
     }
 
-    /// Returns whether this member of a lock that several libraries share may really be a waiter. It is known to hold only if it is the oldest holder, or if it is the first contender of its library and watches nothing.
+    /// Returns whether this member of a lock that several libraries share may really be a waiter.
+    /// It is known to hold only if it is the oldest holder, or if it is the first contender of its
+    /// library and watches nothing.
     fn may_wait_for_other_library(&self, state: &ClusterState) -> bool {
         if self.lock.rule != HolderRule::SeveralLibraries {
             return false;
@@ -219,7 +221,8 @@ impl<'a> LockMember<'a> {
         }
 
         let name = self.member.name.as_str();
-        // The label is the name without its sequence number. A long run of hexadecimal digits in it counts as an id, which makes the name unique.
+        // The label is the name without its sequence number. A long run of hexadecimal digits in it
+        // counts as an id, which makes the name unique.
         let label = sequence::split(name)
             .filter(|_| self.member.sequence.is_some())
             .map_or(name, |(label, _)| label);
@@ -257,7 +260,8 @@ impl<'a> LockMember<'a> {
         }
     }
 
-    /// Returns the steps that delete the znode. Depending on the recipe's [`IdentityPin`], a step comes first that makes sure that the znode was not replaced by another of the same name.
+    /// Returns the steps that delete the znode. Depending on the recipe's [`IdentityPin`], a step
+    /// comes first that makes sure that the znode was not replaced by another of the same name.
     pub(super) fn delete_steps(&self, state: &ClusterState) -> Result<Vec<Step>, Refusal> {
         let path = self.member.path.clone();
         let version = self.member.version;

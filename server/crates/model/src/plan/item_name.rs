@@ -84,7 +84,9 @@ pub(super) fn head_name(item: &QueuedItem<'_>) -> Result<(NewName, Option<Warnin
         return Err(ItemRefusal::AlreadyFirst.into());
     }
 
-    // If the first item has the same priority, the number just below its own puts this item first. Otherwise, or if that number is 0, the item needs a priority value that is one lower than the first item's.
+    // If the first item has the same priority, the number just below its own puts this item first.
+    // Otherwise, or if that number is 0, the item needs a priority value that is one lower than the
+    // first item's.
     let is_comparable = item.queue.item_prefix(&first.name) == Some(prefix);
     if let Some(number) = first.sequence.filter(|number| is_comparable && *number > 0) {
         let path = item.sibling_path(&format!("{prefix}{:010}", number - 1))?;

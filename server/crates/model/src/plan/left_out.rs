@@ -51,7 +51,9 @@ pub(super) fn check_parts(state: &ClusterState, path: &ZnodePath) -> Result<(), 
         return Ok(());
     }
 
-    // `top` is the left-out part, which is searched in three places: the znode itself if it looks like a member, a sibling of the znode or of an ancestor, and a child of the znode or of its parent.
+    // `top` is the left-out part, which is searched in three places: the znode itself if it looks
+    // like a member, a sibling of the znode or of an ancestor, and a child of the znode or of its
+    // parent.
     let is_member = is_numbered(path.name()) && is_left_out(state, path);
     let directories = || successors(Some(path.clone()), ZnodePath::parent);
     let top = is_member

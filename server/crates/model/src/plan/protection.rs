@@ -172,7 +172,9 @@ pub fn application_warning(state: &ClusterState, path: &ZnodePath) -> Option<War
     Some(Warning::Protection { protection })
 }
 
-/// Finds the lock or queue to which a znode belongs, by walking up from the znode. `child` is the step of the path just below `directory`. A recipe at the znode's own level always owns it, but a recipe further up only if the path leads through one of its members.
+/// Finds the lock or queue to which a znode belongs, by walking up from the znode. `child` is the
+/// step of the path just below `directory`. A recipe at the znode's own level always owns it, but a
+/// recipe further up only if the path leads through one of its members.
 fn owner<'a>(state: &'a ClusterState, znode: &ZnodePath) -> Option<Owner<'a>> {
     let mut child = None;
     for directory in successors(Some(znode.clone()), ZnodePath::parent) {
@@ -264,7 +266,8 @@ impl<'a> LockOrQueue<'a> {
         }
     }
 
-    /// Returns whether `znode` is a member of this lock or queue, which is at `path`. For a lock, the znodes of its inner lock and its companion znode count too, and for a queue, the claims.
+    /// Returns whether `znode` is a member of this lock or queue, which is at `path`. For a lock,
+    /// the znodes of its inner lock and its companion znode count too, and for a queue, the claims.
     fn has_member(self, state: &ClusterState, path: &ZnodePath, znode: &ZnodePath) -> bool {
         let is_in = |directory: &ZnodePath| znode.parent().as_ref() == Some(directory);
         match self {

@@ -69,7 +69,8 @@ pub(super) fn put(state: &ClusterState, put: &Put) -> Result<Draft, Refusal> {
     })
 }
 
-/// Frames the data of one item as Curator's `ItemSerializer` (5.7) does: the format's version, the byte 1 for an item, the length, the data, and the byte 2 for the end.
+/// Frames the data of one item as Curator's `ItemSerializer` (5.7) does: the format's version, the
+/// byte 1 for an item, the length, the data, and the byte 2 for the end.
 fn add_frame(data: &[u8]) -> Vec<u8> {
     let length = saturating_u32(data.len());
     [

@@ -29,7 +29,8 @@ pub(super) fn follow(
     let Some(item) = state.returning_item(&old.path, old.czxid) else {
         return Ok(None);
     };
-    // An item that is not recognised by its data is followed only under its present name, so the action keeps its target.
+    // An item that is not recognised by its data is followed only under its present name, so the
+    // action keeps its target.
     let Some(data) = &item.data else {
         return Ok(Some(FollowedAction {
             action: action.clone(),

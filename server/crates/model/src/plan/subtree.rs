@@ -290,7 +290,8 @@ pub(super) fn recipe_warnings(
             continue;
         };
         match lock_or_queue.recipe().protection() {
-            // A recipe that an application owns needs no warning of its own, because the application gets one.
+            // A recipe that an application owns needs no warning of its own, because the
+            // application gets one.
             Some(_) if state.catalog.applications.owner(path).is_some() => {}
             Some(own) => protection.push(Protection::ContainsProtected {
                 path: path.into(),

@@ -89,7 +89,11 @@ impl Catalog {
             };
             let mut lock = detect(&catalog);
 
-            // In a read/write lock, a contender can hold the lock although it is queued behind one that should block it, for example a reader after a downgrade. The detection above goes only by the order of the znodes, so it takes such a contender for a waiter. If the recording says that one of these waiters held the lock, mark that contender as holding out of turn, and detect the lock again.
+            // In a read/write lock, a contender can hold the lock although it is queued behind one
+            // that should block it, for example a reader after a downgrade. The detection above
+            // goes only by the order of the znodes, so it takes such a contender for a waiter. If
+            // the recording says that one of these waiters held the lock, mark that contender as
+            // holding out of turn, and detect the lock again.
             let waiters = match (&lock, catalog.directory(tree, path)) {
                 (Some(lock), Some(directory)) if lock.kind == LockKind::ReadWrite => {
                     lock.rule.waiters(&directory, MAX_WAITERS)

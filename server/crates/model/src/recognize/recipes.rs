@@ -55,7 +55,8 @@ pub(crate) use zookeeper::has_lock_word;
 pub enum Evidence {
     /// The real software was run against ZooKeeper, and showed this behaviour.
     Run,
-    /// The behaviour was only read in the software's source or documentation, and was never seen in a run.
+    /// The behaviour was only read in the software's source or documentation, and was never seen in
+    /// a run.
     Read,
 }
 
@@ -452,9 +453,12 @@ pub(crate) fn detect(
     Some(detected)
 }
 
-/// Detects a lock or a queue with the built-in recipes. If the recipe belongs to an application, that application is returned too.
+/// Detects a lock or a queue with the built-in recipes. If the recipe belongs to an application,
+/// that application is returned too.
 ///
-/// The recipes of the enclosing applications are tried first, then [`RECIPES`], and then [`SHAPES`]. Unless an application's recipe has matched, the observed behaviour of clients and the declarations can then correct the result.
+/// The recipes of the enclosing applications are tried first, then [`RECIPES`], and then
+/// [`SHAPES`]. Unless an application's recipe has matched, the observed behaviour of clients and
+/// the declarations can then correct the result.
 fn detect_built_in(
     directory: &Directory<'_>,
     applications: &ApplicationRoots,
@@ -615,7 +619,9 @@ pub(crate) fn dependent_directories(
         return;
     };
 
-    // The following siblings depend on this directory: those whose recipe requires a sibling of this name, the other part of the same recipe, the queue or semaphore whose lock path or inner lock this directory is, and this directory's own inner lock.
+    // The following siblings depend on this directory: those whose recipe requires a sibling of
+    // this name, the other part of the same recipe, the queue or semaphore whose lock path or inner
+    // lock this directory is, and this directory's own inner lock.
     let other_part = PARTS
         .iter()
         .find(|(part, _)| *part == name)

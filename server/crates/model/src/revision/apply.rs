@@ -174,7 +174,8 @@ impl Revision {
                 self.explain_vacancies(&znodes);
             }
             Input::Fault(stalls, lesson) => {
-                // These durations were above the earlier limit, and counted as normal only because the incident had raised it.
+                // These durations were above the earlier limit, and counted as normal only because
+                // the incident had raised it.
                 let excused_ms = lesson.map_or(0..0, |it| it.earlier_warn_ms..it.warn_ms);
                 for (key, ..) in stalls.baselines(old) {
                     let lessons = &mut self.state.observations.lessons;
@@ -348,7 +349,10 @@ impl Revision {
         changed
     }
 
-    /// Updates the released holders that `may_have_changed` selects, and drops those that need not be followed any longer. A released holder is a client whose lock was taken away by an action, and which may still be running. `is_complete` says that the console has missed no change since the previous revision.
+    /// Updates the released holders that `may_have_changed` selects, and drops those that need not
+    /// be followed any longer. A released holder is a client whose lock was taken away by an
+    /// action, and which may still be running. `is_complete` says that the console has missed no
+    /// change since the previous revision.
     fn follow_released_holders(
         &mut self,
         is_complete: bool,

@@ -64,7 +64,9 @@ impl Revision {
         blockers.retain(|(_, severity)| *severity >= Severity::Warn);
         let severity = blockers.first().map(|(_, severity)| *severity);
 
-        // `judged` is set if some holder is to blame, and the holders of this lock are expected to release it. A doubt is a reason why the apparent holder may not block anybody. Without `judged`, the only doubt to report is that the lock may admit several holders at once.
+        // `judged` is set if some holder is to blame, and the holders of this lock are expected to
+        // release it. A doubt is a reason why the apparent holder may not block anybody. Without
+        // `judged`, the only doubt to report is that the lock may admit several holders at once.
         let judged = severity.and_then(|_| JudgedLock::at(self.full(), lock));
         let doubt = match judged {
             Some(judged) => judged.doubt(),

@@ -268,7 +268,8 @@ impl<'a> Subjects<'a> {
                 _ if self.deadlocks.contains_key(lock) => {}
                 // A lock whose findings are mild explains nothing, so the search goes past it.
                 Some(main) if HarmLevel::at_severity(main, severity) < HarmLevel::Warn => {}
-                // This lock may be an election. The holder of `start` may then be only a standby here, and hang for a reason of its own, so this lock does not become the root.
+                // This lock may be an election. The holder of `start` may then be only a standby
+                // here, and hang for a reason of its own, so this lock does not become the root.
                 Some(main) if is_wait(main) && is_unsure(lock) && !is_unsure(start) => {}
                 Some(main) if is_wait(main) => root = Some(key),
                 Some(_) => return Some(self.application_causes.get(&key).cloned().unwrap_or(key)),
@@ -459,7 +460,8 @@ fn subject_paths(finding: &Finding) -> Vec<&ZnodePath> {
     }
 }
 
-/// Returns the sort key for the findings of one lock or queue. The finding that sorts first is the cause. In each boolean of the key, `false` sorts first.
+/// Returns the sort key for the findings of one lock or queue. The finding that sorts first is the
+/// cause. In each boolean of the key, `false` sorts first.
 fn precedence(finding: &Finding) -> impl Ord + use<> {
     let role = finding.profile().role;
     let is_serious = finding.severity >= Severity::Warn;

@@ -142,7 +142,8 @@ impl Departures {
 
         let count = self.pending.partition_point(|item| item.left <= until);
         let mut items = Vec::from_iter(self.pending.drain(..count));
-        // A chain is the series of znodes of an item that keeps coming back, and its id is that of the first znode. Only now can it be known that a departed znode has started a chain.
+        // A chain is the series of znodes of an item that keeps coming back, and its id is that of
+        // the first znode. Only now can it be known that a departed znode has started a chain.
         for item in items.iter_mut().filter(|item| item.chain.is_none()) {
             let own = Some(znode_id(&item.path, item.czxid).number());
             let has_returned = chains(newest, &item.queue).any(|other| other.chain == own);
@@ -168,7 +169,8 @@ impl Departures {
             };
 
             let flow = newest.observations.flow(&path);
-            // If claims are created in the same directory as the items, its stat also counts their deletions, so it does not tell how many items were missed.
+            // If claims are created in the same directory as the items, its stat also counts their
+            // deletions, so it does not tell how many items were missed.
             let counts_claims =
                 queue.has_claims_beside_items() || flow.is_some_and(|flow| flow.counts_claims);
             let count = counter.settle(znode);

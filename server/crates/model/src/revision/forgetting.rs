@@ -90,9 +90,11 @@ impl Revision {
         let mut unused: Vec<_> = unused.filter(|it| !spared.contains(it.path)).collect();
         unused.sort_by_cached_key(|it| Reverse(self.last_use(it.directory)));
 
-        // The ranking puts the paths to keep first. A path's rank is the number of similar paths that were used more recently, so the old paths of large groups come last.
+        // The ranking puts the paths to keep first. A path's rank is the number of similar paths
+        // that were used more recently, so the old paths of large groups come last.
         //
-        // Locks with unreadable members come before all others. No event reports such a member, so the console would be slow to find the lock again.
+        // Locks with unreadable members come before all others. No event reports such a member, so
+        // the console would be slow to find the lock again.
         let mut crowds = Crowds::default();
         let mut ranked: Vec<_> = unused
             .into_iter()

@@ -24,7 +24,8 @@ impl Revision {
 
         if lock.kind == LockKind::Semaphore {
             let directory = contender.parent()?;
-            // A request is the znode with which a client queues in the semaphore's inner lock. The request reports only the start of the wait, and the lease reports all later steps.
+            // A request is the znode with which a client queues in the semaphore's inner lock. The
+            // request reports only the start of the wait, and the lease reports all later steps.
             let is_lease = directory.name() == "leases";
             let is_request = !is_lease && directory != path && *contender != path;
             let starts_waiting = step == ContenderStep::StartedWaiting;

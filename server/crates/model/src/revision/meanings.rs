@@ -124,7 +124,8 @@ impl Meanings {
             .iter()
             .filter(|event| event.kind == EventKind::Deleted && event.meaning.is_none());
         let deletions = deletions.filter_map(|event| Some((event.path.as_ref()?, event.seq)));
-        // This map keeps the last entry for each path, so reversing makes it keep the first deletion.
+        // This map keeps the last entry for each path, so reversing makes it keep the first
+        // deletion.
         let deleted = deletions.rev().collect();
 
         let out_of_turn = directories_out_of_turn(&by_directory, events);
@@ -164,7 +165,9 @@ fn directories_out_of_turn(
     let out_of_turn = |event: &Event| {
         let directory = event.path.as_ref()?.parent()?;
         let changes = shown.get(&directory)?;
-        // Only an event that is not among this revision's changes matters here. If it has no meaning yet, the mirror has not applied it, so no later change should be shown. If it has a meaning, an earlier revision has applied it, so no earlier change should be new.
+        // Only an event that is not among this revision's changes matters here. If it has no
+        // meaning yet, the mirror has not applied it, so no later change should be shown. If it has
+        // a meaning, an earlier revision has applied it, so no earlier change should be new.
         let place = changes.binary_search_by_key(&Some(event.seq), |change| change.seq);
 
         let earlier_changes = place.err()?;
@@ -229,7 +232,10 @@ impl<'a> Versions<'a> {
     ) -> Vec<Change<'a>> {
         let events = &events[..self.shown_count(path, events, after)];
         let is_write = |event: &&Event| event.kind == EventKind::DataChanged;
-        // An exchange is a creation or a deletion. The znode may have been replaced several times, and the mirror has read only the two ends: the old znode belongs to the first exchange, and the new one to the last exchange and to a final write. The events in between get no znode.
+        // An exchange is a creation or a deletion. The znode may have been replaced several times,
+        // and the mirror has read only the two ends: the old znode belongs to the first exchange,
+        // and the new one to the last exchange and to a final write. The events in between get no
+        // znode.
         let first_exchange = events.iter().position(|event| !is_write(event));
         let last_exchange = events.iter().rposition(|event| !is_write(event));
         let is_same = self.is_same_znode();
@@ -263,7 +269,9 @@ impl<'a> Versions<'a> {
             return events.iter().take_while(is_shown).count();
         }
 
-        // The znode is not in the new tree, so the events count up to the last deletion that the tree reflects. The first deletion of a mirrored znode always counts. The deletion of a znode that the mirror never had shows only in the stat of its parent.
+        // The znode is not in the new tree, so the events count up to the last deletion that the
+        // tree reflects. The first deletion of a mirrored znode always counts. The deletion of a
+        // znode that the mirror never had shows only in the stat of its parent.
         let parent = path.parent().and_then(|parent| after.tree.get(&parent));
         let mut was_mirrored = self.old.is_some();
         let mut count = 0;

@@ -164,7 +164,9 @@ impl RecordedChanges {
                 paths.extend(tried.map(|tenure| tenure.holder.clone()));
             }
 
-            // The records of the holders and of the stalled waiter contain these observations. If any of them has changed, those znodes must be compared even if the tree has not changed.
+            // The records of the holders and of the stalled waiter contain these observations. If
+            // any of them has changed, those znodes must be compared even if the tree has not
+            // changed.
             let parts = records.map(|record| {
                 let track = &record?.track;
                 Some((&track.tenures, &track.attempts, &track.stalled_waiter))
@@ -562,7 +564,8 @@ fn recorded_part(record: &Record, is_lock_directory: bool, is_in_lock: bool) -> 
     }
 }
 
-/// Returns the contenders that hold their lock in `after` and did not in `before`. They have either just joined the lock, or were waiting at the front of a lock in which something has changed.
+/// Returns the contenders that hold their lock in `after` and did not in `before`. They have either
+/// just joined the lock, or were waiting at the front of a lock in which something has changed.
 fn find_acquired(
     before: &ClusterState,
     after: &ClusterState,

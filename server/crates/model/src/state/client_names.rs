@@ -125,7 +125,8 @@ impl<'a> ClientNames<'a> {
         self.of_session(session).or_else(|| {
             let hold = self.state.observations.clients.last_hold(lock, session)?;
             let (.., holder) = self.state.contender(lock)?;
-            // The remembered text identifies the waiter only if it is a real name, and the present holder does not use it too.
+            // The remembered text identifies the waiter only if it is a real name, and the present
+            // holder does not use it too.
             let is_own = |name: &&String| {
                 !is_payload(name) && holder.identity.as_ref() != Some(name) && !is_ip_address(name)
             };
@@ -221,7 +222,8 @@ impl<'a> ClientNames<'a> {
 
         let is_shared = || known.names.len() > 1 && own_name::is_shared(self, &path, lock, member);
 
-        // The member keeps its own name if the client has chosen that name for this member. Otherwise the best name of the whole session is preferred.
+        // The member keeps its own name if the client has chosen that name for this member.
+        // Otherwise the best name of the whole session is preferred.
         match own {
             Some(own) if !is_process && known.is_chosen(&own) && !is_shared() => {
                 Some(known.with_address(own))
@@ -337,7 +339,8 @@ impl<'a> ClientNames<'a> {
                 known.address = name.as_ref().and_then(ClientName::address);
             }
 
-            // A guessed group member or single-znode lock may really be a claim on a job, whose data need not be a name.
+            // A guessed group member or single-znode lock may really be a claim on a job, whose
+            // data need not be a name.
             let may_be_claim = is_likely_group && !is_registration(path)
                 || is_guess && is_plain_lock(lock) && matches!(lock.rule, HolderRule::Znode { .. });
             match name {
@@ -423,7 +426,8 @@ impl ClientName {
 }
 
 impl SessionNames {
-    /// Returns the best name for the session. A [chosen](Self::is_chosen) name wins, preferably one that contains an address. Without one, the registered address is used, and then any name.
+    /// Returns the best name for the session. A [chosen](Self::is_chosen) name wins, preferably one
+    /// that contains an address. Without one, the registered address is used, and then any name.
     fn best(&self) -> Option<ClientName> {
         let chosen = self.names.iter().filter(|name| self.is_chosen(name));
         match chosen.min_by_key(|name| !name.has_address()) {
@@ -476,7 +480,8 @@ fn is_plain_lock(lock: &DetectedLock) -> bool {
     lock.kind != LockKind::Group && lock.recipe.application.is_none()
 }
 
-/// Whether the parent or the grandparent of a znode is named like a list of processes, such as `workers`.
+/// Whether the parent or the grandparent of a znode is named like a list of processes, such as
+/// `workers`.
 fn is_registration(path: &ZnodePath) -> bool {
     path.segments().rev().skip(1).take(2).any(is_presence_name)
 }

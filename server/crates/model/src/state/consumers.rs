@@ -105,7 +105,10 @@ impl ClusterState {
                 continue;
             };
 
-            // All claims of a queue are scanned if its claims are now found in another way, or if there is no list of differences. Otherwise only the changed names are checked. Claims that are stored beside the items never need that scan: the first claim is what reveals that layout, so it is among the differences.
+            // All claims of a queue are scanned if its claims are now found in another way, or if
+            // there is no list of differences. Otherwise only the changed names are checked. Claims
+            // that are stored beside the items never need that scan: the first claim is what
+            // reveals that layout, so it is among the differences.
             let was_known = old.queue(path).is_some_and(|old| {
                 (&old.claims, &old.claim_names) == (&queue.claims, &queue.claim_names)
                     || queue.has_claims_beside_items()
@@ -116,7 +119,8 @@ impl ClusterState {
                 continue;
             }
 
-            // The mirror may read a claim before its item, so check the changed items as well as the changed claims.
+            // The mirror may read a claim before its item, so check the changed items as well as
+            // the changed claims.
             let names = &*changed_names.get_or_insert_with(|| names_by_parent(differences));
             let of_items = names.get(&queue.items).into_iter().flatten();
             let of_items = of_items.map(|name| Cow::from(*name));

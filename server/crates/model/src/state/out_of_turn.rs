@@ -43,7 +43,9 @@ pub(crate) fn evidence_of_holders(state: &ClusterState) -> BTreeMap<ZnodePath, W
     state.watched_locks().filter_map(changed).collect()
 }
 
-/// Whether a known behaviour of a library explains why a contender does not watch its blocker, so that the contender holds the lock. A reader may have downgraded from a write lock, and a writer may be a plain kazoo lock.
+/// Whether a known behaviour of a library explains why a contender does not watch its blocker, so
+/// that the contender holds the lock. A reader may have downgraded from a write lock, and a writer
+/// may be a plain kazoo lock.
 fn is_explained(state: &ClusterState, lock: &WatchedLock<'_>, unblocked: &Unblocked) -> bool {
     let Some((contender, blocker)) = lock
         .member(&unblocked.contender)

@@ -244,7 +244,8 @@ impl ChildSlot {
         let mut end = 0;
         let slots = names.iter().map(|name| {
             end += name.len();
-            // Both lists are sorted, so skip the previous children that sort before this name. They have been deleted.
+            // Both lists are sorted, so skip the previous children that sort before this name. They
+            // have been deleted.
             while known.next_if(|(other, _)| ***other < **name).is_some() {}
             let previous = known.next_if(|(other, _)| ***other == **name);
 
@@ -263,7 +264,8 @@ impl ChildSlot {
 }
 
 impl PartialDirectory {
-    /// Turns the directory into a znode. If it had children in the previous tree, only the changes are applied to those, so that both trees share the rest.
+    /// Turns the directory into a znode. If it had children in the previous tree, only the changes
+    /// are applied to those, so that both trees share the rest.
     fn complete(self) -> Child {
         let previous = self
             .previous
@@ -282,7 +284,8 @@ impl PartialDirectory {
         let mut below = before.clone();
 
         if still_listed != before.children.len() {
-            // Remove the previous children that are no longer listed. Both lists are sorted, so one pass finds them.
+            // Remove the previous children that are no longer listed. Both lists are sorted, so one
+            // pass finds them.
             let mut listed = self
                 .children
                 .iter()

@@ -192,7 +192,8 @@ impl Walk<'_> {
         Ok(())
     }
 
-    /// Visits the children of both sides in the order of their names, and pairs those with the same name. `are_roots` says whether the source and the target znode are `/`.
+    /// Visits the children of both sides in the order of their names, and pairs those with the same
+    /// name. `are_roots` says whether the source and the target znode are `/`.
     fn visit_children(
         &mut self,
         (source, target): (Presence<'_>, Presence<'_>),

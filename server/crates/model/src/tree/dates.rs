@@ -74,7 +74,8 @@ impl Tree {
         let stats = self.root().with_descendants().map(Znode::stat);
         for stat in stats.filter(|stat| stat.is_known()) {
             for (zxid, time) in [(stat.czxid, stat.ctime), (stat.mzxid, stat.mtime)] {
-                // Note this write only at the latest requested transaction that is not after it. The loop below passes the bound on to the earlier ones.
+                // Note this write only at the latest requested transaction that is not after it.
+                // The loop below passes the bound on to the earlier ones.
                 if let Some((_, date)) = dates.range_mut(..=zxid).next_back() {
                     *date = time.min(*date);
                 }

@@ -143,14 +143,16 @@ impl LeaveOut {
         record
     }
 
-    /// Returns how many levels a path is below the outermost top that contains it, which is 0 for the top itself. `None` if the path is in no left-out subtree.
+    /// Returns how many levels a path is below the outermost top that contains it, which is 0 for
+    /// the top itself. `None` if the path is in no left-out subtree.
     fn levels_below_top(&self, path: &ZnodePath) -> Option<usize> {
         if self.is_empty() || is_always_mirrored(path) {
             return None;
         }
 
         let depths = self.tops.iter().filter_map(|top| first_match(top, path));
-        // The first znode at which the path branches off the way to the focus is a top too. This is its depth.
+        // The first znode at which the path branches off the way to the focus is a top too. This is
+        // its depth.
         let branch = self.focus.as_ref().and_then(|focus| {
             let mut names = focus.segments().zip(path.segments());
             Some(names.position(|(wanted, name)| wanted != name)? + 1)

@@ -62,7 +62,8 @@ impl RequestLimit {
     /// upper bound for checking, deleting or changing that znode, because those operations have no
     /// ACL and one or two integers fewer.
     pub fn write_bytes(&self, path: &ZnodePath, data_len: usize, acl: &[AclEntry]) -> usize {
-        // The three integers of an ACL entry are its permissions and the lengths of its two strings. The list of entries begins with one more integer, their number.
+        // The three integers of an ACL entry are its permissions and the lengths of its two
+        // strings. The list of entries begins with one more integer, their number.
         let entry_bytes = |entry: &AclEntry| 3 * INT_BYTES + entry.scheme.len() + entry.id.len();
         let acl_bytes: usize = acl.iter().map(entry_bytes).sum();
         self.set_data_bytes(path, data_len) + INT_BYTES + acl_bytes

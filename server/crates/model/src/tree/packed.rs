@@ -16,7 +16,8 @@ use zooscope_protocol::{Stat, Timestamp, Zxid};
 use super::{Coverage, Record, Tree};
 
 const OWNER_BYTES: usize = 8;
-/// The size of the stat fields of a changed znode: four 8-byte fields, of which the owner is the first, and five 4-byte fields.
+/// The size of the stat fields of a changed znode: four 8-byte fields, of which the owner is the
+/// first, and five 4-byte fields.
 const FULL_STAT_BYTES: usize = 52;
 
 /// A znode without its children. The bytes hold its name, its data, and the stat fields that the
@@ -131,12 +132,14 @@ impl Packed {
         let header = self.header();
         let rest = &self.0.slice[self.0.slice.len() - usize::from(header.stat_bytes)..];
 
-        // If the full stat is not stored, the znode is unchanged, and `rest` is either its owner or empty.
+        // If the full stat is not stored, the znode is unchanged, and `rest` is either its owner or
+        // empty.
         let Ok(rest) = <&[u8; FULL_STAT_BYTES]>::try_from(rest) else {
             return header.initial_stat(rest.try_into().map_or(0, i64::from_le_bytes));
         };
 
-        // The four 8-byte fields come first. The indexes below follow the order in which `new` writes the fields.
+        // The four 8-byte fields come first. The indexes below follow the order in which `new`
+        // writes the fields.
         let (longs, ints) = rest.split_at(32);
         let long = |index: usize| i64::from_le_bytes(longs.as_chunks().0[index]);
         let int = |index: usize| i32::from_le_bytes(ints.as_chunks().0[index]);

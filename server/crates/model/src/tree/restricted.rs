@@ -34,7 +34,8 @@ impl Tree {
     }
 }
 
-/// Returns the visible version of a subtree, or `None` if it is hidden. `earlier` is the same subtree in the earlier full tree and in its restriction.
+/// Returns the visible version of a subtree, or `None` if it is hidden. `earlier` is the same
+/// subtree in the earlier full tree and in its restriction.
 fn restrict(
     full: &Child,
     rules: &impl TreeRules,
@@ -59,7 +60,8 @@ fn restrict(
     let base = earlier
         .filter(|(before, restricted)| before != restricted)
         .map(|(_, restricted)| restricted);
-    // This stays true as long as no child needs a restriction, so that the full znode can be reused.
+    // This stays true as long as no child needs a restriction, so that the full znode can be
+    // reused.
     let mut is_shared = base.is_none();
     let Child(base) = base.unwrap_or(full);
     let mut below = base.below.as_deref().cloned().unwrap_or_default();

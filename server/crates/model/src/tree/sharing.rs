@@ -29,7 +29,8 @@ impl Tree {
                 continue;
             };
 
-            // Take this record together with the siblings that directly follow it, so that their directory is looked up only once.
+            // Take this record together with the siblings that directly follow it, so that their
+            // directory is looked up only once.
             let directory = parent.as_str().trim_end_matches('/');
             let is_sibling = |(path, _): &(ZnodePath, Record)| {
                 path.as_str()

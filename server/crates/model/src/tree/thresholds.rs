@@ -105,7 +105,9 @@ impl Thresholds {
 
         let seconds = match threshold {
             Threshold::Abandoned => self.abandoned,
-            // Allow twice the threshold. Growth is measured by comparing the lowest depths of consecutive periods. The first period only provides the depth to compare with, and some later periods may show no rise.
+            // Allow twice the threshold. Growth is measured by comparing the lowest depths of
+            // consecutive periods. The first period only provides the depth to compare with, and
+            // some later periods may show no rise.
             Threshold::Growing => self.growing.saturating_mul(2),
             Threshold::Held => self.held.warn.saturating_add(LEAD_IN_S),
             Threshold::LeaderChanges => {

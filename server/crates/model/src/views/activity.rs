@@ -42,7 +42,8 @@ impl Query for ActivityQuery<'_> {
             activity: PathActivity::default(),
         };
 
-        // A stranger is a match that is neither the one path nor a lock of the one family that the pattern names. With a stranger, the measurements mix several subjects.
+        // A stranger is a match that is neither the one path nor a lock of the one family that the
+        // pattern names. With a stranger, the measurements mix several subjects.
         let mut has_strangers = false;
         let locks = within(full.observations.locks.records(), &top);
         let locks = locks.filter_map(|(path, _)| Some((path, full.lock(path)?)));
@@ -180,7 +181,8 @@ impl Survey<'_> {
         self.activity.is_one_subject = true;
     }
 
-    /// Notes the present and the earlier value for a limit, and keeps the highest of each across all matches.
+    /// Notes the present and the earlier value for a limit, and keeps the highest of each across
+    /// all matches.
     fn note(&mut self, limit: Limit, present: Option<u32>, earlier: Option<u32>) {
         match self
             .activity

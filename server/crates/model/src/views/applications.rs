@@ -239,7 +239,9 @@ fn members(
         address.is_none_or(|address| addresses.insert(address.to_owned()))
     });
 
-    // Also drop a member that is named only after the host of another member's address. Hosts that are IP addresses do not count: any client without a name writes its IP address, so one such address may stand for several processes.
+    // Also drop a member that is named only after the host of another member's address. Hosts that
+    // are IP addresses do not count: any client without a name writes its IP address, so one such
+    // address may stand for several processes.
     let hosts = addresses.iter().map(|address| host_of(address));
     let hosts: BTreeSet<&str> = hosts
         .filter(|host| host.parse::<IpAddr>().is_err())
@@ -269,7 +271,8 @@ fn leader(
         .zip(root)
         .and_then(|(known, root)| known.leader_znodes(&revision.tree, root));
 
-    // A known application says which znodes show its leader. Any other application has a leader only if it has exactly one election.
+    // A known application says which znodes show its leader. Any other application has a leader
+    // only if it has exactly one election.
     let znode = match (of_role, elections) {
         (Some(znodes), _) => znodes.into_iter().next()?,
         (None, [only]) => (*only).clone(),

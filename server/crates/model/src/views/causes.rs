@@ -125,7 +125,9 @@ fn clients(revision: &Revision, cause: &Cause) -> Vec<ProblemClient> {
             None => Vec::new(),
         };
 
-        // One directory may contain several locks: the name before the sequence number then says which resource a contender wants. If the finding is about a long hold there, keep only the contenders for the holder's resource.
+        // One directory may contain several locks: the name before the sequence number then says
+        // which resource a contender wants. If the finding is about a long hold there, keep only
+        // the contenders for the holder's resource.
         if let Some(((lock, _), holder)) =
             found.zip(cause.finding.long_hold().and(cause.finding.members.first()))
             && holder.is_within(path)

@@ -66,7 +66,8 @@ impl Query for LockListQuery<'_> {
 }
 
 fn section_counts(revision: &Revision, index: &LockIndex) -> SectionCounts {
-    // `quiet` is the index without the locks that have a problem. `update` takes the old and the new record of a lock, so a new record of `None` removes the lock.
+    // `quiet` is the index without the locks that have a problem. `update` takes the old and the
+    // new record of a lock, so a new record of `None` removes the lock.
     let mut quiet = index.clone();
     for (path, record) in with_problem(revision).filter(|(path, it)| index.contains(path, it)) {
         quiet.update(path, [Some(record), None]);

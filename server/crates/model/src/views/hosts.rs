@@ -44,7 +44,8 @@ impl Query for NamedHostsQuery<'_> {
                 keys.extend(znodes.filter_map(|(_, path)| applications.owner(path)));
             }
 
-            // An unknown application has no name, so its key, which is its path, serves as the title. The flag sorts such titles last.
+            // An unknown application has no name, so its key, which is its path, serves as the
+            // title. The flag sorts such titles last.
             let title = |key: &str| {
                 let name = applications.all.get(key).and_then(|found| found.name);
                 (name.is_none(), name.unwrap_or(key).to_owned())

@@ -72,7 +72,9 @@ impl<'a> Line<'a> {
     /// See [`Child::rank`](zooscope_protocol::Child::rank).
     pub(super) fn rank(&self, name: &str) -> Option<String> {
         let position = self.position(name)?;
-        // A rank must sort as text like the position does. So the numbers are written as hexadecimal digits of fixed width, with their sign bit flipped so that negative numbers sort first.
+        // A rank must sort as text like the position does. So the numbers are written as
+        // hexadecimal digits of fixed width, with their sign bit flipped so that negative numbers
+        // sort first.
         let number = position.sequence.cast_unsigned() ^ (1 << 31);
         if self.is_by_number {
             return Some(format!("{number:08x}"));

@@ -37,7 +37,8 @@ pub(super) fn page<T, S>(
     }
 }
 
-/// Returns the index of the first position after a cursor. A cursor that is only a path uses the present sort key of that path.
+/// Returns the index of the first position after a cursor. A cursor that is only a path uses the
+/// present sort key of that path.
 fn index_after(positions: &[ListPosition], cursor: &ListCursor) -> usize {
     let present_key = || {
         let listed = positions.iter().find(|(_, path)| *path == cursor.path);
@@ -77,7 +78,8 @@ mod tests {
             let (first, next) = two_after(&rows, None);
             assert_eq!(first, paths[..2]);
 
-            // The second page has the last two rows and no further cursor. It must stay the same if `rows[1]`, at which the cursor points, is deleted.
+            // The second page has the last two rows and no further cursor. It must stay the same if
+            // `rows[1]`, at which the cursor points, is deleted.
             let second = (paths[2..].to_vec(), None);
             assert_eq!(two_after(&rows, next.as_deref()), second);
             assert_eq!(

@@ -25,7 +25,9 @@ pub(super) fn in_scope(revision: &Revision, scope: LockScope<'_>) -> LockIndex {
         LockScope::Folded => {
             let mut index = locks.ungrouped.clone();
 
-            // Remove the locks of small families that are shown as one row. That happens if such a family has many empty directories, or has just lost many locks. `update` takes the old and the new record of a lock, so `None` as the new record removes it.
+            // Remove the locks of small families that are shown as one row. That happens if such a
+            // family has many empty directories, or has just lost many locks. `update` takes the
+            // old and the new record of a lock, so `None` as the new record removes it.
             let families = revision.folded_families();
             let families = families.filter_map(|(pattern, _)| locks.family(pattern));
             for path in families
@@ -120,7 +122,8 @@ fn first_place() -> (Timestamp, ZnodePath) {
 /// a hold and a path. All locks that follow the position in the list come after that key in the
 /// index. If the position has no exact counterpart in the index, an earlier key is returned.
 fn place_in_index((key, path): &ListPosition, sort: LockSort) -> (Timestamp, ZnodePath) {
-    // Take the start of the hold from the sort key. `Lock::sort_key` puts it at a different index for each order.
+    // Take the start of the hold from the sort key. `Lock::sort_key` puts it at a different index
+    // for each order.
     let since = match sort {
         LockSort::Held => Timestamp(key[0]),
         LockSort::Waiting => Timestamp(key[2]),

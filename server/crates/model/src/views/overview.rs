@@ -106,7 +106,8 @@ fn overview(revision: &Revision, filter: &Filter<'_>, reader: &dyn Reader) -> Ov
     let others = locks.count(|lock| lock.class() == LockClass::Lock);
 
     let families = revision.folded_families().map(|(pattern, _)| pattern);
-    // The empty directories of a family count as locks, even those that the console does not follow one by one.
+    // The empty directories of a family count as locks, even those that the console does not follow
+    // one by one.
     let unlisted = families
         .filter(|pattern| filter.has_path(pattern))
         .map(|pattern| {

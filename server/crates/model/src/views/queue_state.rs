@@ -157,7 +157,8 @@ fn movement(
             ..QueueVerdict::from(QueueState::DrainingInBatches)
         });
     }
-    // The queue is pausing, and the limit does not come from earlier pauses, so nothing shows that its consumers will return.
+    // The queue is pausing, and the limit does not come from earlier pauses, so nothing shows that
+    // its consumers will return.
     if matches!(limit.basis, LimitBasis::Default | LimitBasis::Stated)
         && rhythm.pause_ms() >= thresholds.long_pause_ms()
     {

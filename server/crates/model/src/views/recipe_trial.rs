@@ -77,7 +77,8 @@ pub fn trial(
         trial.paths += 1;
         let protection = protection(revision.full(), &path);
         trial.protected += u32::from(protection.is_some());
-        // Further matches are only counted. Like a listed match, a directory counts as recognised if it is empty or has a child that fits the declaration.
+        // Further matches are only counted. Like a listed match, a directory counts as recognised
+        // if it is empty or has a child that fits the declaration.
         if trial.matches.len() == MAX_MATCHES {
             let mut children = znode.child_map().iter();
             let is_recognised = znode.child_count() == 0

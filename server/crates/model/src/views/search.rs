@@ -147,7 +147,9 @@ impl<'a, T: FnMut() -> bool, R: FnMut(&ZnodePath) -> Option<Vec<u8>>> Search<'a,
                 .collect()
         };
 
-        // Note the terms that the name of `parent` matches, so that its descendants need not match them again. This is skipped if the query has only one term, which must match the znode itself.
+        // Note the terms that the name of `parent` matches, so that its descendants need not match
+        // them again. This is skipped if the query has only one term, which must match the znode
+        // itself.
         let outer = self.inherited;
         let texts = &self.query.texts;
         for (bit, text) in texts.iter().enumerate().filter(|_| texts.len() > 1) {
@@ -156,7 +158,8 @@ impl<'a, T: FnMut() -> bool, R: FnMut(&ZnodePath) -> Option<Vec<u8>>> Search<'a,
             }
         }
 
-        // To resume after `last`, first descend along that path without visiting its znodes again. The loop below then continues with the later siblings.
+        // To resume after `last`, first descend along that path without visiting its znodes again.
+        // The loop below then continues with the later siblings.
         if let Some((&name, rest)) = last.split_first()
             && let Some(child) = parent.child(name)
         {
@@ -350,7 +353,8 @@ impl SearchQuery {
     fn resolved(&self, tree: &Tree) -> Self {
         let mut query = self.clone();
         for (pattern, part) in std::mem::take(&mut query.bare_paths) {
-            // The filter for a bare path ends in `/**`, so its parent is the path that the user wrote.
+            // The filter for a bare path ends in `/**`, so its parent is the path that the user
+            // wrote.
             let path = pattern.as_path().parent().unwrap_or_else(ZnodePath::root);
             if tree.get(&path).is_some() || tree.left_out_above(&path).is_some() {
                 query.paths.push(pattern);
@@ -535,7 +539,8 @@ impl Condition {
     }
 
     fn holds(&self, znode: &Znode, now: Timestamp) -> bool {
-        // A lower bound can prove that the real number is greater than the limit, but not that it is equal or less.
+        // A lower bound can prove that the real number is greater than the limit, but not that it
+        // is equal or less.
         let is_decidable = self.expected == Ordering::Greater || !(self.is_lower_bound)(znode);
         is_decidable && (self.number)(znode, now).cmp(&self.limit) == self.expected
     }
@@ -612,7 +617,8 @@ fn split_word(text: &str) -> (&str, &str) {
     }
 }
 
-/// Cuts out the text around a match. The excerpt has at most `max_before` characters before the match, and at most [`MAX_EXCERPT_CHARS`] in total.
+/// Cuts out the text around a match. The excerpt has at most `max_before` characters before the
+/// match, and at most [`MAX_EXCERPT_CHARS`] in total.
 fn excerpt(bytes: &[u8], found: &Match<'_>, max_before: usize) -> Excerpt {
     let before = String::from_utf8_lossy(&bytes[..found.start()]);
     let skipped = before.chars().count().saturating_sub(max_before);

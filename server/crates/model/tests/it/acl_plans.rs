@@ -18,7 +18,8 @@ fn entry(scheme: &str, id: &str, permissions: u32) -> AclEntry {
     }
 }
 
-/// Returns an entry for `world:anyone`. The permissions are ZooKeeper's bits: 1 is read, 15 is everything except administer, and 31 is everything.
+/// Returns an entry for `world:anyone`. The permissions are ZooKeeper's bits: 1 is read, 15 is
+/// everything except administer, and 31 is everything.
 fn anyone(permissions: u32) -> AclEntry {
     entry("world", "anyone", permissions)
 }
@@ -107,7 +108,8 @@ fn set_acl_refuses_lockout_and_invalid_entries() {
         Err(RefusalCode::BadRequest)
     );
 
-    // ZooKeeper shows `x` instead of the password hash to a client that may not administer the znode.
+    // ZooKeeper shows `x` instead of the password hash to a client that may not administer the
+    // znode.
     let redacted = entry("digest", "ana:x", 31);
     assert_eq!(
         set_acl(&revision, "/app/config", &[anyone(31), redacted]),
@@ -127,7 +129,8 @@ fn set_acl_refuses_lockout_and_invalid_entries() {
 #[test]
 fn acl_is_set_for_locks_in_use() {
     let revision = app();
-    // This plans the ACL for a whole subtree, and returns the number of its znodes and the codes of the warnings.
+    // This plans the ACL for a whole subtree, and returns the number of its znodes and the codes of
+    // the warnings.
     let codes = |path: &str, acl: &[AclEntry]| -> Result<(usize, Vec<String>), RefusalCode> {
         let tree =
             acl_tree(&revision, &request(&revision, path, acl)).map_err(|refusal| refusal.code)?;

@@ -179,7 +179,8 @@ fn mark_decides_whether_a_long_wait_is_a_problem() {
     };
     let severity = |revision| expect_finding(revision, FindingCode::WaitingLong).severity;
 
-    // A declared kind applies only to the path that it matches, so marking the parent leaves the lock unmarked.
+    // A declared kind applies only to the path that it matches, so marking the parent leaves the
+    // lock unmarked.
     let unmarked = mark("/locks", DeclaredKind::Mutex);
     assert_eq!(
         lock_at(&unmarked, "/locks/a").kind_evidence,
@@ -265,7 +266,8 @@ fn invalid_annotation_names_its_key() {
 
 #[test]
 fn list_of_processes_is_no_election() {
-    // This returns the kind that is detected for two sequential znodes with this label. A `#` in the label stands for the number of the client.
+    // This returns the kind that is detected for two sequential znodes with this label. A `#` in
+    // the label stands for the number of the client.
     let kind = |label: &str| {
         let mut zk = TestTree::default();
         for number in 1..=2 {
@@ -368,7 +370,8 @@ fn stated_lock_is_certain_in_each_form() {
 
 #[test]
 fn stated_queue_needs_numbers_only_for_actions() {
-    // Only the first pair has sequence numbers. The digits in the last two pairs are far above the directory's counter, so they are times or ids.
+    // Only the first pair has sequence numbers. The digits in the last two pairs are far above the
+    // directory's counter, so they are times or ids.
     for (names, can_requeue) in [
         (["log-0000000000", "log-0000000001"], true),
         (["zebra", "aardvark"], false),

@@ -59,7 +59,8 @@ fn queues_of_a_dead_server_belong_to_its_problem() {
         zk.create(&format!("/ddl/query-{number:010}"), 0, QUERY);
     }
 
-    // One dead replica is the cause. The symptoms are the other replica, both replication queues and the DDL queue.
+    // One dead replica is the cause. The symptoms are the other replica, both replication queues
+    // and the DDL queue.
     assert_eq!(problems(&zk.revision()), [(FindingCode::InactiveMember, 4)]);
 }
 
@@ -131,7 +132,8 @@ fn faults_of_one_process_are_one_problem() {
             LayoutTree::parse(&parts.join("\n")).0
         };
 
-        // `orders` always fails in process 1. If `refunds` does too, its fault is a symptom of the same problem.
+        // `orders` always fails in process 1. If `refunds` does too, its fault is a symptom of the
+        // same problem.
         assert_eq!(problems(&tree("1")), [(code, 1)]);
         assert_eq!(problems(&tree("2")), [(code, 0), (code, 0)]);
     }

@@ -296,7 +296,8 @@ fn changes_count_for_their_application_and_fade() {
 fn start_time_of_hbase_is_no_sequence_number() {
     let mut hbase = Recording::load("hbase");
     for (path, _) in &mut hbase.nodes {
-        // With this start time, the last ten digits of a server's name are small enough to be a sequence number.
+        // With this start time, the last ten digits of a server's name are small enough to be a
+        // sequence number.
         *path = path.replace("1798310723516", "1800000723516");
     }
 
@@ -343,7 +344,8 @@ fn shedlock_shows_its_end_and_can_be_released() {
     );
 }
 
-/// A twin is a recording that resembles a fault, but shows a healthy or a deliberately stopped application.
+/// A twin is a recording that resembles a fault, but shows a healthy or a deliberately stopped
+/// application.
 #[test]
 fn healthy_twins_have_no_problem() {
     for name in [
@@ -363,7 +365,8 @@ fn healthy_twins_have_no_problem() {
 
 #[test]
 fn stopped_work_is_reported_once_it_has_lasted() {
-    // Each case has a recording, a number of seconds, and a part of each alarm that must exist by then. One second earlier, at least one of these alarms must be missing.
+    // Each case has a recording, a number of seconds, and a part of each alarm that must exist by
+    // then. One second earlier, at least one of these alarms must be missing.
     let cases: [(&str, i64, &[&str]); 9] = [
         (
             "bookkeeper-underreplicated",
@@ -468,7 +471,8 @@ fn later_write_dates_the_loss_of_a_leader() {
         (stat.czxid, stat.ctime) = (Zxid(zxid), time);
         (stat.mzxid, stat.mtime) = (Zxid(zxid), time);
 
-        // Also add a write that is ten minutes older, but still follows the deletion. It must not date the outage, because the broker has registered only after it.
+        // Also add a write that is ten minutes older, but still follows the deletion. It must not
+        // date the outage, because the broker has registered only after it.
         if written != "/other" {
             let other = kafka.stat("/other");
             (other.mzxid, other.mtime) = (Zxid(DELETION + 1), Timestamp(time.0 - 600_000));
@@ -516,7 +520,8 @@ fn healthy_peer_does_not_hide_the_backlog_of_another() {
         .nodes
         .iter()
         .filter(|(path, _)| path.contains("/backup/"));
-    // Add newer copies of the logs for a second peer. Going back to the tree `disabled` then looks as if that peer had shipped them all.
+    // Add newer copies of the logs for a second peer. Going back to the tree `disabled` then looks
+    // as if that peer had shipped them all.
     let of_other = of_peer.map(|(path, record)| {
         let mut record = record.clone();
         record.stat.czxid.0 += 1_000_000;

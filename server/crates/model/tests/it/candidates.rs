@@ -90,7 +90,8 @@ fn members_without_queue_are_not_a_lock() {
     let members = add_contenders(&mut zk, &[1, 2, 3]);
     let revision = zk.revision();
     let [first, second, third] = [0, 1, 2].map(|index| members[index].as_str());
-    // None of these is a queue: nobody watches, the last member does not watch, all members watch each other, or each watches its successor.
+    // None of these is a queue: nobody watches, the last member does not watch, all members watch
+    // each other, or each watches its successor.
     for watched in [
         &[][..],
         &[(first, &[2][..])],

@@ -147,7 +147,8 @@ fn waits_behind_a_stuck_holder_belong_to_it() {
 
     let causes = causes(&after(&zk, 700));
     assert_eq!(keys(&causes), ["lock:/l/root"]);
-    // The holder blocks its 19 waiters, and through them sessions 30 and 31. The clients also include the holder.
+    // The holder blocks its 19 waiters, and through them sessions 30 and 31. The clients also
+    // include the holder.
     assert_eq!((causes[0].harm.blocked, causes[0].clients.len()), (21, 22));
 }
 
@@ -238,7 +239,8 @@ fn released_holder_that_acquires_again_is_an_info() {
         ReleasedHolder::of_plan(&before, &try_plan(&before, &release).unwrap(), before.at);
 
     let mut revision = before.apply(Input::ReleasedHolders(released), before.at);
-    // This passes the lock to the next contender, and returns the finding about the released session 1.
+    // This passes the lock to the next contender, and returns the finding about the released
+    // session 1.
     let mut hand_over = |zk: &mut TestTree| {
         zk.delete(&zk.nth_child("/l", 0));
         revision = zk.after(&revision);

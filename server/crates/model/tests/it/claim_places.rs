@@ -1,4 +1,6 @@
-//! Directories of claims that are learned or declared, and hand-written queues. A *claim* is the znode with which a consumer marks an item as taken, and a queue's *place* is the directory of its claims.
+//! Directories of claims that are learned or declared, and hand-written queues. A *claim* is the
+//! znode with which a consumer marks an item as taken, and a queue's *place* is the directory of
+//! its claims.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -105,7 +107,9 @@ fn three_items_show_the_place_which_outlasts_a_restart() {
 
 #[test]
 fn siblings_in_lockstep_are_not_confused() {
-    // `of_a` and `of_b` are the places of the queues `a` and `b`. Both queues process the same numbers, so only the order of the deletions shows which place belongs to which queue. The last order below does not show that.
+    // `of_a` and `of_b` are the places of the queues `a` and `b`. Both queues process the same
+    // numbers, so only the order of the deletions shows which place belongs to which queue. The
+    // last order below does not show that.
     let [a, b, of_a, of_b] = ["/queue-1", "/queue-2", "/busy-1", "/busy-2"];
 
     for prefix in ["queue-", "task-", "element"] {

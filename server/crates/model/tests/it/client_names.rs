@@ -321,7 +321,8 @@ fn contenders_keep_the_names_that_their_threads_chose() {
 
 #[test]
 fn payload_is_not_a_name() {
-    // This builds a group from two pairs of a znode name and its data, and returns the names that the console gives the members. A `-` stands for no name.
+    // This builds a group from two pairs of a znode name and its data, and returns the names that
+    // the console gives the members. A `-` stands for no name.
     let names_of = |members: [(String, &str); 2]| {
         let mut zk = TestTree::default();
         for (session, (name, data)) in (1..).zip(members) {

@@ -25,7 +25,8 @@ fn replay(revision: &Revision, item: &Item) -> Result<Plan, RefusalCode> {
     try_plan(revision, &Action::Replay(Target::from(item)))
 }
 
-/// Returns a queue with one dead letter. `origin` is the path that the item had, and `prefix` is the path, without a sequence number, at which a replay recreates it.
+/// Returns a queue with one dead letter. `origin` is the path that the item had, and `prefix` is
+/// the path, without a sequence number, at which a replay recreates it.
 fn with_dead_letter(origin: &str, prefix: &str) -> TestTree {
     let mut zk = TestTree::default();
     zk.create("/app/q/entry-100-0000000004", 0, b"job");

@@ -325,7 +325,8 @@ fn declared_queues_are_sorted_by_number_or_priority() {
     );
     assert_eq!(items("/bare"), ["z", "a"]);
 
-    // In these trees, the creation time of a znode is its position in the list above, counted from 1.
+    // In these trees, the creation time of a znode is its position in the list above, counted
+    // from 1.
     let ranked = views::queue(&revision, &at("/ranked")).unwrap();
     assert_eq!(
         (ranked.kind, ranked.depth, ranked.confidence),

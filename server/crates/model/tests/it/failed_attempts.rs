@@ -187,7 +187,8 @@ impl Scene {
         self.publish();
     }
 
-    /// Lets a client try the lock and give up. `is_seen` says whether a revision shows its znodes in between.
+    /// Lets a client try the lock and give up. `is_seen` says whether a revision shows its znodes
+    /// in between.
     fn attempt(&mut self, is_seen: bool) {
         let znodes = self.join();
         if is_seen {
@@ -337,7 +338,8 @@ fn semaphore_with_a_busy_second_lease_is_not_reported() {
     for _ in 0..30 {
         let znodes = scene.join();
         scene.publish();
-        // The client leaves the inner lock before it deletes its lease, so it has held that lease and has not given up.
+        // The client leaves the inner lock before it deletes its lease, so it has held that lease
+        // and has not given up.
         scene.leave(&znodes[..1]);
         scene.leave(&znodes[1..]);
         assert!(!scene.is_reported());

@@ -723,7 +723,8 @@ fn sequence_end_is_reported_for_lock_or_queue() {
 
     for path in ["/l", "/plain"] {
         let mut record = zk.tree.get(&at(path)).unwrap().record();
-        // With these two fields, the stat says that 2.1 billion children were created. That is near the limit of a sequence number.
+        // With these two fields, the stat says that 2.1 billion children were created. That is near
+        // the limit of a sequence number.
         record.stat.cversion = 2_100_000_000;
         record.stat.num_children = 2_100_000_000;
         zk.tree.put(&at(path), record);

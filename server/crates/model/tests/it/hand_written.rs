@@ -1,6 +1,9 @@
-//! Tests locks and queues whose clients behave differently from what the znode names suggest. Each fault is paired with a similar healthy case.
+//! Tests locks and queues whose clients behave differently from what the znode names suggest. Each
+//! fault is paired with a similar healthy case.
 //!
-//! A *late unlock* happens when a released holder finishes its work and deletes the lock's znode, which by then belongs to its successor. That successor does the same to the next holder, and so on, in a *chain*.
+//! A *late unlock* happens when a released holder finishes its work and deletes the lock's znode,
+//! which by then belongs to its successor. That successor does the same to the next holder, and so
+//! on, in a *chain*.
 
 use std::fmt::Display;
 use std::sync::Arc;
@@ -350,7 +353,9 @@ fn watch_of_an_earlier_attempt_blocks_no_reader() {
 
 #[test]
 fn waiter_that_watches_past_the_second_shows_two_holders() {
-    // The third contender watches the one at index `watched`. If it watches the first, the second may be a holder too. If it watches the second, that one is a waiter without a watch, and will never wake.
+    // The third contender watches the one at index `watched`. If it watches the first, the second
+    // may be a holder too. If it watches the second, that one is a waiter without a watch, and will
+    // never wake.
     for (watched, is_asleep) in [(0, false), (1, true)] {
         let mut run = Run::new();
         let line = [1, 2, 3].map(|number: u32| {
@@ -491,7 +496,8 @@ fn lock_with_the_numbers_of_the_items_is_no_claim() {
 
 #[test]
 fn workers_confirm_a_queue_in_any_order_and_a_registry_does_not() {
-    // Four workers finish each round of four items slightly out of order. The second order jumps all over the 60 items.
+    // Four workers finish each round of four items slightly out of order. The second order jumps
+    // all over the 60 items.
     let by_workers = (0..6).flat_map(|round| [3, 1, 2, 0].map(|worker| round * 4 + worker));
     let at_random = (1..=24).map(|step| step * 37 % 60);
 

@@ -146,7 +146,8 @@ fn numbered_lock_is_found_by_any_name() {
 #[test]
 fn nine_handovers_leave_a_lock_uncertain() {
     let mut scene = Scene::new();
-    // The first hold of each of the three sessions is no handover, so 12 holds give nine. Ten are needed.
+    // The first hold of each of the three sessions is no handover, so 12 holds give nine. Ten are
+    // needed.
     scene.take_turns("/stock/lock-#", &[1, 2, 3], 12);
     let holder = scene.create("/stock/lock-#", 1);
 
@@ -355,7 +356,9 @@ mod heavy {
             let mut waiter = scene.create(&form, 2);
 
             for second in 1..900 {
-                // In each cycle, the waiter queues, gives up after `timeout_s`, and stays away for `pause_s`. Except in its first pause, the verdict must equal that for the patient waiter.
+                // In each cycle, the waiter queues, gives up after `timeout_s`, and stays away for
+                // `pause_s`. Except in its first pause, the verdict must equal that for the patient
+                // waiter.
                 match second % (timeout_s + pause_s) {
                     0 => waiter = scene.create(&form, 2),
                     phase if phase == timeout_s => scene.delete(&waiter),

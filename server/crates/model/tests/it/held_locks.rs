@@ -141,7 +141,9 @@ fn curator_semaphore_is_one_lock_between_all_steps() {
     let first = (Hold::at(&now, &at("/s")), lock_at(&now, "/s").held_since);
     assert_eq!(first.0.as_ref().unwrap().release, None);
 
-    // Each step creates its znode, or deletes it if it exists. So the server deletes the empty container `locks`, a second client recreates it, queues and gives up, and the server deletes `locks` again.
+    // Each step creates its znode, or deletes it if it exists. So the server deletes the empty
+    // container `locks`, a second client recreates it, queues and gives up, and the server deletes
+    // `locks` again.
     let locks = || "/s/locks".to_owned();
     for znode in [
         locks(),

@@ -64,7 +64,8 @@ fn delay_queue_may_have_unusual_times() {
 #[test]
 fn digits_near_the_creation_are_a_time() {
     let mut zk = TestTree::default();
-    // Move the clock to just before the time that the item's name gives in hexadecimal. At the usual time of these tests, the same digits are an id.
+    // Move the clock to just before the time that the item's name gives in hexadecimal. At the
+    // usual time of these tests, the same digits are an id.
     zk.advance((0x190_0000_0000 - zk.now().0) / 1_000);
     zk.create("/q/queue-|19000050000|0000000000", 0, &framed(b"x"));
 

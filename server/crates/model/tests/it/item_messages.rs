@@ -11,7 +11,9 @@ use crate::restricted::NameRules;
 use crate::support::{all_queues, assert_contains, item, target, try_plan};
 use crate::test_tree::TestTree;
 
-/// Returns the data of an item with `count` messages in Curator's format. After a header of four bytes, each message takes ten bytes: the marker 1, a four-byte length and `order`. The byte 2 ends the item.
+/// Returns the data of an item with `count` messages in Curator's format. After a header of four
+/// bytes, each message takes ten bytes: the marker 1, a four-byte length and `order`. The byte 2
+/// ends the item.
 fn messages(count: usize) -> Vec<u8> {
     let mut data = Item::CURATOR_FRAME.to_vec();
     data.extend(b"\x01\0\0\0\x05order".repeat(count));

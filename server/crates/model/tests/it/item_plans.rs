@@ -233,7 +233,8 @@ fn priority_and_time_are_written_like_the_recipe() {
     );
 
     let curator = fixture("curator-5.7-priority-queue");
-    // Curator writes a priority as a sign digit, which is 0 if it is negative and 1 otherwise, followed by eight hexadecimal digits.
+    // Curator writes a priority as a sign digit, which is 0 if it is negative and 1 otherwise,
+    // followed by eight hexadecimal digits.
     for (number, name) in [
         (-3, "queue-0FFFFFFFD"),
         (0, "queue-100000000"),
@@ -434,7 +435,8 @@ fn taken_item_is_returned_if_owner_is_gone_or_forced() {
 
         let plan = return_item(&with_connection(false), Same, false).unwrap();
         let item = item(&recorded, queue, 0).path;
-        // Curator's consumers watch only the items and not the claims, so the plan changes the queue's children to wake them.
+        // Curator's consumers watch only the items and not the claims, so the plan changes the
+        // queue's children to wake them.
         let wake_up = file.starts_with("curator").then(|| Step::RaiseCounter {
             path: at(queue),
             by: 1,

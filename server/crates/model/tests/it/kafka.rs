@@ -48,7 +48,8 @@ fn problems(revision: &Revision) -> Vec<String> {
 
 #[test]
 fn reassignment_waits_only_for_its_target() {
-    // Broker 2 is down. The reassignment is stalled unless it removes that broker, or there is no reassignment.
+    // Broker 2 is down. The reassignment is stalled unless it removes that broker, or there is no
+    // reassignment.
     for (adding, removing, is_stalled) in [
         (r#""0":[2]"#, r#""0":[1]"#, true),
         (r#""0":[1]"#, "", true),
@@ -109,7 +110,8 @@ fn write_progress(zk: &mut TestTree, offset: i64) {
     zk.create("/kafka/migration", 0, progress.as_bytes());
 }
 
-/// Lets the KRaft controller take over during a migration. It makes `controller` a persistent znode, and writes its progress.
+/// Lets the KRaft controller take over during a migration. It makes `controller` a persistent
+/// znode, and writes its progress.
 fn take_over(zk: &mut TestTree, offset: i64) {
     let claim = br#"{"version":2,"brokerid":3000,"timestamp":"1","kraftControllerEpoch":1}"#;
 

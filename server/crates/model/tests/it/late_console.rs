@@ -131,7 +131,8 @@ impl History {
         self.repeat(count, 500, Self::join)
     }
 
-    /// Starts `count` processes that each open a session and queue, as the candidates of an election do.
+    /// Starts `count` processes that each open a session and queue, as the candidates of an
+    /// election do.
     fn daemons(&mut self, count: u32) -> &mut Self {
         self.repeat(count, 500, Self::start)
     }

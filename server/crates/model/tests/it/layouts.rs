@@ -731,7 +731,8 @@ fn dubbo_registry_is_a_group() {
 
 #[test]
 fn old_delay_does_not_turn_times_into_ids() {
-    // This is the data of a Curator item with the message `x`. Below, `00001388` is 5,000 ms after the epoch, a time that is long past.
+    // This is the data of a Curator item with the message `x`. Below, `00001388` is 5,000 ms after
+    // the epoch, a time that is long past.
     let framed = "= \u{0}\u{1}\u{0}\u{1}\u{1}\u{0}\u{0}\u{0}\u{1}x\u{2}";
     let queue = |fields: [&str; 2]| {
         let items = fields

@@ -1,4 +1,6 @@
-//! Plans, masks, comparisons and searches beside subtrees that the mirror leaves out. The *top* of such a subtree is its only mirrored znode. *Marks* are the znodes by which an application is recognised.
+//! Plans, masks, comparisons and searches beside subtrees that the mirror leaves out. The *top* of
+//! such a subtree is its only mirrored znode. *Marks* are the znodes by which an application is
+//! recognised.
 
 use zooscope_model::{LeaveOut, Revision, Tree};
 use zooscope_protocol::action::{Create, CreateMode, DeadLetter, SessionTarget, SetData};

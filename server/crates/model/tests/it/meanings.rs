@@ -124,7 +124,8 @@ impl Watched {
         std::mem::take(&mut self.pending)
     }
 
-    /// Lets the mirror read all changes so far, and returns the text of each event since the last call.
+    /// Lets the mirror read all changes so far, and returns the text of each event since the last
+    /// call.
     fn rows(&mut self) -> Vec<String> {
         self.events().iter().map(words).collect()
     }

@@ -154,7 +154,8 @@ fn lock_with_a_private_directory_is_not_shown_as_free() {
 
 #[test]
 fn holder_that_becomes_private_keeps_its_tenure() {
-    // `my-lock` could also name a directory of claims. The name of a claim may be reused, so the console must not take this holder for one.
+    // `my-lock` could also name a directory of claims. The name of a claim may be reused, so the
+    // console must not take this holder for one.
     let mut tree = TestTree::default();
     tree.kazoo("/my-lock", &[1, 2]);
 

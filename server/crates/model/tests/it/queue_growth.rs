@@ -89,7 +89,8 @@ fn steady_growth_is_reported_with_its_rate() {
 
 #[test]
 fn finding_ends_with_the_growth() {
-    // The growth ends because the consumer keeps pace, catches up, or stops. Each flow has the arrivals and the capacity per second.
+    // The growth ends because the consumer keeps pace, catches up, or stops. Each flow has the
+    // arrivals and the capacity per second.
     for (seconds, flow) in [(480, (1, 1)), (20, (1, 4)), (310, (1, 0))] {
         let mut queue = Workload::new();
         assert!(queue.run(730, slow_consumer));
@@ -137,7 +138,8 @@ mod heavy {
 
     #[test]
     fn batches_are_reported_only_if_they_fall_behind() {
-        // One item arrives every four seconds. Every `interval` seconds, a batch takes up to `size` items, five in each second.
+        // One item arrives every four seconds. Every `interval` seconds, a batch takes up to `size`
+        // items, five in each second.
         let batches = |interval: u32, size: u32| {
             move |second: u32| {
                 (

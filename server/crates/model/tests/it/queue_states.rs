@@ -145,7 +145,8 @@ impl Run {
         views::queue(&self.now, &at("/q")).unwrap()
     }
 
-    /// Checks the state of the queue, and the severity of its problem. `None` means that there is no problem.
+    /// Checks the state of the queue, and the severity of its problem. `None` means that there is
+    /// no problem.
     #[track_caller]
     fn assert(&self, state: QueueState, severity: Option<Severity>) {
         let cause = views::causes(&self.now).pop();
@@ -154,7 +155,8 @@ impl Run {
         assert_eq!(problem, severity.map(|severity| (Some(state), severity)));
     }
 
-    /// Checks that the queue has never had a finding, and that each state so far was better than `FallingBehind`. States sort from worst to best.
+    /// Checks that the queue has never had a finding, and that each state so far was better than
+    /// `FallingBehind`. States sort from worst to best.
     #[track_caller]
     fn assert_always_healthy(&self) {
         assert!(!self.had_finding, "{:?}", self.states);
@@ -543,7 +545,8 @@ mod heavy {
 
     #[test]
     fn batches_are_healthy_whenever_the_console_starts() {
-        // Each batch lasts `batch_s` seconds and follows a pause of 90 seconds. The console starts `missed_s` seconds into the first batch.
+        // Each batch lasts `batch_s` seconds and follows a pause of 90 seconds. The console starts
+        // `missed_s` seconds into the first batch.
         for (batch_s, capacity, missed_s) in [(1, 100, 0), (15, 7, 2), (15, 7, 9), (90, 2, 10)] {
             let mut run = Run::new(PLAIN);
             run.flow(90, 1, 0);

@@ -458,7 +458,8 @@ fn remedies_need_certainty_or_an_ephemeral_holder() {
                 assert_eq!(remedy.offered, remedy.code.is_none(), "{file}");
 
                 if remedy.kind == RemedyKind::Release {
-                    // A user may release a lock that is only likely at their own risk, if its holder is ephemeral and no application owns it.
+                    // A user may release a lock that is only likely at their own risk, if its
+                    // holder is ephemeral and no application owns it.
                     let is_own_risk = lock.protection.is_none()
                         && lock.application.is_none()
                         && lock.holders[0].session.is_some();
@@ -529,7 +530,8 @@ fn evict_releases_all_locks_of_session() {
         .iter()
         .filter(|step| matches!(step, Step::Touch { .. }))
         .count();
-    // Each of the two kazoo locks needs a pin of its directory, and each of the two leases needs a touch. Curator's names are unique, so they need neither.
+    // Each of the two kazoo locks needs a pin of its directory, and each of the two leases needs a
+    // touch. Curator's names are unique, so they need neither.
     assert_eq!((pins, touches), (2, 2));
 
     let first_delete = planned

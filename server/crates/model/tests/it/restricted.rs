@@ -126,7 +126,8 @@ fn released_holder_is_listed_as_far_as_its_znode_was_visible() {
     };
     let full = Arc::new(revision.apply(Input::ReleasedHolders(vec![holder]), revision.at));
 
-    // This counts the sessions that a search finds by the name, by the address and by the session id.
+    // This counts the sessions that a search finds by the name, by the address and by the session
+    // id.
     let matches = |revision: &Revision| {
         ["worker-1", "10.0.0.7", "0x1"].map(|query| views::sessions(revision, query, 9).total)
     };

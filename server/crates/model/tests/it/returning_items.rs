@@ -398,7 +398,9 @@ impl ClaimedQueue {
         ]
     }
 
-    /// Returns the revision after a consumer has claimed these items in turn. The consumer deletes each item, unless the same number follows. The last number is not claimed: it only decides whether the item before it is deleted. So `[0; 6]` returns item 0 five times.
+    /// Returns the revision after a consumer has claimed these items in turn. The consumer deletes
+    /// each item, unless the same number follows. The last number is not claimed: it only decides
+    /// whether the item before it is deleted. So `[0; 6]` returns item 0 five times.
     fn after_claims(&self, numbers: &[u32]) -> Revision {
         let path = |pattern: &str, number: u32| pattern.replace("{n}", &format!("{number:010}"));
         let declared = declaration(

@@ -111,7 +111,8 @@ pub(crate) fn with_reports(
     with_report(&now, watches(revision, lock, 5, second))
 }
 
-/// Returns the revision after two reports of the same watches. The console needs two, because one report may show a passing state.
+/// Returns the revision after two reports of the same watches. The console needs two, because one
+/// report may show a passing state.
 pub(crate) fn with_same_reports(revision: &Revision, lock: &str, watched: Watches<'_>) -> Revision {
     with_reports(revision, lock, [watched; 2])
 }
@@ -215,7 +216,8 @@ pub(crate) fn declarations(all: impl IntoIterator<Item = Declaration>) -> Arc<De
     Arc::new(all.into_iter().fold(Declarations::default(), with))
 }
 
-/// Wraps data as Curator's queues do: the format version `0x00010001`, the marker 1, the length, the data, and the end marker 2.
+/// Wraps data as Curator's queues do: the format version `0x00010001`, the marker 1, the length,
+/// the data, and the end marker 2.
 pub(crate) fn framed(data: &[u8]) -> Vec<u8> {
     let length = u32::try_from(data.len()).unwrap().to_be_bytes();
     [&[0, 1, 0, 1, 1], &length[..], data, &[2]].concat()
@@ -288,7 +290,8 @@ pub(crate) fn within_cpu_time<T>(limit: Duration, what: &str, work: impl FnOnce(
 fn thread_cpu_time() -> Duration {
     const MILLIS_PER_TICK: u64 = 10;
 
-    // User and system time are fields 14 and 15 of proc(5). Field 2 is a name in parentheses that may contain spaces, so count from field 3, which follows it.
+    // User and system time are fields 14 and 15 of proc(5). Field 2 is a name in parentheses that
+    // may contain spaces, so count from field 3, which follows it.
     let stat = std::fs::read_to_string("/proc/thread-self/stat").unwrap();
     let (_, fields) = stat.rsplit_once(')').unwrap();
     let times = fields.split_whitespace().skip(11).take(2);

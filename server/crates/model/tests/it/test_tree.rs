@@ -33,7 +33,8 @@ impl TestTree {
             .unwrap_or(Timestamp(1_700_000_000_000 + self.zxid * 1_000))
     }
 
-    /// Lets time pass. The time follows from the zxid, so this skips transactions. It does not move a `clock` that is set.
+    /// Lets time pass. The time follows from the zxid, so this skips transactions. It does not move
+    /// a `clock` that is set.
     pub(crate) fn advance(&mut self, seconds: i64) {
         self.zxid += seconds;
     }

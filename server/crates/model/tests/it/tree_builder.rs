@@ -19,7 +19,8 @@ fn read(before: &Tree, tree: &Tree, mut seed: u64) -> Tree {
     let mut builder = TreeBuilder::new(before);
     let mut unread = vec![ScanRequest::Znode(builder.root())];
     while !unread.is_empty() {
-        // A linear congruential generator picks the next request. Its high bits are the most random ones.
+        // A linear congruential generator picks the next request. Its high bits are the most random
+        // ones.
         seed = seed
             .wrapping_mul(6_364_136_223_846_793_005)
             .wrapping_add(1_442_695_040_888_963_407);

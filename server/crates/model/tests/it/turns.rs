@@ -168,7 +168,8 @@ fn readers_share_the_waiting_that_they_cause() {
 
     let clients = console.sums("/l").clients.into_iter();
     let clients = clients.map(|(key, it)| (key.name.clone().unwrap(), it.waited_ms, it.caused_ms));
-    // Both readers block the writer for 600 ms, so each causes 300 ms. `web-2` alone causes the last 100 ms.
+    // Both readers block the writer for 600 ms, so each causes 300 ms. `web-2` alone causes the
+    // last 100 ms.
     let expected = [("importer", 700, 0), ("web-1", 0, 300), ("web-2", 0, 400)];
     assert_eq!(
         Vec::from_iter(clients),
@@ -183,7 +184,8 @@ fn client_that_polls_a_full_semaphore_gives_up() {
     zk.ephemeral(&lease(0), 1);
     let mut console = Console::start(zk);
 
-    // The mirror reads at different points of each attempt: it sees the lease of only the first four, and the request without its lease only in every second one.
+    // The mirror reads at different points of each attempt: it sees the lease of only the first
+    // four, and the request without its lease only in every second one.
     for number in 1..=6 {
         console.zk.ephemeral(&request(number), 2);
         console.zk.ephemeral(&lease(number), 2);
@@ -283,7 +285,9 @@ fn name_from_a_masked_znode_is_not_kept() {
     assert_eq!(clients, [("10.0.0.7".into(), 1)]);
 }
 
-// In each step of the property test, `change` decides whether a contender joins or which one leaves. `read` decides whether the mirror then reads everything, everything but a new contender, or nothing.
+// In each step of the property test, `change` decides whether a contender joins or which one
+// leaves. `read` decides whether the mirror then reads everything, everything but a new contender,
+// or nothing.
 mod heavy {
     use super::*;
 

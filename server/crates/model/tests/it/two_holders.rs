@@ -1,6 +1,10 @@
-//! Read/write locks that a writer and a reader hold together. The znodes and watches are those of Curator 5.2.0 and 5.9.0, and kazoo 2.11.
+//! Read/write locks that a writer and a reader hold together. The znodes and watches are those of
+//! Curator 5.2.0 and 5.9.0, and kazoo 2.11.
 //!
-//! In a *downgrade*, the holder of the write lock takes the read lock, and then releases the write lock. Since Curator 5.5, the reader's znode gets the number of the old writer's, so the next writer keeps waiting. Before that, the znode joins the end of the line, so the next writer enters too. Such a reader differs from a waiting one only in that it sets no watch.
+//! In a *downgrade*, the holder of the write lock takes the read lock, and then releases the write
+//! lock. Since Curator 5.5, the reader's znode gets the number of the old writer's, so the next
+//! writer keeps waiting. Before that, the znode joins the end of the line, so the next writer
+//! enters too. Such a reader differs from a waiting one only in that it sets no watch.
 
 use zooscope_model::{RecordedChanges, Revision, views};
 use zooscope_protocol::{Action, FindingCode, Severity};
@@ -33,7 +37,9 @@ impl Scene {
         (scene, first, second)
     }
 
-    /// Session 1 has asked for a read lock and then released its write lock. Returns the writer of session 2 and the reader, too. `reader_number` is the sequence number of the reader: 2 puts it behind the waiting writer, and 0 puts it in front, as Curator does since 5.5.
+    /// Session 1 has asked for a read lock and then released its write lock. Returns the writer of
+    /// session 2 and the reader, too. `reader_number` is the sequence number of the reader: 2 puts
+    /// it behind the waiting writer, and 0 puts it in front, as Curator does since 5.5.
     fn downgraded(reader_number: u32) -> (Self, String, String) {
         let (mut scene, first, writer) = Self::with_writers(2);
         let reader = scene.join("READ", reader_number, 1);
@@ -58,7 +64,8 @@ impl Scene {
         self.now = self.zk.after(&self.now);
     }
 
-    /// Applies two reports in which the servers list exactly these watches. Each entry is a znode and the sessions that watch it.
+    /// Applies two reports in which the servers list exactly these watches. Each entry is a znode
+    /// and the sessions that watch it.
     fn report(&mut self, watches: Watches<'_>) {
         self.now = with_same_reports(&self.now, "/l", watches);
         self.zk.advance(5);
@@ -293,7 +300,9 @@ fn recording_shows_both_holders() {
 #[test]
 fn plain_kazoo_lock_holds_beside_a_reader() {
     let reader = format!("/l/{}__rlock__0000000000", hex(1));
-    // A kazoo reader has the number 0, and an exclusive contender has `number`. The names of a plain `Lock`, which ignores readers, and of a `WriteLock`, which waits for them, look the same. The result is the number of holders, and the findings.
+    // A kazoo reader has the number 0, and an exclusive contender has `number`. The names of a
+    // plain `Lock`, which ignores readers, and of a `WriteLock`, which waits for them, look the
+    // same. The result is the number of holders, and the findings.
     let reported = |number: u32, watches: Watches<'_>| {
         let mut scene = Scene::default();
         scene.zk.ephemeral(&reader, 1);

@@ -9,7 +9,9 @@ use crate::support::{
 };
 use crate::test_tree::{TestTree, guid, hex};
 
-/// Builds the lock `/l` with one contender for each entry of `libraries`. The contenders belong to the sessions 1, 2 and so on. An entry that names no library is used as the prefix of the znode's name.
+/// Builds the lock `/l` with one contender for each entry of `libraries`. The contenders belong to
+/// the sessions 1, 2 and so on. An entry that names no library is used as the prefix of the znode's
+/// name.
 fn lock_of(libraries: &[&str]) -> TestTree {
     let mut zk = TestTree::default();
     for (number, library) in (1_u32..).zip(libraries) {

@@ -39,7 +39,8 @@ fn delete(revision: &Revision, path: &str) -> Result<Plan, Refusal> {
     plan_unreadable_deletion(revision, "demo", &target(revision, path))
 }
 
-/// Asserts that the plan is refused with `code`, and that the refusal points to `zkCli` as the way out.
+/// Asserts that the plan is refused with `code`, and that the refusal points to `zkCli` as the way
+/// out.
 #[track_caller]
 fn assert_names_fix(planned: Result<Plan, Refusal>, code: RefusalCode) {
     let refusal = planned.unwrap_err();

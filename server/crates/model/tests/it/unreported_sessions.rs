@@ -45,7 +45,8 @@ fn stat(zk: &TestTree, path: &str) -> Stat {
     zk.tree.get(&at(path)).unwrap().stat()
 }
 
-/// Returns whether the plan to release `holder` warns that the servers' watches have not confirmed it as the holder.
+/// Returns whether the plan to release `holder` warns that the servers' watches have not confirmed
+/// it as the holder.
 fn is_unchecked(now: &Revision, holder: &str) -> bool {
     codes(&release(now, holder).unwrap().warnings).contains(&"holder_unchecked")
 }
@@ -121,7 +122,8 @@ fn unreported_waiter_does_not_refuse_a_release() {
 #[test]
 fn failed_holder_check_outlasts_a_silent_server() {
     let (zk, [first, second, third]) = contenders();
-    // Session 1 looks like the holder, but it watches the second contender, so it is really waiting. The later reports lack its server.
+    // Session 1 looks like the holder, but it watches the second contender, so it is really
+    // waiting. The later reports lack its server.
     let failed = with_same_reports(&zk.revision(), "/l", &[(&second, &[1]), (&third, &[2])]);
     let later = with_limited_reports(&failed, "/l", &[(&third, &[2])], 1, None);
     assert_eq!(
@@ -182,7 +184,8 @@ fn old_report_does_not_prove_a_disconnect() {
     let now = zk.revision();
     let created = stat(&zk, &first).ctime;
 
-    // Both arguments count from the creation of the holder's znode: the time of a report that the holder has no connection, and the current time.
+    // Both arguments count from the creation of the holder's znode: the time of a report that the
+    // holder has no connection, and the current time.
     let is_disconnected = |reported_ms: i64, now_ms: i64| {
         let client = ClientInfo {
             connected: Some(false),

@@ -30,7 +30,8 @@ struct Run {
     next_number: u32,
 }
 
-/// Builds the name of a contender without its sequence number, in the style of one library. The argument makes the name unique.
+/// Builds the name of a contender without its sequence number, in the style of one library. The
+/// argument makes the name unique.
 type Prefix = fn(u32) -> String;
 
 const KAZOO: Prefix = |object| format!("{}__lock__", hex(object));
@@ -50,7 +51,8 @@ impl Run {
         }
     }
 
-    /// Changes the tree and publishes the next revision. Each create or delete takes one second on the test clock.
+    /// Changes the tree and publishes the next revision. Each create or delete takes one second on
+    /// the test clock.
     fn change(&mut self, change: impl FnOnce(&mut TestTree)) {
         change(&mut self.zk);
         self.now = self.zk.after(&self.now);
@@ -113,7 +115,8 @@ impl Run {
         CausesQuery.answer(&self.now, &Unrestricted)
     }
 
-    /// Returns the code and severity of each root cause, without the findings that are only its symptoms.
+    /// Returns the code and severity of each root cause, without the findings that are only its
+    /// symptoms.
     fn verdicts(&self) -> Vec<(FindingCode, Severity)> {
         let causes = self.causes().into_iter();
         causes
@@ -128,12 +131,14 @@ impl Run {
 
 /// The verdict on a long hold of something that is known to be a lock.
 const STUCK: (FindingCode, Severity) = (FindingCode::HeldLong, Severity::Critical);
-/// The verdict on a long hold of something that may also be an election, where long terms are normal.
+/// The verdict on a long hold of something that may also be an election, where long terms are
+/// normal.
 const UNSURE: (FindingCode, Severity) = (FindingCode::HeldLongOrElection, Severity::Warn);
 
 #[test]
 fn long_hold_is_judged_by_layout_and_name() {
-    // Each case has the path, the style of the contenders' names, the expected evidence for "lock or election", and the verdict on a long hold. An election gets no verdict.
+    // Each case has the path, the style of the contenders' names, the expected evidence for "lock
+    // or election", and the verdict on a long hold. An election gets no verdict.
     let cases = [
         ("/locks/deploy", KAZOO, KindEvidence::Missing, Some(UNSURE)),
         (
@@ -530,7 +535,8 @@ fn later_lock_outside_the_cycle_hides_no_deadlock() {
 
 #[test]
 fn fix_of_a_deadlock_prefers_a_certain_lock() {
-    // Ten short holds prove that `/a` is a lock, so the fix releases it rather than `/b`, which may be an election. Without that proof, the fix releases the one with the fewest waiters.
+    // Ten short holds prove that `/a` is a lock, so the fix releases it rather than `/b`, which may
+    // be an election. Without that proof, the fix releases the one with the fewest waiters.
     for (holds, victim, reason) in [(10, "/a", "two leaders"), (0, "/b", "fewest waiters")] {
         let mut run = Run::new();
         run.short_holds("/a", KAZOO, holds);
@@ -897,7 +903,8 @@ fn stopped_primary_of_a_paused_cluster_is_critical() {
     assert_contains(&run.sentence(), "`patronictl resume`");
 }
 
-/// Once the sequence counter has reached `i32::MAX`, several contenders can have that same number. With kazoo and Go, none of them then sees a predecessor.
+/// Once the sequence counter has reached `i32::MAX`, several contenders can have that same number.
+/// With kazoo and Go, none of them then sees a predecessor.
 #[test]
 fn all_kazoo_contenders_hold_at_the_last_number() {
     let contender = |prefix: Prefix, object, number| format!("/l/{}{number:010}", prefix(object));

@@ -27,7 +27,9 @@ fn blocked_total(revision: &Revision, session: i64) -> u32 {
         .blocked_total
 }
 
-/// An edge of the wait graph between two session ids. `held` says that the blocker holds the lock, rather than waiting further ahead. `any` says that the waiter needs only one of its blockers to leave, as at a semaphore.
+/// An edge of the wait graph between two session ids. `held` says that the blocker holds the lock,
+/// rather than waiting further ahead. `any` says that the waiter needs only one of its blockers to
+/// leave, as at a semaphore.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Edge {
     waiter: i64,
@@ -333,7 +335,8 @@ fn pending_lease_waits_since_it_queued() {
 
 #[test]
 fn curator_reader_holds_beside_its_own_writer() {
-    // Session 1 takes a read lock with the sequence number `number` while it holds the write lock. The result is the number of holders, the number of waiters, and the findings.
+    // Session 1 takes a read lock with the sequence number `number` while it holds the write lock.
+    // The result is the number of holders, the number of waiters, and the findings.
     let downgraded = |number: u32| {
         let mut zk = TestTree::default();
         zk.ephemeral(&format!("/l/_c_{}-__WRIT__0000000000", guid(1)), 1);
@@ -634,7 +637,8 @@ const MAX_ANALYSIS_TIME: Duration = Duration::from_secs(15);
 mod heavy {
     use super::*;
 
-    /// The locks form one ring: each is held by one session and awaited by the next, and the last is awaited by session 1.
+    /// The locks form one ring: each is held by one session and awaited by the next, and the last
+    /// is awaited by session 1.
     #[test]
     fn deadlock_of_ten_thousand_sessions_is_found() {
         let mut zk = TestTree::default();

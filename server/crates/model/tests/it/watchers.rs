@@ -12,7 +12,8 @@ use crate::restricted::NameRules;
 use crate::support::{all_locks, at, findings, watches, with_report};
 use crate::test_tree::TestTree;
 
-/// Returns the number of sessions that watch a znode, and their ids. Returns `None` if no report covers the znode.
+/// Returns the number of sessions that watch a znode, and their ids. Returns `None` if no report
+/// covers the znode.
 fn watchers(revision: &Revision, path: &str) -> Option<(u32, Vec<i64>)> {
     let watchers = WatchersQuery(&at(path)).answer(revision, &Unrestricted)?;
     let sessions = watchers.sessions.iter().map(|watcher| watcher.session.0);

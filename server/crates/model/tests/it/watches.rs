@@ -1,6 +1,8 @@
 //! Findings from the servers' watches, even if a report is older than the tree.
 //!
-//! A list of `Watches` pairs each znode with the sessions that watch it. A finding needs two reports that agree, and `with_same_reports` applies both. A *phantom* waiter is a session that watches a contender without having a znode in the lock.
+//! A list of `Watches` pairs each znode with the sessions that watch it. A finding needs two
+//! reports that agree, and `with_same_reports` applies both. A *phantom* waiter is a session that
+//! watches a contender without having a znode in the lock.
 
 use std::sync::Arc;
 

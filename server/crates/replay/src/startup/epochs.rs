@@ -45,7 +45,9 @@ impl EpochFiles {
 
     /// The obstacles for a server that has loaded the transactions up to `last`.
     pub(super) fn check(&self, last: Zxid) -> Vec<Obstacle> {
-        // ZooKeeper assumes the epoch of the last transaction for a missing file. If `currentEpoch` is too old, it falls back to `currentEpoch.tmp`, which an interrupted update leaves behind.
+        // ZooKeeper assumes the epoch of the last transaction for a missing file. If `currentEpoch`
+        // is too old, it falls back to `currentEpoch.tmp`, which an interrupted update leaves
+        // behind.
         let default = epoch_of(last);
         let (current, current_cause) = match (self.current, self.temporary) {
             (Epoch::Missing, _) => (default, None),

@@ -161,7 +161,8 @@ fn repair_selected(
                     transaction: Transaction { zxid, .. },
                     setting,
                 } => {
-                    // The defects have lost nothing if this transaction directly follows the last one, or repeats an earlier one.
+                    // The defects have lost nothing if this transaction directly follows the last
+                    // one, or repeats an earlier one.
                     repair.settle_defects(zxid.0 - 1 <= repair.last.0);
                     repair.last = repair.last.max(zxid);
 
@@ -278,7 +279,8 @@ impl Repair {
         }
     }
 
-    /// Cuts the logs at the first pending defect, which is the cause of the gap. `intact` is the number of intact transactions after the gap, which the cut discards.
+    /// Cuts the logs at the first pending defect, which is the cause of the gap. `intact` is the
+    /// number of intact transactions after the gap, which the cut discards.
     fn roll_back(&mut self, intact: u64) {
         if let Some(PendingDefect { obstacle, length }) = self.pending.drain(..).next() {
             let fix = StartFix::RollBack {
@@ -332,7 +334,9 @@ fn select(logs: &[LogFile], start: Zxid) -> Checked<&[LogFile]> {
     })
 }
 
-/// Returns whether transactions are missing between `last` and `next`. A jump to the start of a new epoch is only a gap if one of the `reached` transactions, which are known to have existed, lies in between.
+/// Returns whether transactions are missing between `last` and `next`. A jump to the start of a new
+/// epoch is only a gap if one of the `reached` transactions, which are known to have existed, lies
+/// in between.
 fn is_gap(last: Zxid, next: Zxid, reached: &[Zxid]) -> bool {
     if next.0 - 1 <= last.0 {
         return false;

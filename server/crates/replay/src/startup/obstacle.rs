@@ -29,7 +29,8 @@ impl Obstacle {
         }
     }
 
-    /// Converts the obstacle to the form that the API sends. A member of an ensemble is also offered to load the data from the leader, unless the obstacle lies in its configuration.
+    /// Converts the obstacle to the form that the API sends. A member of an ensemble is also
+    /// offered to load the data from the leader, unless the obstacle lies in its configuration.
     pub(super) fn report(self, is_member: bool) -> StartObstacle {
         let is_configuration = matches!(
             self.fix,

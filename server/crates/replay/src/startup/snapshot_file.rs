@@ -57,7 +57,8 @@ pub(super) fn load(file: &SnapshotFile) -> Result<Contents, Failure> {
         return Err(Failure::Ignored);
     }
 
-    // The first walk needs little memory, but assumes depth-first order. If it misses a parent, a second walk that remembers all paths decides.
+    // The first walk needs little memory, but assumes depth-first order. If it misses a parent, a
+    // second walk that remembers all paths decides.
     match walk(file, Parents::LastPath(Vec::new())) {
         Err(Failure::MissingParent(_)) => walk(file, Parents::Hashes(HashSet::new())),
         result => result,
@@ -120,7 +121,8 @@ fn walk(file: &SnapshotFile, mut parents: Parents) -> Result<Contents, Failure> 
             .filter_map(|&offset| Jute(&numbers[offset..]).i64());
         contents.highest = zxids.map(Zxid).fold(contents.highest, Zxid::max);
 
-        // ZooKeeper crashes on a null path, unless an oversized znode has already made it give up on this file.
+        // ZooKeeper crashes on a null path, unless an oversized znode has already made it give up
+        // on this file.
         let path = match path {
             Some(path) => path,
             None if max_bytes.max(bytes) > MAX_LOADED_BYTES => return Err(Failure::Damaged),

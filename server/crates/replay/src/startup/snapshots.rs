@@ -35,7 +35,9 @@ impl Snapshots {
     pub(super) fn read(files: &ServerFiles) -> Checked<Self> {
         let mut snapshots = Self::default();
         let mut attempts = 0;
-        // One pass, newest first, finds two snapshots: `intact` is the first that loads with the right settings, and `loaded` the first that loads with the default settings. The pass goes on after ZooKeeper would have stopped, in order to find the fixes.
+        // One pass, newest first, finds two snapshots: `intact` is the first that loads with the
+        // right settings, and `loaded` the first that loads with the default settings. The pass
+        // goes on after ZooKeeper would have stopped, in order to find the fixes.
         let mut has_stopped = false;
 
         for file in files.snapshots.iter().rev() {

@@ -133,7 +133,8 @@ fn needs_of(job: &TreeJob) -> Vec<Need> {
                 paths.extend(claim.parent());
             }
 
-            // A change also needs its permission at its parent and at the scope. Consecutive siblings add those paths only once.
+            // A change also needs its permission at its parent and at the scope. Consecutive
+            // siblings add those paths only once.
             let parent = Some((permission, change.path.parent()));
             if parent != last_parent {
                 paths.extend(change.path.parent());

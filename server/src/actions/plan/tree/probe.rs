@@ -261,7 +261,8 @@ impl ZooKeeperProbe {
         Ok(parent.and_then(|parent| parent.child(TRIAL_NAME).ok()))
     }
 
-    /// Returns whether the ACL visibly grants the permission to the console, through `world:anyone` or its own digest ID. `false` means that only a trial can tell.
+    /// Returns whether the ACL visibly grants the permission to the console, through `world:anyone`
+    /// or its own digest ID. `false` means that only a trial can tell.
     fn names_console(&self, acl: &[AclEntry], permission: u32) -> bool {
         acl.iter().any(|entry| {
             let is_console = match entry.scheme.as_str() {
@@ -273,7 +274,8 @@ impl ZooKeeperProbe {
         })
     }
 
-    /// Runs a trial that creates a child, deletes it, and creates it twice more. A refusal of write 0 means that CREATE is missing, and one of write 1 that DELETE is missing.
+    /// Runs a trial that creates a child, deletes it, and creates it twice more. A refusal of write
+    /// 0 means that CREATE is missing, and one of write 1 that DELETE is missing.
     async fn try_directory(&self, path: &ZnodePath) -> Result<DirectoryRights, Refusal> {
         let Ok(child) = path.child(TRIAL_NAME) else {
             return Ok(DirectoryRights::default());
@@ -295,7 +297,9 @@ impl ZooKeeperProbe {
         })
     }
 
-    /// Returns whether the ACL grants the console CREATE, or `None` if the trial cannot tell. The trial creates a znode with this ACL (write 0), and then a child of it twice. Only if write 1 is permitted does the trial fail at the duplicate, write 2.
+    /// Returns whether the ACL grants the console CREATE, or `None` if the trial cannot tell. The
+    /// trial creates a znode with this ACL (write 0), and then a child of it twice. Only if write 1
+    /// is permitted does the trial fail at the duplicate, write 2.
     async fn try_acl(&mut self, mut acl: Vec<AclEntry>) -> Result<Option<bool>, Refusal> {
         let outer = self.trial_path().await?;
         let inner = outer.as_ref().and_then(|outer| outer.child("child").ok());

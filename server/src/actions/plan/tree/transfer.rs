@@ -27,7 +27,9 @@ use crate::app::ClusterContext;
 use crate::compare::{Compared, Kept, compare};
 use crate::tree_file::TreeFile;
 
-/// Detects copies that would expose data. `configured` applies the rules of the policy and the masks of the audit log. `with_secrets` applies the policy with the automatic masks for the secrets of known applications.
+/// Detects copies that would expose data. `configured` applies the rules of the policy and the
+/// masks of the audit log. `with_secrets` applies the policy with the automatic masks for the
+/// secrets of known applications.
 #[derive(Debug)]
 struct PolicyMasks {
     configured: Exposure,
@@ -53,7 +55,8 @@ pub(in crate::actions) async fn plan_transfer(
         cluster: caller.cluster.clone(),
         principal: caller.principal.clone(),
     };
-    // ACLs are not compared if the new znodes inherit theirs. `None` leaves that choice to the comparison.
+    // ACLs are not compared if the new znodes inherit theirs. `None` leaves that choice to the
+    // comparison.
     let with_acls = (request.acls == AclSource::Inherit).then_some(false);
     let compared = compare(&reader, &request.from, &request.to, with_acls, Kept::All).await?;
 

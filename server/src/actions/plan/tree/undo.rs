@@ -289,7 +289,9 @@ fn recorded_transfer<'a>(
     })
 }
 
-/// Loads the znodes that one transaction has saved, the last one first, and finds out which of them earlier undos have already written. Fails while another undo of the transaction may still be running.
+/// Loads the znodes that one transaction has saved, the last one first, and finds out which of them
+/// earlier undos have already written. Fails while another undo of the transaction may still be
+/// running.
 async fn saved_transaction(
     caller: &Caller,
     audit_id: String,
@@ -370,7 +372,8 @@ async fn single_plan(caller: &Caller, draft: TreeDraft) -> Result<(Plan, Payload
     let restored = steps.payloads.data.get(&path);
     let restored = restored.map(|data| ShownData::whole(data.as_deref()));
 
-    // The kind of the first change selects the guard, which tells the reviewer what the transaction checks. An undo of a single znode also shows its ACL or data.
+    // The kind of the first change selects the guard, which tells the reviewer what the transaction
+    // checks. An undo of a single znode also shows its ACL or data.
     let guard = match &first.kind {
         ChangeKind::SetAcl { acl, .. } => {
             let entries = acl.iter().map(AclGrant::from).collect();

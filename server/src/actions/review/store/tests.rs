@@ -56,7 +56,8 @@ fn reservation(store: &Arc<Store>, digest: &str, request: &ExecuteRequest) -> Re
     }
 }
 
-/// Tries to reserve Ann's plan with this digest under the idempotency key `key`, and returns the code of the refusal.
+/// Tries to reserve Ann's plan with this digest under the idempotency key `key`, and returns the
+/// code of the refusal.
 #[track_caller]
 fn refusal(store: &Arc<Store>, digest: &str, key: &str) -> RefusalCode {
     store.reserve(ANN, digest, &request(key)).unwrap_err().code

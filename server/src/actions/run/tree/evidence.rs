@@ -20,7 +20,9 @@ use crate::actions::session::{ZnodeRead, read_in_chunks};
 /// The current state of the znodes that a batch depends on, mainly those on the other side of a
 /// copy or a move.
 pub(super) struct Evidence {
-    /// The znodes on the other side. For a znode that the batch writes, this is the source from which the data comes. For a znode that the batch deletes as part of a move, this is the destination to which it was moved.
+    /// The znodes on the other side. For a znode that the batch writes, this is the source from
+    /// which the data comes. For a znode that the batch deletes as part of a move, this is the
+    /// destination to which it was moved.
     others: HashMap<ZnodePath, ZnodeRead>,
     /// The znodes that the batch deletes and that need an extra check: moved znodes, which are
     /// compared with their copies, and lock directories that must have stayed unused.

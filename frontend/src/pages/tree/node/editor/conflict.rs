@@ -154,7 +154,8 @@ fn unchanged_rows(lines: &[String], folded: Range<usize>, numbers: &mut LineNumb
     view! { {start} {note} {end} }.into_any()
 }
 
-/// Renders the same region of the three versions side by side, and advances `numbers` past its lines. A version that differs from the original, at index 0, is marked as changed.
+/// Renders the same region of the three versions side by side, and advances `numbers` past its
+/// lines. A version that differs from the original, at index 0, is marked as changed.
 fn merge_row(class: &'static str, versions: [&[String]; 3], numbers: &mut LineNumbers) -> AnyView {
     let cell = |index: usize| {
         let is_changed = index > 0 && versions[index] != versions[0];

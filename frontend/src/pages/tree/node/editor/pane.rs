@@ -155,7 +155,8 @@ pub(in crate::pages::tree::node) fn editor_pane(
 fn text_field(pane: Pane) -> AnyView {
     let editor = pane.editor;
 
-    // `form` changes only with the original version or the encoding of the draft. `original` tracks only `form`, because it would otherwise indent the whole text again on each keystroke.
+    // `form` changes only with the original version or the encoding of the draft. `original` tracks
+    // only `form`, because it would otherwise indent the whole text again on each keystroke.
     let form = Memo::new(move |_| {
         let edit = editor.edit.read();
         let edit = edit.as_ref()?;
@@ -269,7 +270,8 @@ fn reading_actions(pane: Pane) -> AnyView {
     };
 
     let has_data = move || editor.node.read().as_ref().is_some_and(has_all_data);
-    // A click on Edit may have to load the rest of the data first. It only sets this flag, and the effect opens the draft once all data is there.
+    // A click on Edit may have to load the rest of the data first. It only sets this flag, and the
+    // effect opens the draft once all data is there.
     let is_requested = RwSignal::new(false);
     Effect::new(move || {
         if is_requested.get() && has_data() {

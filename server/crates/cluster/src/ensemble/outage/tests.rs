@@ -58,7 +58,8 @@ impl Timeline {
         });
         let lost = || servers.iter().filter(|server| server.role.is_out());
         let is_silent = Roles::of(&servers).answering() == 0;
-        // This stands in for the evaluation's verdict: two of the three voters are out, or one is out and none answers.
+        // This stands in for the evaluation's verdict: two of the three voters are out, or one is
+        // out and none answers.
         let lacks_quorum = lost().count() >= if is_silent { 1 } else { 2 };
 
         for _ in 0..seconds / 2 {

@@ -27,7 +27,8 @@ fn leader_with(followers: u32) -> String {
     format!("{LEADER}\nzk_synced_followers\t{followers}")
 }
 
-/// Returns a session of the console that was opened on the server with this id. The top byte of a session id is the id of that server.
+/// Returns a session of the console that was opened on the server with this id. The top byte of a
+/// session id is the id of that server.
 fn session_on(server: i64) -> Option<OwnSession> {
     Some(OwnSession {
         id: SessionId(server << 56),
@@ -92,7 +93,8 @@ fn unseen_servers_give_no_number() {
 
 #[test]
 fn leader_of_two_voters_proves_no_follower() {
-    // Returns the numbers of serving, unavailable and unknown servers if only one of two voters answers. A follower proves that a leader exists.
+    // Returns the numbers of serving, unavailable and unknown servers if only one of two voters
+    // answers. A follower proves that a leader exists.
     let seen_alone = |answer: &str| {
         let mut servers = Servers::new();
         servers.config = voters(&[1, 2]);
@@ -127,7 +129,9 @@ fn leader_does_not_count_a_removed_follower() {
 #[test]
 fn servers_behind_a_balancer_count_as_far_as_seen() {
     use ServerRole::{NoAnswer, Serving, Unknown};
-    // The console sees the servers only through a load balancer. It has met `voters` different voting servers there, among them those with these `ids`, and the leader has reported `followers` synced followers. `has_timeout` says whether one of those queries timed out.
+    // The console sees the servers only through a load balancer. It has met `voters` different
+    // voting servers there, among them those with these `ids`, and the leader has reported
+    // `followers` synced followers. `has_timeout` says whether one of those queries timed out.
     let behind_balancer = |voters, followers: Option<u32>, ids: &[u64], has_timeout| {
         let mut servers = Servers::new();
         servers.own = session_on(3);

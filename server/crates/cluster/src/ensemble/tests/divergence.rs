@@ -45,7 +45,8 @@ fn different_counts_are_critical_until_they_agree() {
 fn busy_servers_need_a_steady_difference() {
     let mut servers = Servers::new();
     for counter in 1..40 {
-        // The third server is ahead by one or two znodes, and that difference changes every four rounds, as if writes had raced with the query.
+        // The third server is ahead by one or two znodes, and that difference changes every four
+        // rounds, as if writes had raced with the query.
         let raced = 101 + counter / 4 % 2;
         assert_eq!(codes(&count(&mut servers, counter, [100, 100, raced])), []);
     }
@@ -72,7 +73,8 @@ fn other_zxid_or_version_is_not_compared() {
 
 #[test]
 fn digest_mismatches_count_until_writes_match_again() {
-    // Each round is a pair: the zxid counter of all servers, and the total of digest mismatches that the third server reports. The result is that of the last round.
+    // Each round is a pair: the zxid counter of all servers, and the total of digest mismatches
+    // that the third server reports. The result is that of the last round.
     let is_reported = |rounds: &[(u32, u32)]| {
         let mut servers = Servers::new();
         let mut found = Vec::new();

@@ -60,7 +60,8 @@ impl Scope {
         let names = path.strip_prefix('/')?.split('/');
 
         let mut parent = Some(self.tree.root());
-        // `length` is the number of bytes at the start of `path` that may be shown so far. `parent` becomes `None` once the path leaves the mirrored tree.
+        // `length` is the number of bytes at the start of `path` that may be shown so far. `parent`
+        // becomes `None` once the path leaves the mirrored tree.
         let mut length = 0;
         for (depth, name) in names.enumerate() {
             let is_private =
@@ -133,7 +134,8 @@ pub(super) fn rank(lists: &[WatchList], scope: &Scope) -> Ranking {
     Ranking { count, by_host }
 }
 
-/// Returns how many watches the server counts in its total but has not listed, or `None` if the total is unknown.
+/// Returns how many watches the server counts in its total but has not listed, or `None` if the
+/// total is unknown.
 fn unlisted(list: &WatchList) -> Option<u64> {
     let listed = list.paths.iter().map(|(_, sessions)| sessions.len() as u64);
     Some(list.total?.saturating_sub(listed.sum()))
@@ -181,7 +183,8 @@ impl Totals {
         }
         self.add_directory(if pattern.is_empty() { "/" } else { pattern }, &own);
 
-        // The small children are folded, that is, added up together under `*`, if there are enough of them.
+        // The small children are folded, that is, added up together under `*`, if there are enough
+        // of them.
         let is_small = |child: &[Watched<'_>]| watch_count(child) * MIN_SIBLINGS <= total;
         let folds = children.values().filter(|child| is_small(child)).count() >= MIN_SIBLINGS;
 
@@ -198,7 +201,8 @@ impl Totals {
         }
     }
 
-    /// Adds the watches on the direct children of one directory, and keeps only the [`MAX_ROWS`] directories with the most watches.
+    /// Adds the watches on the direct children of one directory, and keeps only the [`MAX_ROWS`]
+    /// directories with the most watches.
     fn add_directory(&mut self, pattern: &str, watched: &[Watched<'_>]) {
         let mut by_session = BTreeMap::<SessionId, u64>::new();
         for session in watched.iter().flat_map(|path| path.sessions) {

@@ -125,7 +125,8 @@ impl PolledServer {
             .ok_or(QueryError::NotAllowed)
     }
 
-    /// Waits until no other server is listing its watches, and then runs `listing`. If the checked total has become too old by then, it is checked again first.
+    /// Waits until no other server is listing its watches, and then runs `listing`. If the checked
+    /// total has become too old by then, it is checked again first.
     async fn list_in_turn<T>(
         &self,
         checked: CheckedTotal,

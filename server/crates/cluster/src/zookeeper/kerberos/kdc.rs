@@ -62,7 +62,8 @@ impl KerberosLogin {
 
         let find_key = |cipher: i32| keys.iter().find(|key| key.cipher as i32 == cipher);
 
-        // The first request has no proof of identity. If the KDC demands one, the request is repeated with the current time, encrypted with a key that the KDC supports.
+        // The first request has no proof of identity. If the KDC demands one, the request is
+        // repeated with the current time, encrypted with a key that the KDC supports.
         let mut reply = self.send(&request(None), route).await?;
         if let Ok(error) = asn1::decode_krb_error(&reply)
             && error.error_code == PREAUTH_REQUIRED
@@ -251,7 +252,8 @@ fn to_ticket(request: &KdcReqBody, reply: KdcRep, secret: &[u8]) -> Result<Ticke
     })
 }
 
-/// Encodes the pre-authentication `PA-ENC-TIMESTAMP`: the current time, encrypted with the principal's key. The numbers 0 and 1 are the ASN.1 tags of its two fields.
+/// Encodes the pre-authentication `PA-ENC-TIMESTAMP`: the current time, encrypted with the
+/// principal's key. The numbers 0 and 1 are the ASN.1 tags of its two fields.
 fn encrypted_timestamp(key: &Key) -> Result<Vec<u8>, LoginError> {
     let (seconds, microseconds) = util::utc_now_with_micros();
     let seconds = asn1::tlv_ctx(0, &asn1::tlv(TAG_GENERALIZED_TIME, seconds.as_bytes()));

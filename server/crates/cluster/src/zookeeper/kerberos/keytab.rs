@@ -23,7 +23,9 @@ pub(super) fn read_keys(path: &Path, name: &str, realm: &str) -> Result<Vec<Key>
     let is_own = |entry: &KeytabEntry| entry.principal == name && entry.realm == realm;
     let (mut own, others): (Vec<_>, Vec<_>) = keytab.entries.into_iter().partition(is_own);
 
-    // Sort the newest key of each cipher first, because `dedup_by_key` keeps the first. The time of the export counts before the key version, because the version has only 8 bits here, and wraps around.
+    // Sort the newest key of each cipher first, because `dedup_by_key` keeps the first. The time of
+    // the export counts before the key version, because the version has only 8 bits here, and wraps
+    // around.
     own.sort_by_key(|entry| Reverse((entry.etype as i32, entry.timestamp, entry.kvno)));
     own.dedup_by_key(|entry| entry.etype);
 

@@ -185,7 +185,10 @@ mod tests {
         tokio::join!(use_proxy, serve)
     }
 
-    /// Each case has the host, its encoding in the request (address type 3 for a name, 1 for IPv4), and the proxy's answer: its greeting, its reply of success, and then `imok` from the server. The proxy must receive the client's greeting, the CONNECT command, the host, and the port 2181 (`0x0885`).
+    /// Each case has the host, its encoding in the request (address type 3 for a name, 1 for IPv4),
+    /// and the proxy's answer: its greeting, its reply of success, and then `imok` from the server.
+    /// The proxy must receive the client's greeting, the CONNECT command, the host, and the port
+    /// 2181 (`0x0885`).
     #[tokio::test]
     async fn proxy_gets_the_host_unresolved() {
         for (host, encoded, answer) in [
@@ -209,7 +212,9 @@ mod tests {
         }
     }
 
-    /// The first two bytes of an answer are the greeting: version 5 and the login method, where 0 means none. The fourth byte is the reply code: 2 is "not allowed", 5 is "connection refused", and 9 is undefined.
+    /// The first two bytes of an answer are the greeting: version 5 and the login method, where 0
+    /// means none. The fourth byte is the reply code: 2 is "not allowed", 5 is "connection
+    /// refused", and 9 is undefined.
     #[tokio::test]
     async fn broken_proxy_differs_from_dead_server() {
         for (answer, cause) in [

@@ -79,7 +79,9 @@ pub(super) static APPLICATIONS: &[&KnownApplication] = &[
 /// The description of one application.
 pub(crate) struct KnownApplication {
     pub(crate) name: &'static str,
-    /// The versions in which the layout was found. Empty if that is not known. It is also empty if the application has a *recording*: the znodes of a real run, which are saved in `tests/applications/recordings`.
+    /// The versions in which the layout was found. Empty if that is not known. It is also empty if
+    /// the application has a *recording*: the znodes of a real run, which are saved in
+    /// `tests/applications/recordings`.
     pub(super) version: &'static str,
     /// The ways to identify the application. Each signature is a set of *marks*, which are znodes
     /// that are typical of the application. A znode is a root if all marks of one signature exist

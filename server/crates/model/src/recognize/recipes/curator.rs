@@ -161,16 +161,20 @@ pub(super) const SEMAPHORE: Recipe = Recipe {
     },
     matches: is_semaphore,
     is_certain: |directory| {
-        // There must be at least one lease, and neither directory may have foreign children. Without a lease, this may be a mutex in a directory called `locks`.
+        // There must be at least one lease, and neither directory may have foreign children.
+        // Without a lease, this may be a mutex in a directory called `locks`.
         semaphore_parts(directory).is_some_and(|parts| matches!(parts, [(1.., 0), (_, 0)]))
             && directory.members(MemberKind::CuratorLock).is_none()
     },
     ..Recipe::DEFAULT
 };
 
-/// Returns a pair of counts for `leases`, and then one for `locks`. Each pair has the number of Curator's znodes and the number of other children. A semaphore may have other children: if it were not recognised, its inner lock could be released by mistake.
+/// Returns a pair of counts for `leases`, and then one for `locks`. Each pair has the number of
+/// Curator's znodes and the number of other children. A semaphore may have other children: if it
+/// were not recognised, its inner lock could be released by mistake.
 ///
-/// Both directories are containers, and `locks` is empty while nobody waits. The server then deletes it within a minute, so a lease alone shows a semaphore.
+/// Both directories are containers, and `locks` is empty while nobody waits. The server then
+/// deletes it within a minute, so a lease alone shows a semaphore.
 fn semaphore_parts(directory: &Directory<'_>) -> Option<[(usize, usize); 2]> {
     let leases = ("leases", MemberKind::CuratorLease);
     let held = || {

@@ -38,7 +38,8 @@ pub(super) const RELEASE: ReleaseRule = ReleaseRule {
     ..ReleaseRule::UNKNOWN
 };
 
-/// Detects the lock or queue that a setting declares at this directory with a pattern for its names.
+/// Detects the lock or queue that a setting declares at this directory with a pattern for its
+/// names.
 pub(super) fn detect(directory: &Directory<'_>) -> Option<Detection> {
     let declared = directory.declared()?;
     let znode = directory.znode;

@@ -588,7 +588,9 @@ impl TakenItems {
         })
     }
 
-    /// Counts the claims in `taken`, the directory in which the queue's layout keeps them. That may be the directory of the items itself. A claim whose item is missing is an orphan. Returns `None` if the claims are unknown.
+    /// Counts the claims in `taken`, the directory in which the queue's layout keeps them. That may
+    /// be the directory of the items itself. A claim whose item is missing is an orphan. Returns
+    /// `None` if the claims are unknown.
     fn scan(directory: &Directory<'_>, items_path: &ZnodePath, taken: &ZnodePath) -> Option<Self> {
         let items = directory.tree.get(items_path)?;
         let claims = directory.tree.get(taken)?;

@@ -159,7 +159,9 @@ pub(super) const LEASE: Recipe = Recipe {
     ..Recipe::DEFAULT
 };
 
-/// `MultiNonBlockingLease`, which admits a fixed number of holders. It is a directory with one ordinary lease for each of these places, named `0`, `1` and so on. Each place is recognised by itself, because the places are created on demand.
+/// `MultiNonBlockingLease`, which admits a fixed number of holders. It is a directory with one
+/// ordinary lease for each of these places, named `0`, `1` and so on. Each place is recognised by
+/// itself, because the places are created on demand.
 pub(super) const MULTI_LEASE: Recipe = Recipe {
     names: &["kazoo.MultiNonBlockingLease", "kazoo.NonBlockingLease"],
     layout: "`<place, 0 and up>/lease_holder` persistent, with the holder and the end as JSON: each place is a lease.",

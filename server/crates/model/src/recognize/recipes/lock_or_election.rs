@@ -29,7 +29,8 @@ impl DetectedLock {
             self.kind_evidence = KindEvidence::Declaration;
         }
 
-        // Only a mutex and an election can be mistaken for each other. A lock of another kind keeps that kind, unless it admits a single holder and a setting declares it an election.
+        // Only a mutex and an election can be mistaken for each other. A lock of another kind keeps
+        // that kind, unless it admits a single holder and a setting declares it an election.
         let is_stated_election = self.capacity == Some(1)
             && declarations.marked_kind(directory.path) == Some(LockKind::Election);
         if !matches!(self.kind, LockKind::Mutex | LockKind::Election) && !is_stated_election {
@@ -40,7 +41,8 @@ impl DetectedLock {
         self.kind_evidence = evidence;
 
         self.kind = kind;
-        // The mode of the members follows the kind: an election has candidates, and a mutex has exclusive contenders.
+        // The mode of the members follows the kind: an election has candidates, and a mutex has
+        // exclusive contenders.
         if let HolderRule::First { mode, .. } | HolderRule::Znode { mode, .. } = &mut self.rule {
             *mode = match (kind, *mode) {
                 (LockKind::Election, LockMode::Exclusive) => LockMode::Candidate,
@@ -51,7 +53,10 @@ impl DetectedLock {
         self
     }
 
-    /// Decides between mutex and election, and returns the evidence that decided. From strongest to weakest, that is: a setting, a known application or a layout that only elections have, the name of the directory or of its parent, and a write by the holder. Without any of these, the lock is a mutex.
+    /// Decides between mutex and election, and returns the evidence that decided. From strongest to
+    /// weakest, that is: a setting, a known application or a layout that only elections have, the
+    /// name of the directory or of its parent, and a write by the holder. Without any of these, the
+    /// lock is a mutex.
     fn strongest_evidence(
         &self,
         declarations: &Declarations,

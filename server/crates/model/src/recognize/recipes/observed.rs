@@ -43,7 +43,8 @@ impl DetectedLock {
             has_lock_word(path)
                 || label.and_then(|(label, _)| kind_of_label(label)) == Some(LockKind::Mutex)
         };
-        // The names of the znodes are "free" if the clients choose them, so that they identify no lock library.
+        // The names of the znodes are "free" if the clients choose them, so that they identify no
+        // lock library.
         let has_free_names = match self.rule {
             HolderRule::First { members, .. } => !members.watches_predecessor(),
             rule => matches!(rule, HolderRule::Znode { .. } | HolderRule::FirstOfLabel),
@@ -127,7 +128,8 @@ pub(super) fn detect(
         None => None,
     };
 
-    // Single-znode locks that several sessions hold side by side look like the members of a group. So a directory whose children are known to be such locks is not a group.
+    // Single-znode locks that several sessions hold side by side look like the members of a group.
+    // So a directory whose children are known to be such locks is not a group.
     if guess.is_some_and(|lock| lock.kind == LockKind::Group)
         && has_single_locks(directory.path, roles)
     {

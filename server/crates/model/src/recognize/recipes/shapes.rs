@@ -78,7 +78,8 @@ pub(super) const EPHEMERAL_QUEUE: Recipe = Recipe {
         QueueLayout::WithClaims(MemberKind::Sequential),
     ),
     matches: |directory| {
-        // A label is the name of a child without its sequence number. Its last word says what the child is, as in `mail-job-`.
+        // A label is the name of a child without its sequence number. Its last word says what the
+        // child is, as in `mail-job-`.
         let is_work = |label: &str| {
             let noun = words(label).into_iter().rfind(|word| !word.is_empty());
             noun.is_some_and(|noun| ITEM_WORDS.contains(&noun.as_str()))
@@ -186,7 +187,8 @@ fn is_group(directory: &Directory<'_>) -> bool {
         return false;
     }
 
-    // No session may own two children. The lengths show that within one kind of member, and the set shows it across the kinds.
+    // No session may own two children. The lengths show that within one kind of member, and the set
+    // shows it across the kinds.
     let mut sessions = BTreeSet::new();
     let mut all = kinds.filter_map(|kind| directory.members(kind));
     all.all(|members| {

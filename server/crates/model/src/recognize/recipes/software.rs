@@ -10,7 +10,10 @@ use zooscope_protocol::{Confidence, LockKind};
 use super::applications::{APPLICATIONS, KnownApplication};
 use super::{Evidence, IdentityPin, RECIPES, Recipe, Structure, shapes};
 
-/// The known libraries. Each entry has the prefix of the library's recipe names, the versions in which its layouts were found, and whether the library was run against ZooKeeper ([`Evidence::Run`]) or its source was only read ([`Evidence::Read`]). A library that is missing here has never been run.
+/// The known libraries. Each entry has the prefix of the library's recipe names, the versions in
+/// which its layouts were found, and whether the library was run against ZooKeeper
+/// ([`Evidence::Run`]) or its source was only read ([`Evidence::Read`]). A library that is missing
+/// here has never been run.
 const LIBRARIES: &[(&str, &str, Evidence)] = &[
     ("aiozk", "0.32", Evidence::Run),
     ("curator", "2.13, 5.7, 5.9", Evidence::Run),
@@ -38,7 +41,9 @@ pub struct Software {
     /// The name of the software. For a library, this is the prefix of its recipe names.
     pub name: &'static str,
     pub is_application: bool,
-    /// The versions in which the layouts were found. This is empty if they do not come from a specific version. It is also empty for an application whose znodes were recorded from a real run into `tests/applications`.
+    /// The versions in which the layouts were found. This is empty if they do not come from a
+    /// specific version. It is also empty for an application whose znodes were recorded from a real
+    /// run into `tests/applications`.
     pub version: &'static str,
     pub capabilities: Vec<Capability>,
 }
@@ -89,7 +94,10 @@ pub enum RecipeAction {
 
 /// The libraries, then the applications, each sorted by name.
 pub fn known_software() -> Vec<Software> {
-    // A recipe has one name for each class that creates its layout, such as `kazoo.Lock`. The prefix of the first name is usually a library, but it may also be `zookeeper-docs`, which stands for ZooKeeper's documentation. So take the first prefix of each recipe, and also its first prefix that is in `LIBRARIES`.
+    // A recipe has one name for each class that creates its layout, such as `kazoo.Lock`. The
+    // prefix of the first name is usually a library, but it may also be `zookeeper-docs`, which
+    // stands for ZooKeeper's documentation. So take the first prefix of each recipe, and also its
+    // first prefix that is in `LIBRARIES`.
     let is_listed = |name: &&str| LIBRARIES.iter().any(|(prefix, ..)| prefix == name);
     let names: BTreeSet<&str> = RECIPES
         .iter()
@@ -98,14 +106,17 @@ pub fn known_software() -> Vec<Software> {
         .collect();
     let mut all: Vec<Software> = names.into_iter().map(library).collect();
 
-    // Some of these prefixes name an application: `RECIPES` also has recipes that guess at Mesos or Storm from names alone, at any path. Applications are added separately below, so they must not be listed as libraries too.
+    // Some of these prefixes name an application: `RECIPES` also has recipes that guess at Mesos or
+    // Storm from names alone, at any path. Applications are added separately below, so they must
+    // not be listed as libraries too.
     let is_application = |name: &str| {
         APPLICATIONS
             .iter()
             .any(|application| application.name.eq_ignore_ascii_case(name))
     };
     all.retain(|library| !is_application(library.name));
-    // The prefix `mixed` is not a library either. It stands for a directory that several libraries share.
+    // The prefix `mixed` is not a library either. It stands for a directory that several libraries
+    // share.
     all.retain(|library| prefixes(&shapes::SEVERAL_LIBRARIES).next() != Some(library.name));
 
     all.extend(APPLICATIONS.iter().copied().map(application));
@@ -126,7 +137,8 @@ fn library(name: &'static str) -> Software {
     let recipes = RECIPES.iter();
     let recipes = recipes.filter(|recipe| prefixes(recipe).any(|prefix| prefix == name));
     let capabilities = recipes.map(|recipe| {
-        // Several libraries may share a recipe. The recipe counts as run for this library only if the library itself was run; otherwise `only_if` lowers the evidence to `Read`.
+        // Several libraries may share a recipe. The recipe counts as run for this library only if
+        // the library itself was run; otherwise `only_if` lowers the evidence to `Read`.
         let evidence = recipe.evidence.only_if(has_run);
         Capability {
             actions: actions(recipe, name, evidence),

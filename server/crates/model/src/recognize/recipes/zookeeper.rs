@@ -292,9 +292,12 @@ pub(super) fn kind_of_name(name: &str) -> Option<LockKind> {
     (!is_abandonable && words.iter().any(|word| is_lock(word))).then_some(LockKind::Mutex)
 }
 
-/// Returns the kind of lock that a label suggests. A label is the name of a member without its sequence number.
+/// Returns the kind of lock that a label suggests. A label is the name of a member without its
+/// sequence number.
 ///
-/// Lists of processes use host names as labels, and a host such as `ci-master-1` is no sign of an election. So a label that looks like a host name suggests nothing, unless it ends in the word `lock`, or has the word `candidate` or one that begins with `elect`.
+/// Lists of processes use host names as labels, and a host such as `ci-master-1` is no sign of an
+/// election. So a label that looks like a host name suggests nothing, unless it ends in the word
+/// `lock`, or has the word `candidate` or one that begins with `elect`.
 pub(super) fn kind_of_label(label: &str) -> Option<LockKind> {
     let kind = kind_of_name(label)?;
     let stem = label.trim_end_matches(|c: char| !c.is_alphanumeric());
@@ -314,7 +317,8 @@ pub(super) fn kind_of_label(label: &str) -> Option<LockKind> {
     (is_explicit || ends_with_lock || !is_host).then_some(kind)
 }
 
-/// Whether a label suggests the member of a group. It then has a word such as `worker`, or properties such as HiveServer2's `serverUri=…`.
+/// Whether a label suggests the member of a group. It then has a word such as `worker`, or
+/// properties such as HiveServer2's `serverUri=…`.
 pub(super) fn is_membership(label: &str) -> bool {
     label.contains('=')
         || words(label)

@@ -98,7 +98,8 @@ impl<'a> Line<'a> {
     /// the changes add up to the count in the new revision.
     fn lengths(&self) -> Vec<Option<u32>> {
         let mut length = i64::from(self.length_in(self.before).unwrap_or(0));
-        // This is the net number of unread znodes that have arrived. They may be members, so the length is known only while all of them have left again.
+        // This is the net number of unread znodes that have arrived. They may be members, so the
+        // length is known only while all of them have left again.
         let mut unknown = 0;
 
         let mut lengths = Vec::with_capacity(self.changes.len());
@@ -217,7 +218,9 @@ impl<'a> Line<'a> {
         let is_lease = self.directory == path || self.directory.name() == "leases";
         let may_have_lease = contender.has_inner_lock() && !is_lease;
 
-        // The old revision says in which state the contender was. A waiter is known to have left as a waiter only if its deletion was the first one, because an earlier deletion may have made it the holder. Otherwise its state is reported as unknown.
+        // The old revision says in which state the contender was. A waiter is known to have left as
+        // a waiter only if its deletion was the first one, because an earlier deletion may have
+        // made it the holder. Otherwise its state is reported as unknown.
         let is_first = first == index && (self.is_ordered || first == last);
         let is_waiter = matches!(member.state, MemberState::Waiting | MemberState::Pending);
         let state = Some(member.state).filter(|_| !may_have_lease && (!is_waiter || is_first));

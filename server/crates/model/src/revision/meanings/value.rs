@@ -10,7 +10,9 @@ const MAX_CONTEXT_CHARS: usize = 30;
 
 /// Returns the beginning of the data, or `None` if the data is empty or binary.
 pub(super) fn start(data: &[u8]) -> Option<Value> {
-    // A character has at most four bytes, so this head has at least twice as many characters as are shown. The cut may fall in the middle of a character, so up to three invalid bytes at the cut do not make the data binary.
+    // A character has at most four bytes, so this head has at least twice as many characters as are
+    // shown. The cut may fall in the middle of a character, so up to three invalid bytes at the cut
+    // do not make the data binary.
     let head = &data[..data.len().min(8 * MAX_CHARS)];
     let text = head.utf8_chunks().next()?.valid();
     let is_text =
@@ -27,7 +29,9 @@ pub(super) fn difference(old: &[u8], new: &[u8]) -> Option<Value> {
     let text = |data| str::from_utf8(data).ok().filter(|text| !is_binary(text));
     let (old, new) = (text(old)?, text(new)?);
 
-    // A field is the text up to a comma or a line break. If no field was added or removed, only the first differing field is shown, and `others` counts the other differing ones. Otherwise the whole texts are compared.
+    // A field is the text up to a comma or a line break. If no field was added or removed, only the
+    // first differing field is shown, and `others` counts the other differing ones. Otherwise the
+    // whole texts are compared.
     let fields = |text| str::split_inclusive(text, [',', '\n']);
     let (old, new, others) = if fields(old).count() == fields(new).count() {
         let mut differing = fields(old).zip(fields(new)).filter(|(old, new)| old != new);
@@ -102,7 +106,8 @@ fn words(text: &str) -> Vec<&str> {
     words
 }
 
-/// Returns the text that is shown before a difference: the end of `prefix`, from the start of its last field.
+/// Returns the text that is shown before a difference: the end of `prefix`, from the start of its
+/// last field.
 fn context(prefix: &str) -> String {
     let field = prefix.rsplit([',', '\n', '{']).next().unwrap_or_default();
     let field = field.trim_start();

@@ -145,7 +145,8 @@ fn name_or_id(
     let first = LazyCell::new(|| other_members(names, directory, lock, member, 1));
     let others = LazyCell::new(|| other_members(names, directory, lock, member, MAX_COMPARED));
     let distinct = |read: &dyn Fn(&Member) -> Option<String>| {
-        // `read` extracts a possible name from a member. The result is dropped if all other members give the same one, because it then tells nobody apart.
+        // `read` extracts a possible name from a member. The result is dropped if all other members
+        // give the same one, because it then tells nobody apart.
         let own = read(member)?;
         let is_same = |other: &Member| read(other).as_ref() == Some(&own);
         let is_common =

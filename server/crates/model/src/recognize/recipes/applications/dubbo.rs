@@ -128,7 +128,8 @@ pub(crate) fn mapping_of(service: &ZnodePath) -> Option<ZnodePath> {
         .ok()
 }
 
-/// Whether an application that `mapping` names for this service has a registered instance, or the console cannot tell. The *group* is the parent of the service, usually `/dubbo`.
+/// Whether an application that `mapping` names for this service has a registered instance, or the
+/// console cannot tell. The *group* is the parent of the service, usually `/dubbo`.
 fn may_have_instances(service: &ApplicationRoot<'_>) -> bool {
     let Some(group) = service.path.parent() else {
         return true;

@@ -162,7 +162,8 @@ fn longest_pause(config: &Znode) -> Option<u64> {
     let mut lines = str::from_utf8(config.data()).ok()?.lines();
     let cron = lines.find_map(|line| line.strip_prefix("cron: "))?;
     let fields: Vec<&str> = cron.trim_matches(['\'', '"']).split_whitespace().collect();
-    // The first field has the seconds. The coarsest field that is restricted decides the bound: a job with a fixed minute runs at least hourly, and one with a fixed hour at least daily.
+    // The first field has the seconds. The coarsest field that is restricted decides the bound: a
+    // job with a fixed minute runs at least hourly, and one with a fixed hour at least daily.
     let [_, minute, hour, days @ ..] = fields.as_slice() else {
         return None;
     };

@@ -131,7 +131,9 @@ const REPLICATION_BACKLOG: Fault = Fault {
 fn replication_backlogs(root: &ApplicationRoot<'_>, found: &mut Vec<Symptom>) {
     let mut waiting = Vec::new();
     for (path, queue) in root.find("replication/rs/*/*") {
-        // The name of a log consists of its group and a time, so the logs of a group are adjacent and the oldest comes first. The last log of each group is still being written, so only the logs before it are waiting.
+        // The name of a log consists of its group and a time, so the logs of a group are adjacent
+        // and the oldest comes first. The last log of each group is still being written, so only
+        // the logs before it are waiting.
         let mut logs = pattern::find(&path, queue, "*").into_iter().peekable();
         let group = |log: &ZnodePath| {
             log.name()

@@ -181,7 +181,9 @@ fn stalled_reassignments(root: &ApplicationRoot<'_>, found: &mut Vec<Symptom>) {
         return;
     }
 
-    // A reassignment is either requested in `admin/reassign_partitions`, or has started and shows in its topic's znode. For each topic of both kinds, `waiting` gets the lowest id among the missing target brokers.
+    // A reassignment is either requested in `admin/reassign_partitions`, or has started and shows
+    // in its topic's znode. For each topic of both kinds, `waiting` gets the lowest id among the
+    // missing target brokers.
     let request = root.find("admin/reassign_partitions").pop();
     let request = request
         .and_then(|(_, request)| json(request))

@@ -116,7 +116,8 @@ pub(super) fn last_change(znode: &Znode, patterns: &[&str]) -> Option<Zxid> {
         }
 
         let (segment, rest) = pattern.split_once('/').unwrap_or((pattern, ""));
-        // A match may have been created or deleted here if the segment is a wildcard, or if its child is missing. So the last change of the children counts too.
+        // A match may have been created or deleted here if the segment is a wildcard, or if its
+        // child is missing. So the last change of the children counts too.
         if segment.ends_with('*') || znode.child(segment).is_none() {
             last = last.max(znode.last_child_change()?);
         }

@@ -628,7 +628,8 @@ fn secrets_below(
     application: &'static KnownApplication,
 ) -> impl Iterator<Item = PathPattern> {
     application.secrets.iter().filter_map(move |secret| {
-        // A secret that begins with `../` lies in a sibling of the root. A root that ends with `**` already matches its own parent.
+        // A secret that begins with `../` lies in a sibling of the root. A root that ends with `**`
+        // already matches its own parent.
         let pattern = match secret.strip_prefix("../") {
             Some(secret) if root.ends_with("**") => format!("{root}/{secret}"),
             Some(secret) => format!("{}/{secret}", root.rsplit_once('/')?.0),

@@ -223,7 +223,8 @@ fn shards_without_candidates(root: &ApplicationRoot<'_>, found: &mut Vec<Symptom
     };
 
     let kind = SymptomKind::PartWithoutLeader { unit: "shard" };
-    // `name` is `<collection>/<shard>`, so replacing its slash gives the paths of the shard's election and leader.
+    // `name` is `<collection>/<shard>`, so replacing its slash gives the paths of the shard's
+    // election and leader.
     let election = format!(
         "collections/{}/election/*",
         name.replace('/', "/leader_elect/")

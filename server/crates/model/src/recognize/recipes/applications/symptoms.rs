@@ -189,7 +189,8 @@ pub(crate) fn symptoms(
             check(&root, &mut found);
         }
 
-        // In an unknown mode, the usual advice may be wrong, so it is replaced in all symptoms of this root.
+        // In an unknown mode, the usual advice may be wrong, so it is replaced in all symptoms of
+        // this root.
         let fix = application.mode(tree, path, at).map(|mode| mode.fix);
         if let Some(fix @ Guidance::UnknownMode { .. }) = fix {
             for symptom in found.iter_mut().skip(first_of_root) {
@@ -346,7 +347,8 @@ impl<'a> ApplicationRoot<'a> {
             }
 
             let first_session = leader_session(&election);
-            // Skip an election whose first candidate is unknown. If there is certainly no candidate, any published leader is wrong.
+            // Skip an election whose first candidate is unknown. If there is certainly no
+            // candidate, any published leader is wrong.
             if first_session.is_none() && (znode.child_count() > 0 || !znode.shows_children()) {
                 continue;
             }
@@ -402,7 +404,9 @@ impl<'a> ApplicationRoot<'a> {
         })
     }
 
-    /// Replaces `$1` and so on in the pattern `leader` by the names that the path `group` has at the wildcards of the pattern `groups`. For example, `leader/*/latch` and `leader/rest/latch` turn `leader/$1/info` into `leader/rest/info`.
+    /// Replaces `$1` and so on in the pattern `leader` by the names that the path `group` has at
+    /// the wildcards of the pattern `groups`. For example, `leader/*/latch` and `leader/rest/latch`
+    /// turn `leader/$1/info` into `leader/rest/info`.
     fn fill_in(&self, leader: &str, groups: &str, group: &ZnodePath) -> String {
         let names = group.segments().skip(self.path.depth());
         let wildcards = pattern::segments(groups)
