@@ -18,8 +18,10 @@ const SHARDS: [&str; 2] = ["shard1", "shard2"];
 
 /// Solr is slow to start and to recover on a busy machine.
 const SOLR_TIMEOUT: Duration = Duration::from_secs(120);
-/// How long a healthy state is observed. This is longer than the console waits before it reports a
-/// standby or a published leader.
+/// How long a healthy state is observed, to show that the console raises no false alarm. It could
+/// mistake a standby, which waits in an election by design, for a blocked waiter. Or it could
+/// report that the leader that Solr publishes in a znode is not the election's first candidate. The
+/// console reports such problems only after a delay (30 s for the latter), so this is longer.
 const OBSERVATION: Duration = Duration::from_secs(35);
 
 #[tokio::test]

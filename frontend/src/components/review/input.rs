@@ -2,6 +2,13 @@
 //!
 //! These plans are dry runs, which the server neither keeps nor audits. On submit the dialog
 //! requests the real plan, and executes it if it equals the plan that is shown.
+//!
+//! The fields produce a [`Review`], which describes what the user wants to do, or an error while
+//! they are incomplete or invalid. A `Review::Action` is a single action, and a `Review::Job` works
+//! through a whole queue or subtree.
+//!
+//! The dialog's [`Stage`] is the step that the review has reached, such as `Planning` (there is no
+//! plan yet), `Ready` (a plan is shown) or `Working` (the plan is being executed).
 
 use std::time::Duration;
 
@@ -22,7 +29,8 @@ const TYPING_PAUSE: Duration = Duration::from_millis(350);
 pub(super) struct InputState {
     review: Memo<Result<Review, String>>,
     cluster: ClusterState,
-    /// Whether the stage belongs to an earlier input.
+    /// Whether the input is complete, but its plan has not arrived yet. Until it does, the stage
+    /// may still hold the plan or the refusal for an earlier input.
     is_outdated: RwSignal<bool>,
     is_submitting: StoredValue<bool>,
     /// A counter that increases with each input and each request. A response is used only if the
@@ -58,7 +66,7 @@ impl InputState {
         self.review.read().as_ref().err().cloned()
     }
 
-    /// Whether the stage belongs to an earlier input. Reactive.
+    /// Whether the input is complete, but its plan has not arrived yet. Reactive.
     pub(super) fn is_outdated(self) -> bool {
         self.is_outdated.get()
     }
@@ -71,6 +79,7 @@ impl InputState {
     /// Starts the effects that request a dry run after each pause in typing, and again when a lost
     /// connection returns.
     pub(super) fn plan_while_typing(self, dialog: Dialog) {
+        // Whether the previous complete input was a job. Incomplete inputs leave this unchanged.
         let was_job = StoredValue::new(false);
 
         // After a connection loss, the plan is requested again only if there is none. If a plan is
@@ -96,15 +105,19 @@ impl InputState {
             }
 
             let turn = self.next_turn();
-            // Only a complete input counts as outdated, because no plan will arrive for an
-            // incomplete one.
+            // The stage is outdated until the plan for the new input arrives. No plan will arrive
+            // for an incomplete input, so the flag stays off for it, and the old plan is dropped
+            // instead. `Stage::Planning` here means only that there is no plan, and not that a
+            // request is running.
             self.is_outdated.set(is_complete);
             if !is_complete {
                 return dialog.stage.set(Stage::Planning);
             }
 
-            // Planning a job reads its whole subtree, so only the first plan is requested
-            // automatically. The user must ask for further ones.
+            // Planning a job reads its whole subtree, so a job is planned automatically only if the
+            // previous complete input was not a job. `is_next_job` means that one job follows
+            // another. The old plan is then dropped and the stage stays outdated, so the submit
+            // button reads "Review" and the user asks for the new plan with it.
             let is_next_job = is_job && was_job.get_value();
             was_job.set_value(is_job);
             if is_next_job {

@@ -1,5 +1,18 @@
 //! Polls the statistics of all servers. Without a ZooKeeper session, it uses the last known list of
 //! members.
+//!
+//! The sampler queries addresses, but reports one [`Sample`] for each server. The two need not
+//! correspond: several addresses may lead to one server, and a load balancer leads to several.
+//!
+//! Each address has an [`Origin`], which says where it comes from. An address from the connect
+//! string is `Configured` if it matches a member, and `Unmatched` otherwise. An address from
+//! `/zookeeper/config` is `Learned`, or `GuessedPort` if only its host comes from there.
+//!
+//! When it is unclear whether the answering addresses lead to different servers, the sampler runs a
+//! *comparison* ([`identity::compare`]). It queries them in turn several times, and tells from
+//! their counters which ones share a server and which ones are load balancers. The result is kept
+//! as each address's [`Identity`]. If some members can be reached only through a load balancer, a
+//! [`Survey`] counts the servers behind it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -101,14 +114,17 @@ pub(crate) struct Sample {
     /// The server's other addresses in the connect string.
     pub(crate) aliases: Vec<String>,
     pub(crate) id: Option<u64>,
-    /// Whether the server is in the connect string.
+    /// Whether one of the server's addresses is in the connect string. This covers both
+    /// `Origin::Configured`, which matches a member, and `Origin::Unmatched`, which does not.
     pub(crate) is_configured: bool,
     /// Whether the server has answered at this address, in this round or an earlier one.
     pub(crate) has_answered: bool,
-    /// Whether a missing answer means that the server is down, even if it has never answered at
-    /// this address. That is the case if both of these hold: the member has been seen at some
-    /// address, and an address that was learned from `/zookeeper/config` has answered, so such
-    /// addresses are reachable from the console.
+    /// Whether the console should be able to reach this member, so that a missing answer means that
+    /// it is down, even if it has never answered at this address.
+    ///
+    /// This needs two pieces of evidence. The member is known to have run, because it has answered
+    /// at some address or served the console's session. And at least one address from
+    /// `/zookeeper/config`, of any member, has answered, so the console can reach such addresses.
     pub(crate) is_expected: bool,
     /// Whether the address leads to several servers. The answer then has no counters.
     pub(crate) is_balanced: bool,
@@ -310,8 +326,11 @@ impl Sampler {
             .addresses
             .iter()
             .filter(|address| address.contact.is_answering() && !address.identity.is_balancer());
-        // The members must be known, and at least as many distinct servers must answer as there are
-        // members.
+        // Every member is taken to answer at its own address if the answering servers are distinct
+        // and there are at least as many of them as members. The range starts at 1 to exclude an
+        // empty list of members, which means that they are unknown. If the console does not see all
+        // members, the budget keeps allowing the leader's `mntr` despite many watches, because only
+        // that query can then show that a member is lost.
         let sees_all_members =
             are_distinct && (1..=answering.count()).contains(&self.members().len());
 
@@ -525,6 +544,8 @@ impl Sampler {
         let members = self.members();
         self.seen.retain(|id| members.contains(id));
 
+        // `is_configured` is true for every address in the connect string, matched or not. So this
+        // asks whether any address from `/zookeeper/config` has ever answered.
         let mut addresses = self.addresses.iter();
         let are_reachable = addresses
             .any(|address| address.contact.has_answered() && !address.origin.is_configured());
@@ -534,16 +555,23 @@ impl Sampler {
         }
     }
 
-    /// Ensures that each member has a sample. An address without a server id is assumed to lead to
-    /// one of the members that the console has never reached, although it is unknown which one.
+    /// Adjusts the samples so that each member of the ensemble is represented once. It does nothing
+    /// while the members are unknown. The steps are:
+    ///
+    /// 1. Remove the samples of load balancers, with two exceptions.
+    /// 2. Add a placeholder for each member whose id no sample has.
+    /// 3. Let each sample without an id stand for one of the members that were never reached.
+    /// 4. Mark the remaining unreached members as hidden by a load balancer, if one is surveyed.
+    /// 5. Sort the samples by id.
     fn fit_to_members(&self, samples: &mut Vec<Sample>, session: Option<SessionId>) {
         let members = self.members();
         if members.is_empty() {
             return;
         }
 
-        // A load balancer is not a server. It is listed only if no server is serving, because its
-        // answer is then the only evidence left.
+        // A load balancer is not a server, so its sample is normally removed. The first exception
+        // is a dead end: a survey is running, but there is no session and no server is serving. The
+        // load balancer's answer is then the only evidence left.
         let is_surveyed = self
             .addresses
             .iter()
@@ -551,6 +579,8 @@ impl Sampler {
         let is_dead_end =
             is_surveyed && session.is_none() && !samples.iter().any(Sample::is_serving);
         samples.retain(|sample| {
+            // The second exception is an answer from a standalone server. That server runs alone,
+            // outside the ensemble, so no member's sample would show it.
             let is_alone =
                 matches!(&sample.answer, Ok(found) if found.role == ServerRole::Standalone);
             !sample.is_balanced || is_dead_end || is_alone
@@ -562,9 +592,10 @@ impl Sampler {
             }
         }
 
-        // An unnamed sample, that is, one without an id, stands for one of the unreached members.
-        // So the samples of the unreached members are removed, and only those in excess of the
-        // unnamed ones come back, without an id.
+        // An unnamed sample, that is, one without an id, is assumed to be one of the unreached
+        // members, although it is unknown which one. Listing both would count that server twice. So
+        // the samples of the unreached members are removed, and only those in excess of the unnamed
+        // ones come back, without an id.
         let is_unreached =
             |sample: &Sample| !sample.is_configured && !sample.is_expected && !sample.has_answered;
         let is_unnamed = |sample: &&Sample| sample.id.is_none() && !sample.is_balanced;
@@ -581,6 +612,8 @@ impl Sampler {
             }
         }
 
+        // While a survey runs, the unreached members are presumably behind the load balancer. That
+        // is given as the reason for their missing answers, so that they do not look down.
         for sample in samples
             .iter_mut()
             .filter(|sample| is_surveyed && is_unreached(sample))
@@ -710,8 +743,14 @@ impl Address {
         self.identity.same_as().unwrap_or(&self.name)
     }
 
-    /// Returns whether two addresses lead to the same server. If both answer and have been
-    /// compared, the same id is not enough, because they may belong to different ensembles.
+    /// Returns whether two addresses lead to the same server. There are two ways to tell.
+    ///
+    /// The first is that they have the same main name, because a comparison has linked one to the
+    /// other, or both to a third address.
+    ///
+    /// The second is that they have the same server id. This does not count if both answer and a
+    /// comparison has found them to be separate servers, because servers of different ensembles can
+    /// have the same id.
     fn is_same_server(&self, other: &Self) -> bool {
         let is_distinct =
             |address: &Self| address.contact.is_answering() && address.identity.is_compared();
@@ -761,6 +800,10 @@ impl Address {
             .survey
             .as_ref()
             .is_some_and(Survey::has_several_servers);
+        // Two successive answers are continuous if the role is the same, and neither the count of
+        // received packets nor the zxid has fallen. Two answers that are not continuous are taken
+        // for a restart, although an election or a switch to another server looks the same. If
+        // either query failed, there is nothing to compare, and both flags are false.
         let is_continuous = matches!((self.contact.answer(), &answer), (Ok(earlier), Ok(later)) if identity::is_continuous(earlier, later));
         let has_restarted = self.contact.is_answering() && answer.is_ok() && !is_continuous;
         self.contact = self.contact.after(answer);
@@ -768,12 +811,16 @@ impl Address {
             return self.identity.record_steady_round();
         }
 
+        // An answer is missing, the answers are not continuous, or the survey sees several servers.
+        // An earlier comparison can therefore no longer be relied on.
         self.identity.record_break();
         if !self.identity.is_balancer() {
             // The server may have restarted with other settings, or the address may lead to another
-            // one.
+            // one, so the details are read afresh. The reported id is kept while the server is
+            // down, and is forgotten once the address answers.
             self.poller = DetailsPoller::default();
             self.reported_id.take_if(|_| self.contact.is_answering());
+            // The old pauses and refusals of queries may not apply to a restarted server.
             if has_restarted {
                 server.budget.lock().restart();
             }

@@ -8,6 +8,10 @@
 //! one needs. A session that waits for itself is not a deadlock, because it may have several
 //! threads. Elections are left out, because their standbys are not blocked.
 //!
+//! One path can have several locks. If several resources share a directory, each contended resource
+//! is a separate lock with the path of that directory. A lookup by path therefore gives a range of
+//! locks.
+//!
 //! The analysis takes nearly linear time in the number of waiters.
 
 use std::cmp::Reverse;
@@ -138,6 +142,7 @@ impl Waits {
         }
     }
 
+    /// Returns the number of waiters at a path, summed over the locks of all its resources.
     pub(crate) fn waiter_count(&self, lock: &ZnodePath) -> u32 {
         let locks = &self.input.locks[self.input.lock_indexes(lock)];
         saturating_u32(locks.iter().map(|lock| lock.waiters.len()).sum())
@@ -154,6 +159,10 @@ impl Waits {
                 .waits
                 .chunk_by(|(lock, _), (other, _)| lock == other);
             let threads = by_lock.filter(|waits| counted[waits[0].0]).map(<[_]>::len);
+            // `threads` yields the session's number of waiters at each selected lock. One thread
+            // may wait at several locks, so the session counts only with its largest number, and
+            // the rest of the sum are repeats. With 3 waiters at one lock and 2 at another, the sum
+            // is 5, the session counts as 3, and 2 are repeats.
             threads.clone().sum::<usize>() - threads.max().unwrap_or(0)
         });
         saturating_u32(repeats.sum())
@@ -188,15 +197,22 @@ impl Waits {
         const MAX_HOLDERS: usize = 100;
 
         let input = &self.input;
+        // There is no answer unless the path has exactly one contended lock. With several
+        // resources, the path does not say whose holders are meant.
         let [lock] = &input.locks[input.lock_indexes(path)] else {
             return None;
         };
+        // For each holder, this yields another lock for which it waits, or `None` if it has none.
         let mut awaited = lock.holders.iter().take(MAX_HOLDERS).map(|holder| {
             let waits = input.sessions[holder.session?].waits.iter();
             let mut others = waits.map(|(other, _)| &input.locks[*other].path);
             others.find(|other| *other != path && blocks(other))
         });
 
+        // `any_holder` marks a semaphore, where a release by any holder lets a waiter in, so it is
+        // stuck only if all holders wait. The `reduce` keeps the first holder's lock, but turns
+        // into `None` as soon as one holder yields `None`. The `?` covers a lock without holders.
+        // Other locks need all holders to release, so one waiting holder is enough.
         if lock.any_holder {
             awaited.reduce(|first, other| other.and(first))?
         } else {
@@ -258,6 +274,9 @@ impl Waits {
             }
         });
 
+        // From here on, `shown` is the set of indexes of the sessions that fit into the graph, and
+        // edges are drawn only between those. It shadows the parameter, which says what the reader
+        // may see, and which the closure above still uses.
         let shown: BTreeSet<usize> = order.iter().copied().collect();
         let mut edges = Vec::new();
         let mut known = BTreeSet::new();

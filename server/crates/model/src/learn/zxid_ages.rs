@@ -53,14 +53,17 @@ impl ZxidAges {
     fn add_recent(&mut self, zxid: Zxid, threshold_s: u64, now: Timestamp) {
         let due = old_at(now, threshold_s);
 
-        // An ensemble that has lost transactions uses their zxids again. An earlier entry may then
-        // cover this zxid, and would make it old too soon. So the earlier entries are capped below
-        // this zxid, and the zxids from there on become old only at `due`.
+        // The map is rebuilt in two cases. The first is that an ensemble has lost transactions and
+        // uses their zxids again. An earlier entry may then cover this zxid, and would make it old
+        // too soon. The second is that `due` needs a new entry. Rebuilding merges all entries whose
+        // time has passed into one at `now`, which keeps the map small.
         let is_reused = self.0.range(..due).any(|(_, known)| *known >= zxid);
         if is_reused || !self.0.contains_key(&due) {
             let previous = Zxid(zxid.0.saturating_sub(1));
 
-            // Rebuilding the map also merges the entries whose time has passed.
+            // Each entry is added twice, to split it at `zxid`. The zxids below `zxid` keep their
+            // time, or move to `now` if it has passed. The rest become old no earlier than `due`.
+            // If no zxid was reused, the split makes no difference.
             for (time, known) in std::mem::take(&mut self.0) {
                 self.add(known.min(previous), time.max(now));
                 self.add(known, time.max(due));

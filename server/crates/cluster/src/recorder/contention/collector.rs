@@ -28,8 +28,10 @@ pub(crate) struct Collector {
     /// The latest revision, or `None` while the mirror is not live.
     revision: Option<Arc<Revision>>,
     now: Timestamp,
-    /// The time at which the data directory ends, if one is being replayed. Times long before that
-    /// end get wider columns.
+    /// The time at which the recorded history ends, if the console is replaying the files of a
+    /// ZooKeeper data directory instead of watching a live cluster. Old statistics are kept only at
+    /// a coarse resolution, so times long before this end are collected in time buckets (columns)
+    /// that are wider than the usual second; see [`narrowest_column`].
     replay_end: Option<Timestamp>,
     profiler: Profiler,
     counters: Counters,

@@ -9,10 +9,12 @@ use zooscope_protocol::fact::Guidance;
 use super::applications::APPLICATIONS;
 use super::{Evidence, ReleaseRule, all_recipes, declared, known_software};
 
-/// Each sentence is listed once, at the first recipe that has it.
+/// Builds the text that is compared with the snapshot: a title for each recipe, followed by its
+/// guidance sentences. A sentence that several recipes share is listed only under the first one.
 #[derive(Default)]
 struct Listing {
     text: String,
+    /// The sentences that are already in `text`.
     known: BTreeSet<String>,
 }
 
