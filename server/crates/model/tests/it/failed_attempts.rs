@@ -206,9 +206,7 @@ impl Scene {
     }
 
     fn is_reported(&self) -> bool {
-        [FindingCode::HeldLong, FindingCode::HeldLong]
-            .into_iter()
-            .any(|code| find(&self.now, code).is_some())
+        find(&self.now, FindingCode::HeldLong).is_some()
     }
 }
 
