@@ -42,7 +42,10 @@ pub struct Trial {
 #[derive(Debug)]
 pub enum Start {
     Listens(ApiClient),
-    Exited { code: Option<i32>, output: String },
+    Exited {
+        code: Option<i32>,
+        output: String,
+    },
     /// The console has reached the failpoint that was armed for this start.
     AtFailpoint,
 }

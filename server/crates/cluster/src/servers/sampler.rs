@@ -90,18 +90,12 @@ enum Contact {
 enum Identity {
     /// The address has not been compared with the others since its answers were last interrupted.
     /// `same_as` is the result of the comparison before that, if there was one.
-    Assumed {
-        same_as: Option<String>,
-    },
+    Assumed { same_as: Option<String> },
     /// A comparison has shown that the address leads to a single server.
-    Compared {
-        same_as: Option<String>,
-    },
+    Compared { same_as: Option<String> },
     /// The address leads to several servers. `steady_rounds` counts the consecutive answers that
     /// could nevertheless all have come from one server.
-    Balancer {
-        steady_rounds: u32,
-    },
+    Balancer { steady_rounds: u32 },
     /// The address was taken for a load balancer, but its answers have looked like those of one
     /// server for so long that it is compared again.
     SteadyBalancer,
