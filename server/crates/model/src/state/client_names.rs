@@ -486,6 +486,6 @@ fn is_registration(path: &ZnodePath) -> bool {
     path.segments().rev().skip(1).take(2).any(is_presence_name)
 }
 
-fn is_ip_address(text: &str) -> bool {
+pub(crate) fn is_ip_address(text: &str) -> bool {
     text.parse::<IpAddr>().is_ok()
 }

@@ -733,6 +733,23 @@ fn flink_leaders_that_replace_each_other_are_reported() {
     assert_eq!(run.verdicts(), []);
 }
 
+#[test]
+fn flink_leader_keeps_its_name_while_it_is_replaced() {
+    const ADDRESS: &str = "/flink/leader/dispatcher/connection_info";
+
+    let mut run = Run::new();
+    run.join("/flink/leader/latch", LATCH, 2);
+    run.change(|zk| zk.create("/flink/jobs/a/locks/b", 1, b"192.0.2.2"));
+    run.change(|zk| zk.create(ADDRESS, 1, b"node-3:6123"));
+    run.wait(60);
+    assert_contains(&run.sentence(), "node-3:6123");
+
+    run.leave(ADDRESS);
+    run.change(|zk| zk.create(ADDRESS, 2, b"node-2:6123"));
+    run.wait(2);
+    assert_contains(&run.sentence(), "node-3:6123");
+}
+
 const ELECTOR_LOCK: &str = "/hadoop-ha/files/ActiveStandbyElectorLock";
 const BREADCRUMB: &str = "/hadoop-ha/files/ActiveBreadCrumb";
 

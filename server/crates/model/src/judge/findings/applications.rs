@@ -15,6 +15,7 @@ use super::Check;
 use crate::learn::ObservedSymptom;
 use crate::recognize::recipes::{Symptom, SymptomKind, mapping_of};
 use crate::state::ClusterState;
+use crate::state::client_names::is_ip_address;
 
 pub(super) const CHECKS: &[Check] = &[lasting_symptoms];
 
@@ -116,10 +117,15 @@ fn fact(state: &ClusterState, symptom: &Symptom, first_seen: Timestamp) -> Findi
             let tenure = state.observations.tenure(&symptom.about);
             let first = tenure.and_then(|tenure| state.contender(&tenure.holder));
 
+            // While two leaders replace each other's znodes, the session's only name may be the IP
+            // address that Curator has written elsewhere. The address that it published says more.
+            let name = state.client_names().of_session(*session);
+            let name = name.filter(|name| symptom.name.is_none() || !is_ip_address(&name.text));
+
             FindingFact::from(PublishedLeaderDiffers {
                 application,
                 role: Verbatim::new(*role),
-                published: match state.client_names().of_session(*session) {
+                published: match name {
                     Some(_) => state.session_client(*session, &symptom.evidence),
                     None => Client::new(&symptom.evidence, symptom.name.as_deref(), Some(*session))
                         .with_address(state.session_report.client_address(*session)),
