@@ -62,6 +62,8 @@ pub struct ListParts {
     /// The time to pass to [`is_in_use`]. If it is set, the locks and families that are in use move
     /// from [`LockGroup::Other`] to [`LockGroup::Ranked`]. With `None` they stay where they are.
     pub in_use_at: Option<Timestamp>,
+    /// Whether the list is filtered. Each lock of a family then has a row of its own too.
+    pub is_filtered: bool,
 }
 
 impl LockLine {
@@ -110,7 +112,8 @@ impl LockLayout {
         let families = list.families.iter().map(|family| {
             let is_used = parts.in_use_at.is_some() && is_family_in_use(family);
             let line = LockLine::Family(family.pattern.clone());
-            (line, LockGroup::Other, is_used, family.locks)
+            let size = if parts.is_filtered { 0 } else { family.locks };
+            (line, LockGroup::Other, is_used, size)
         });
         let locks = list.rows.iter().map(|lock| {
             let is_used = parts.in_use_at.is_some_and(|now| is_in_use(lock, now))
@@ -321,6 +324,7 @@ mod tests {
             ranked: vec![line("/worst"), line("/o-1"), LockLine::Family(path("/o-*"))],
             in_use: vec![path("/held"), path("/unloaded")],
             in_use_at: Some(Timestamp(10_000)),
+            is_filtered: false,
         }
     }
 
@@ -345,6 +349,15 @@ mod tests {
             ]
         );
         assert_eq!([Other, Elections].map(|it| layout.size(it)), [387, 500]);
+    }
+
+    #[test]
+    fn filtered_list_counts_the_locks_of_a_family_once() {
+        let parts = ListParts {
+            is_filtered: true,
+            ..ListParts::default()
+        };
+        assert_eq!(LockLayout::of(&list(), &parts, None).size(Other), 390);
     }
 
     #[test]

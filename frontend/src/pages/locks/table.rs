@@ -276,6 +276,7 @@ fn follow_parts(
             ranked,
             in_use: in_use.get(),
             in_use_at: folds.get().then(|| in_use_at(clock)),
+            is_filtered: !data.query.read().is_empty(),
         }
     })
 }
