@@ -115,7 +115,7 @@ pub async fn measure_lock(connect: &str, console: &Console, span: Duration) -> B
     let visit = async {
         tokio::time::sleep(span).await;
         let mut highest = 0.0_f64;
-        for (range, chart) in [("&last=5m", "timeline"), ("", "wide-timeline")] {
+        for (range, chart) in [("&last=5m", "timeline"), ("&last=1h", "wide-timeline")] {
             let screen = format!("lock?path={}{range}", lock_path(0));
             open_screen(&browser, console, &screen).await;
             browser.find_id(chart).await;
