@@ -72,6 +72,15 @@ impl UsedFolder {
         console.run(&console.review_deletion("/old").await).await;
 
         console.stop().await;
+        // The console suggests patterns only for a tree that does not fit into memory. It rewrites
+        // this file of version 1 in its current format instead.
+        let accepted = json!({"version": 1, "content": {CLUSTER: ["/tables/*/parts/**"]}});
+        crate::write_private_file(
+            &console.data_dir(),
+            "accepted-patterns.json",
+            &accepted.to_string(),
+        );
+
         // The second run has users, so that it can also fill the stores that need a sign-in.
         console.write_config(&format!("{config}{}", users_config(&USERS)));
         console.restart().await;

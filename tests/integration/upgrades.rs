@@ -181,6 +181,43 @@ async fn folder_of_a_release_keeps_history_alerts_and_freeze() {
     }
 }
 
+/// Asserts that `actual` has every value of `expected`. Later versions may add fields to objects.
+#[track_caller]
+fn assert_contains(actual: &Value, expected: &Value, place: &str) {
+    match (actual, expected) {
+        (Value::Object(_), Value::Object(fields)) => {
+            for (name, field) in fields {
+                assert_contains(&actual[name], field, &format!("{place}.{name}"));
+            }
+        }
+        (Value::Array(items), Value::Array(expected)) if items.len() == expected.len() => {
+            for (index, (item, expected)) in items.iter().zip(expected).enumerate() {
+                assert_contains(item, expected, &format!("{place}[{index}]"));
+            }
+        }
+        _ => assert_eq!(actual, expected, "{place}"),
+    }
+}
+
+#[tokio::test]
+async fn folder_of_a_release_gives_the_figures_of_that_release() {
+    let answers = fs::read(package_file("data-folders/0.1.0-3.json")).unwrap();
+    let answers: BTreeMap<String, Value> = serde_json::from_slice(&answers).unwrap();
+    assert!(!answers.is_empty());
+
+    let mut trial = Trial::new(
+        &package_file("data-folders/0.1.0-3"),
+        &config(UNUSED_ADDRESS),
+    );
+    // The first start upgrades the folder, and the second one reads the result.
+    for _ in 0..2 {
+        let console = trial.start_listening().await;
+        for (url, expected) in &answers {
+            assert_contains(&console.get_json(url).await, expected, url);
+        }
+    }
+}
+
 #[tokio::test]
 async fn upgrade_completes_after_a_kill_in_each_step() {
     for folder in old_folders() {

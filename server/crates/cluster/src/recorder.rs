@@ -30,6 +30,8 @@ mod reader;
 mod released_holders;
 mod removals;
 mod servers;
+#[cfg(test)]
+mod stored_bytes;
 pub(crate) mod summary;
 pub(crate) mod summary_database;
 mod summed_range;

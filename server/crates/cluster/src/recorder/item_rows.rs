@@ -34,7 +34,7 @@ pub(super) struct ItemSummary {
 }
 
 #[derive(Debug, Serialize, Deserialize)]
-struct StoredClaim {
+pub(super) struct StoredClaim {
     session: Option<SessionId>,
     name: Option<String>,
     /// The other znodes from which the consumer's name was derived.
