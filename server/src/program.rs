@@ -12,9 +12,12 @@ use std::time::{Duration, Instant};
 
 use anyhow::Context;
 use clap::{Args, CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
+use futures::future::LocalBoxFuture;
 use futures::{FutureExt as _, TryFutureExt as _};
+use tokio::runtime::Runtime;
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
+use zooscope_cluster::zookeeper::close_all_sessions;
 use zooscope_demo::ensemble::PrivateEnsemble;
 use zooscope_demo::workload::{self, Workload};
 use zooscope_demo::{ClientLog, Observer, Pace, zookeeper};
@@ -524,16 +527,26 @@ async fn test_alert(config: &Config) -> anyhow::Result<()> {
 }
 
 fn block_on<E: Into<Failure>>(work: impl Future<Output = Result<(), E>>) -> Result<(), Failure> {
-    let runtime = tokio::runtime::Runtime::new().context("cannot start threads")?;
-    // The future is boxed, so that Tokio's `block_on` is compiled only once for all commands.
-    runtime.block_on(work.err_into().boxed_local())
+    let runtime = Runtime::new().context("cannot start threads")?;
+    run_to_end(&runtime, work.err_into().boxed_local())
 }
 
 fn run_client(command: cli::Command) -> Result<(), Failure> {
-    let runtime = tokio::runtime::Runtime::new().context("cannot start threads")?;
-    let result = runtime.block_on(cli::run(command).boxed_local());
+    let runtime = Runtime::new().context("cannot start threads")?;
+    let result = run_to_end(&runtime, cli::run(command).boxed_local());
     // Don't wait until the mirror is freed znode by znode.
     runtime.shutdown_background();
+    result
+}
+
+/// Runs a command, and then closes its ZooKeeper sessions, however it has ended. The future is
+/// boxed, so that Tokio's `block_on` is compiled only once for all commands.
+fn run_to_end(
+    runtime: &Runtime,
+    command: LocalBoxFuture<'_, Result<(), Failure>>,
+) -> Result<(), Failure> {
+    let result = runtime.block_on(command);
+    runtime.block_on(close_all_sessions());
     result
 }
 

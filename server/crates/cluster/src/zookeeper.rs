@@ -19,6 +19,7 @@ pub use connect::{
 };
 pub use error::{Error, Reaction};
 pub use kerberos::KerberosLogin;
+pub use relay::close_all_sessions;
 pub use route::SocksProxy;
 pub use server::Server;
 pub use session::{CommitError, SessionHandle};

@@ -27,12 +27,13 @@ impl ReloadRequests {
     }
 }
 
-/// Waits for Ctrl-C, or for any event that [`terminated`] waits for. The first poll installs the
-/// handlers.
+/// Waits for Ctrl-C, for the terminal to close, or for any event that [`terminated`] waits for. The
+/// first poll installs the handlers.
 pub async fn interrupted() {
     tokio::select! {
         _ = tokio::signal::ctrl_c() => {}
         () = terminated() => {}
+        () = terminal_closed() => {}
     }
 }
 

@@ -7,10 +7,12 @@
 //! - It limits the length of replies and the number of queued watch events. The client has no limit
 //!   for either (`session/mod.rs`).
 //! - On a busy ensemble, it forwards watch events in bunches, to save processor time.
+//! - It closes all sessions when the process exits.
 //!
 //! The client connects to the relay on a loopback port. If a server exceeds a limit, the relay
 //! closes the connection, which leads to a new session.
 
+mod closing;
 mod fields;
 mod handshake;
 mod pace;
@@ -41,12 +43,14 @@ use zooscope_host::socket_owner::{PeerUser, peer_user};
 use zooscope_protocol::Zxid;
 use zooscope_protocol::cluster::connection_test::ConnectCause;
 
+pub use self::closing::close_all_sessions;
+use self::closing::{CONNECTIONS, EXITING, close_session};
 use self::handshake::ConnectFailure;
 use self::pace::EventPace;
 pub(super) use self::pass::Pass;
 use self::replies::{PendingReads, mark_null_data};
 pub(super) use self::requests::NULL_DATA;
-use self::requests::forward_requests;
+use self::requests::{RequestsEnd, forward_requests};
 use super::limit::MAX_REQUEST_BYTES;
 use super::{
     ConnectOptions, Credentials, Dialer, Endpoint, Error, KerberosLogin, Server, Stream, srvr,
@@ -202,7 +206,10 @@ async fn accept(listener: TcpListener, upstream: Arc<Upstream>) {
         };
 
         let upstream = upstream.clone();
-        tokio::spawn(async move {
+        CONNECTIONS.spawn(async move {
+            if EXITING.is_cancelled() {
+                return;
+            }
             if !upstream.admits(peer, local).await {
                 tracing::warn!(%peer, "rejected a connection to ZooKeeper through the console, because it may be another user's");
                 return;
@@ -340,19 +347,23 @@ impl Upstream {
 
     async fn forward(&self, client: TcpStream, server: Stream) -> Result<(), RelayError> {
         let (from_client, mut to_client) = client.into_split();
-        let (mut from_server, to_server) = tokio::io::split(server);
+        let (mut from_server, mut to_server) = tokio::io::split(server);
         let reads = PendingReads::default();
         let unanswered = watch::Sender::new(0);
-        let requests = forward_requests(from_client, to_server, &reads, &unanswered);
+        let requests = forward_requests(from_client, &mut to_server, &reads, &unanswered);
         let replies = self.forward_replies(&mut from_server, &mut to_client, &reads, &unanswered);
-        tokio::pin!(requests, replies);
+        let mut replies = Box::pin(replies);
 
-        tokio::select! {
-            closed = &mut requests => {
-                closed?;
-                timeout(DRAIN_TIMEOUT, replies).await.unwrap_or(Ok(()))
+        let end = tokio::select! {
+            end = requests => end?,
+            ended = &mut replies => return ended,
+        };
+        match end {
+            RequestsEnd::ClientClosed => timeout(DRAIN_TIMEOUT, replies).await.unwrap_or(Ok(())),
+            RequestsEnd::ProcessExits => {
+                drop(replies);
+                Ok(close_session(&mut from_server, &mut to_server).await?)
             }
-            ended = &mut replies => ended,
         }
     }
 

@@ -13,6 +13,7 @@ use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _, BufReader, BufWriter}
 use tokio::sync::watch;
 use zooscope_host::secret::random_id;
 
+use super::closing::EXITING;
 use super::fields::{
     CHECK, CREATE, CREATE_CONTAINER, CREATE_TTL, CREATE2, DELETE, Fields, MULTI, SET_DATA,
 };
@@ -23,22 +24,35 @@ use super::{BUFFER_BYTES, MAX_REQUEST_BYTES, read_frame, with_length};
 /// the process, so no znode has it.
 pub(in crate::zookeeper) static NULL_DATA: LazyLock<String> = LazyLock::new(random_id);
 
-/// Forwards requests until the client closes its side, and counts each of them in `unanswered`.
+pub(super) enum RequestsEnd {
+    ClientClosed,
+    /// The connection is still open, and the server has received only whole requests.
+    ProcessExits,
+}
+
+/// Forwards requests until the client closes its side or the process exits, and counts each of them
+/// in `unanswered`.
 pub(super) async fn forward_requests(
     client: impl AsyncRead + Unpin,
     server: impl AsyncWrite + Unpin,
     reads: &PendingReads,
     unanswered: &watch::Sender<u64>,
-) -> io::Result<()> {
+) -> io::Result<RequestsEnd> {
     let mut client = BufReader::with_capacity(BUFFER_BYTES, client);
     let mut server = BufWriter::with_capacity(BUFFER_BYTES, server);
     loop {
-        let mut request = match read_frame(&mut client, MAX_REQUEST_BYTES).await {
-            Ok(request) => request,
-            Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => {
-                return server.shutdown().await;
+        let request = read_frame(&mut client, MAX_REQUEST_BYTES);
+        let mut request = match EXITING.run_until_cancelled(request).await {
+            Some(Ok(request)) => request,
+            Some(Err(error)) if error.kind() == io::ErrorKind::UnexpectedEof => {
+                server.shutdown().await?;
+                return Ok(RequestsEnd::ClientClosed);
             }
-            Err(error) => return Err(error),
+            Some(Err(error)) => return Err(error),
+            None => {
+                server.flush().await?;
+                return Ok(RequestsEnd::ProcessExits);
+            }
         };
 
         let mut unused = Vec::new();
