@@ -199,6 +199,18 @@ async fn set_never_overwrites_a_change(shell: &Shell) {
     shell.undo(&output).await;
     assert_eq!(shell.data("/config").await.unwrap(), NEW);
 
+    let broken = "zooscope get /missing | sed s/1/2/ | zooscope set /config - --yes";
+    shell.expect(broken, 2, "add --allow-empty").await;
+    assert_eq!(shell.data("/config").await.unwrap(), NEW);
+    shell
+        .expect("zooscope create /copy - --yes", 2, "add --allow-empty")
+        .await;
+    assert_eq!(shell.data("/copy").await, None);
+    shell
+        .expect(&format!("{broken} --allow-empty"), 0, "Done")
+        .await;
+    assert_eq!(shell.data("/config").await.unwrap(), b"");
+
     // The mirror has only the start of this data.
     let long = "head -c 10000 /dev/zero | zooscope set /config - --yes";
     shell.expect(long, 0, "Binary data: 13 bytes").await;

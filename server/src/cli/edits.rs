@@ -69,6 +69,10 @@ struct DataFlags {
     /// Read the data from this file, byte for byte.
     #[arg(long, conflicts_with = "data")]
     file: Option<PathBuf>,
+    /// Accept an empty standard input. It is otherwise refused, because a command that fails
+    /// earlier in a pipe prints nothing.
+    #[arg(long)]
+    allow_empty: bool,
 }
 
 #[derive(Debug, Args)]
@@ -155,7 +159,8 @@ impl DataFlags {
             (None, None) => return Ok(Bytes::default()),
         };
 
-        let (name, data) = match file.as_os_str() == STANDARD_INPUT {
+        let is_standard_input = file.as_os_str() == STANDARD_INPUT;
+        let (name, data) = match is_standard_input {
             true => ("the standard input".into(), read_limited(std::io::stdin())),
             false => (
                 file.to_string_lossy(),
@@ -164,6 +169,11 @@ impl DataFlags {
         };
         let data = data.map_err(|error| Failure::usage(format!("cannot read {name}: {error}")))?;
 
+        if data.is_empty() && is_standard_input && !self.allow_empty {
+            return Err(Failure::usage(
+                "nothing was changed, because the standard input is empty; to write empty data, add --allow-empty",
+            ));
+        }
         if data.len() > SetData::MAX_DATA {
             return Err(Failure::usage(format!(
                 "{name} has more than {} bytes, which is the limit for a znode",
