@@ -114,14 +114,6 @@ pub fn truncated_text(data: &[u8]) -> Option<&str> {
     }
 }
 
-/// Reads `90s`, `30m`, `12h` or `7d` as milliseconds.
-pub fn parse_duration(text: &str) -> Option<u64> {
-    let duration = humantime::parse_duration(text).ok()?;
-    u64::try_from(duration.as_millis())
-        .ok()
-        .filter(|millis| *millis > 0)
-}
-
 /// Formats a time between 1970 and 9999 as `2026-03-04 05:06:07.089`.
 pub fn format_timestamp(epoch_millis: i64, offset_minutes: i64) -> String {
     let local = epoch_millis
@@ -240,16 +232,6 @@ mod tests {
         assert_eq!(format_preview(b"{\n  \"a\": 1\n}"), "{ \"a\": 1 }");
         assert_eq!(format_preview("büro".as_bytes().split_at(2).0), "b");
         assert_eq!(format_preview(&[0x1f, 0x8b, 8]), "1f 8b 08 ");
-    }
-
-    #[test]
-    fn duration_has_a_unit() {
-        assert_eq!(parse_duration(" 90s"), Some(90_000));
-        assert_eq!(parse_duration("7d"), Some(604_800_000));
-        assert_eq!(parse_duration("1h 30m"), Some(5_400_000));
-        for wrong in ["", "m", "5", "-5m", "0h", "99999999999999999d"] {
-            assert_eq!(parse_duration(wrong), None, "{wrong}");
-        }
     }
 
     #[test]

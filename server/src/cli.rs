@@ -40,6 +40,7 @@ use zooscope_host::error_chain;
 use zooscope_host::signals;
 use zooscope_protocol::action::RequeuePlace;
 use zooscope_protocol::action::refusal::Reason;
+use zooscope_protocol::text::duration::parse_duration;
 use zooscope_protocol::{RefusalCode, Severity, ZnodePath};
 use zooscope_replay::{FindError, LoadError};
 
@@ -242,8 +243,8 @@ pub(crate) enum ViewCommand {
         #[command(flatten)]
         lock: LockFlags,
         /// How far back, such as 30m or 2d. Default: 1h, or all of the files.
-        #[arg(long, value_name = "DURATION")]
-        since: Option<humantime::Duration>,
+        #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
+        since: Option<Duration>,
     },
     /// Rank the locks by waiting, or explain why one is slow.
     ///
@@ -255,8 +256,8 @@ pub(crate) enum ViewCommand {
         #[arg(value_parser = LockArgument::parse)]
         path: Option<LockArgument>,
         /// How far back, up to 14d. Default: 1h, or all of the files.
-        #[arg(long, value_name = "DURATION")]
-        since: Option<humantime::Duration>,
+        #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
+        since: Option<Duration>,
         /// The maximum number of locks, and of clients.
         #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u32).range(1..=10_000))]
         limit: u32,

@@ -31,6 +31,7 @@ use zooscope_host::secret::{Secret, read_private_file, sha256_hex};
 use zooscope_model::{Declarations, Thresholds};
 use zooscope_protocol::action::refusal::ClusterRefusal;
 use zooscope_protocol::api::link::LinkTemplate;
+use zooscope_protocol::text::duration;
 use zooscope_protocol::{AuthMode, Declaration, PathPattern};
 
 use self::sources::Sources;
@@ -404,7 +405,7 @@ impl Config {
 /// Parses a time such as `90s`, `10m` or `2h`, from one second to one day.
 fn parse_duration(text: &str) -> Option<Duration> {
     let range = Duration::from_secs(1)..=Duration::from_secs(86_400);
-    humantime::parse_duration(text)
+    duration::parse_duration(text)
         .ok()
         .filter(|duration| range.contains(duration))
 }

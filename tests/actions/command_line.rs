@@ -141,6 +141,20 @@ async fn reading_works_directly_and_through_console() {
 }
 
 #[tokio::test]
+async fn ambiguous_unit_is_refused_by_each_flag() {
+    for command in [
+        "history /l --since 30M",
+        "contention --since 1h30M",
+        "who /l --at 30M",
+        "create /a --ttl 5M",
+        "mute /l --for 5M",
+        "invite --expires 5M",
+    ] {
+        expect(command, &[], 2, "minutes or months").await;
+    }
+}
+
+#[tokio::test]
 async fn wrong_source_is_an_error() {
     for command in ["history", "release", "requeue", "create", "rm"] {
         expect(

@@ -6,6 +6,7 @@ use zooscope_protocol::action::DeadLetter;
 use zooscope_protocol::finding::FixKind;
 use zooscope_protocol::history::problem::ProblemRow;
 use zooscope_protocol::stream::view::LockList;
+use zooscope_protocol::text::duration::parse_duration;
 use zooscope_protocol::{
     Action, ActionKind, Lock, Member, Permission, Target, Timestamp, ZnodePath,
 };
@@ -13,7 +14,6 @@ use zooscope_protocol::{
 use super::FrameDialogs;
 use crate::app::cluster_switch::route_in;
 use crate::components::copy_page_link;
-use crate::format::parse_duration;
 use crate::pages::tree::TreeDialog;
 use crate::pages::tree::transfer::TransferDraft;
 use crate::panels::problem::parts::{copy_report, incident_key, scope_page};
@@ -393,7 +393,7 @@ fn rewind_offer(query: &str) -> Option<Offer> {
     match argument(query, "rewind")? {
         "" => Some(Offer::new("Rewind", Command::Rewind(0))),
         duration => {
-            let millis = i64::try_from(parse_duration(duration)?).ok()?;
+            let millis = i64::try_from(parse_duration(duration).ok()?.as_millis()).ok()?;
             Some(Offer::new(
                 format!("Rewind {duration}"),
                 Command::Rewind(millis),

@@ -5,7 +5,7 @@ use std::time::Duration;
 use leptos::prelude::*;
 use zooscope_protocol::finding::HarmLevel;
 use zooscope_protocol::history::{Direction, Incident};
-use zooscope_protocol::text::moment::parse_moment;
+use zooscope_protocol::text::moment::{ParseMomentError, parse_moment};
 use zooscope_protocol::{Timestamp, ZnodePath};
 
 use crate::browser::scoped_timeout;
@@ -218,7 +218,10 @@ fn time_entry(rewind: Rewind) -> AnyView {
 /// Parses the time that the user has typed. An error is a sentence to show to the user.
 fn typed_moment(typed: &str, clock: Clock) -> Result<Timestamp, &'static str> {
     let now = clock.present();
-    let at = parse_moment(typed, now, utc_offset_minutes).map_err(|_| text::TIME_FORMATS)?;
+    let at = parse_moment(typed, now, utc_offset_minutes).map_err(|error| match error {
+        ParseMomentError::Ambiguous => text::AMBIGUOUS_UNIT,
+        ParseMomentError::Invalid => text::TIME_FORMATS,
+    })?;
 
     if clock.files().is_some_and(|files| !files.contains(at)) {
         return Err("This time is not in the files.");

@@ -4,11 +4,13 @@ use std::ffi::OsString;
 use std::fs::File;
 use std::io::Read;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use clap::Args;
 use zooscope_protocol::action::operation::PlanRequest;
 use zooscope_protocol::action::refusal::{Reason, ZnodeRefusal};
 use zooscope_protocol::action::{Create, CreateMode, SetData};
+use zooscope_protocol::text::duration::parse_duration;
 use zooscope_protocol::{Action, Bytes, RefusalCode, ZnodePath};
 
 use super::actions::{
@@ -86,8 +88,8 @@ struct ModeFlags {
     container: bool,
     /// Let ZooKeeper delete the znode if it has no children and is unchanged for this long, such as
     /// 30m.
-    #[arg(long, value_name = "DURATION")]
-    ttl: Option<humantime::Duration>,
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
+    ttl: Option<Duration>,
 }
 
 pub(super) async fn create(flags: &CreateFlags) -> Result<(), Failure> {

@@ -7,6 +7,7 @@ use zooscope_protocol::api::command::{MarkAsFault, MuteIncident};
 use zooscope_protocol::api::request::ProblemsRequest;
 use zooscope_protocol::history::MuteRequest;
 use zooscope_protocol::history::problem::{ProblemRow, ProblemState};
+use zooscope_protocol::text::duration::parse_duration;
 
 use super::client::{Client, ConnectionFlags, hide_direct_flags};
 use super::terminal::visible_json;
@@ -28,10 +29,11 @@ pub(crate) struct IncidentFlags {
 
 /// Parses a duration, and rounds it up to whole minutes.
 pub(super) fn parse_minutes(text: &str) -> Result<u32, String> {
-    let duration = humantime::parse_duration(text).ok();
-    let duration = duration.filter(|duration| *duration >= Duration::from_secs(60));
-    let seconds = duration.ok_or("write a time from 1m to 7d")?.as_secs();
-    Ok(u32::try_from(seconds.div_ceil(60)).unwrap_or(u32::MAX))
+    let duration = parse_duration(text).map_err(|error| error.to_string())?;
+    if duration < Duration::from_secs(60) {
+        return Err("write a time from 1m to 7d".to_owned());
+    }
+    Ok(u32::try_from(duration.as_secs().div_ceil(60)).unwrap_or(u32::MAX))
 }
 
 /// Mutes the alerts of a problem for this many minutes. A value of 0 ends the mute.

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use clap::Args;
 use zooscope_protocol::access::invitation::{Invitation, InvitationLink, NewInvitation};
+use zooscope_protocol::text::duration::parse_duration;
 
 use super::table::table;
 use super::{Failure, one_line, print};
@@ -16,7 +17,7 @@ pub(crate) struct InviteFlags {
     #[arg(default_value = "viewer")]
     guest: String,
     /// How long the link can be opened, 1m to 7d.
-    #[arg(long, value_name = "TIME", default_value = "1h", value_parser = humantime::parse_duration)]
+    #[arg(long, value_name = "TIME", default_value = "1h", value_parser = parse_duration)]
     expires: Duration,
     /// List the invitations instead.
     #[arg(long, conflicts_with_all = ["guest", "expires", "revoke"])]

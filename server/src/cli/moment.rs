@@ -1,5 +1,6 @@
 //! A time or a zxid on the command line.
 
+use zooscope_protocol::text::moment::ParseMomentError;
 use zooscope_protocol::{Timestamp, Zxid};
 
 use super::Failure;
@@ -30,6 +31,7 @@ impl Moment {
 
         match clock::parse_moment(text, clock::now()) {
             Ok(_) => Ok(Self::Time(TypedTime(text.to_owned()))),
+            Err(error @ ParseMomentError::Ambiguous) => Err(error.to_string()),
             Err(error) => Err(format!("{error}, and a zxid like 0x1a4")),
         }
     }

@@ -1,6 +1,7 @@
 //! The output of the reading commands.
 
 use std::io::IsTerminal as _;
+use std::time::Duration;
 
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -296,7 +297,7 @@ fn recorded_time(client: &Client, flags: &FilesFlags) -> Result<Option<Timestamp
     }
 }
 
-fn history_start(client: &Client, since: Option<humantime::Duration>) -> Timestamp {
+fn history_start(client: &Client, since: Option<Duration>) -> Timestamp {
     let now = client.now();
     let millis = match (since, client.files) {
         (Some(since), _) => since.as_millis().try_into().unwrap_or(i64::MAX),

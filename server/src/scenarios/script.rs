@@ -4,6 +4,7 @@ use std::f64::consts::TAU;
 use std::ops::RangeInclusive;
 
 use zooscope_protocol::Declaration;
+use zooscope_protocol::text::duration::parse_duration;
 
 pub(super) const SECOND: i64 = 1_000;
 pub(super) const MINUTE: i64 = 60 * SECOND;
@@ -302,7 +303,7 @@ impl Length {
 }
 
 fn parse_time(text: &str) -> i64 {
-    humantime::parse_duration(text).expect(text).as_millis() as i64
+    parse_duration(text).expect(text).as_millis() as i64
 }
 
 /// Formats a time like `2m40s` or `3d12h00m40s`.

@@ -3,6 +3,7 @@
 use leptos::html::Input;
 use leptos::prelude::*;
 use zooscope_protocol::action::{Create, CreateMode};
+use zooscope_protocol::text::duration::{ParseDurationError, parse_duration};
 use zooscope_protocol::{Action, Bytes, ZnodePath};
 
 use super::TreeDialogs;
@@ -10,10 +11,11 @@ use crate::components::{
     CodeEditor, EditorStatus, PathField, ReviewForm, code_editor, focus_field_on_mount,
     review_form, segmented_control, syntax_label, when,
 };
-use crate::format::{Language, parse_duration};
+use crate::format::Language;
 use crate::lists::join_path;
 use crate::router::Router;
 use crate::state::Review;
+use crate::text;
 
 #[derive(Clone, Copy)]
 struct Fields {
@@ -145,8 +147,14 @@ fn with_lifetime(mode: CreateMode, lifetime: &str) -> Result<CreateMode, String>
         return Ok(mode);
     }
 
-    parse_duration(lifetime)
-        .filter(|millis| *millis <= CreateMode::MAX_TTL_MS)
+    let duration = parse_duration(lifetime);
+    if duration == Err(ParseDurationError::Ambiguous) {
+        return Err(text::AMBIGUOUS_UNIT.to_owned());
+    }
+
+    (duration.ok())
+        .and_then(|duration| u64::try_from(duration.as_millis()).ok())
+        .filter(|millis| (1..=CreateMode::MAX_TTL_MS).contains(millis))
         .map(CreateMode::Ttl)
         .ok_or_else(|| "Enter a time to live, for example 30m, 12h or 7d.".to_owned())
 }

@@ -5,6 +5,7 @@ use std::cmp::Ordering;
 use std::ops::ControlFlow;
 
 use regex::bytes::{Match, Regex, RegexBuilder};
+use zooscope_protocol::text::duration::{ParseDurationError, parse_duration};
 use zooscope_protocol::text::escape::url_decoded;
 use zooscope_protocol::tree::search::{Excerpt, SearchMatch, SearchPage};
 use zooscope_protocol::zookeeper::ids::ParseIdError;
@@ -508,8 +509,12 @@ impl Condition {
         };
 
         let age = |expected| {
-            let age = humantime::parse_duration(value)
-                .map_err(|_| format!("write an age, for example `{key}:30d` or `{key}:1h`"))?;
+            let age = parse_duration(value).map_err(|error| match error {
+                ParseDurationError::Ambiguous => error.to_string(),
+                ParseDurationError::Invalid => {
+                    format!("write an age, for example `{key}:30d` or `{key}:1h`")
+                }
+            })?;
             let limit = u64::try_from(age.as_millis()).unwrap_or(u64::MAX);
             Ok(Self::exact(
                 |znode, now| znode.stat().mtime.millis_until(now),

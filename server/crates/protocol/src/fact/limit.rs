@@ -6,7 +6,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::text::duration::format_duration;
+use crate::text::duration::{ParseDurationError, format_duration, parse_duration};
 
 /// The durations after which a lock or queue gets a warning, and after which that warning can
 /// become critical.
@@ -149,7 +149,7 @@ impl Limit {
     /// # Errors
     /// If the text is invalid, the error tells the user what to write instead.
     pub fn parse(self, text: &str) -> Result<u32, &'static str> {
-        let text = text.trim().to_lowercase();
+        let text = text.trim();
         if self == Self::GiveUps {
             let number = text.trim_end_matches('%').trim().parse().ok();
             return number
@@ -157,6 +157,7 @@ impl Limit {
                 .ok_or("write a percentage from 1 to 100, such as 30%");
         }
         if self == Self::Depth {
+            let text = text.to_lowercase();
             let number = text
                 .strip_suffix("items")
                 .or(text.strip_suffix("item"))
@@ -167,7 +168,10 @@ impl Limit {
                 .map_err(|_| "write a number of items, such as 500");
         }
 
-        let time = humantime::parse_duration(&text).ok();
+        let time = match parse_duration(text) {
+            Err(ParseDurationError::Ambiguous) => return Err(ParseDurationError::AMBIGUOUS),
+            time => time.ok(),
+        };
         let time = time.filter(|time| !time.is_zero() && time.subsec_nanos() == 0);
         time.and_then(|time| u32::try_from(time.as_secs()).ok())
             .ok_or("write a time in whole seconds or more, such as 90s or 20 minutes")
@@ -272,7 +276,8 @@ mod tests {
             }
         }
 
-        assert_eq!(Limit::Hold.parse(" 20M "), Ok(1_200), "minutes, not months");
+        assert_eq!(Limit::Hold.parse(" 20 Min "), Ok(1_200));
+        assert_eq!(Limit::Hold.parse("20M"), Err(ParseDurationError::AMBIGUOUS));
         for text in ["", "20", "-1s", "0s", "1500ms", "soon", "999 years"] {
             assert!(Limit::Hold.parse(text).is_err(), "{text}");
         }

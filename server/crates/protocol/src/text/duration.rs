@@ -1,4 +1,6 @@
-//! Formats durations for the frontend and the command line.
+//! Reads and formats durations for the frontend, the command line and the configuration.
+
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
@@ -26,6 +28,39 @@ pub enum Bound {
     /// The true duration may be shorter or longer, because both its start and its end may be later
     /// than measured.
     About,
+}
+
+/// Why a text is not a duration.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum ParseDurationError {
+    #[error("{}", Self::AMBIGUOUS)]
+    Ambiguous,
+    #[error("write a number with a unit, such as 90s, 30m, 12h or 7d")]
+    Invalid,
+}
+
+impl ParseDurationError {
+    pub(crate) const AMBIGUOUS: &str =
+        "the unit M could mean minutes or months; write m, or months";
+}
+
+/// Reads a duration that a user has typed, such as `90s`, `1h 30m` or `20 Minutes`.
+///
+/// # Errors
+/// The unit `M` is refused, because other programs read it as minutes or as months.
+#[expect(
+    clippy::disallowed_methods,
+    reason = "everything else calls this function"
+)]
+pub fn parse_duration(text: &str) -> Result<Duration, ParseDurationError> {
+    let duration = humantime::parse_duration(&text.to_lowercase());
+    let duration = duration.map_err(|_| ParseDurationError::Invalid)?;
+
+    let mut units = text.split(|letter: char| !letter.is_alphabetic());
+    match units.any(|unit| unit == "M") {
+        true => Err(ParseDurationError::Ambiguous),
+        false => Ok(duration),
+    }
 }
 
 impl Elapsed {
@@ -126,6 +161,25 @@ pub fn format_elapsed(since: Timestamp, now: Timestamp) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn duration_needs_an_unambiguous_unit() {
+        for (text, seconds) in [
+            (" 90s", 90),
+            ("30m", 1_800),
+            ("1H 30Min", 5_400),
+            ("7d", 604_800),
+            ("1month", 2_630_016),
+        ] {
+            assert_eq!(parse_duration(text), Ok(Duration::from_secs(seconds)));
+        }
+        for text in ["30M", " 5 M ", "1h30M", "5M30s"] {
+            assert_eq!(parse_duration(text), Err(ParseDurationError::Ambiguous));
+        }
+        for text in ["", "m", "M", "5", "-5m", "99999999999999999d"] {
+            assert_eq!(parse_duration(text), Err(ParseDurationError::Invalid));
+        }
+    }
 
     #[test]
     fn start_in_seconds_gives_the_same_duration() {

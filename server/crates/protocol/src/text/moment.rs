@@ -1,14 +1,21 @@
 //! Reads a moment that a user has typed, for the frontend's time field and for `--at`.
 
+use std::time::Duration;
+
+use super::duration::{ParseDurationError, parse_duration};
 use crate::Timestamp;
 
 const MINUTE_MS: i64 = 60_000;
 const DAY_MS: i64 = 24 * 60 * MINUTE_MS;
 
-/// The text is in none of the formats of [`parse_moment`].
+/// Why a text is not a moment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("a time must look like 5m, 01:35, 2026-01-31 01:35 or 2026-01-31T01:35:00Z")]
-pub struct ParseMomentError;
+pub enum ParseMomentError {
+    #[error("{}", ParseDurationError::Ambiguous)]
+    Ambiguous,
+    #[error("a time must look like 5m, 01:35, 2026-01-31 01:35 or 2026-01-31T01:35:00Z")]
+    Invalid,
+}
 
 /// Accepts a duration before `now` (`5m`, `-1h 30m`, `2d ago`), the latest occurrence of a time of
 /// day (`01:35`, `01:35:20`), a date with or without a time, and RFC 3339.
@@ -25,18 +32,20 @@ pub fn parse_moment(
 ) -> Result<Timestamp, ParseMomentError> {
     let text = text.trim();
 
-    duration_ago(text, now)
-        .or_else(|| time_of_day(text, now, utc_offset_minutes))
-        .or_else(|| date_and_time(text, utc_offset_minutes))
-        .ok_or(ParseMomentError)
+    let age = text.strip_prefix(['-', '−']).unwrap_or(text);
+    let age = age.strip_suffix(" ago").unwrap_or(age);
+
+    let moment = match parse_duration(age) {
+        Ok(age) => ago(age, now),
+        Err(ParseDurationError::Ambiguous) => return Err(ParseMomentError::Ambiguous),
+        Err(ParseDurationError::Invalid) => time_of_day(text, now, utc_offset_minutes)
+            .or_else(|| date_and_time(text, utc_offset_minutes)),
+    };
+    moment.ok_or(ParseMomentError::Invalid)
 }
 
-fn duration_ago(text: &str, now: Timestamp) -> Option<Timestamp> {
-    let text = text.strip_prefix(['-', '−']).unwrap_or(text);
-    let text = text.strip_suffix(" ago").unwrap_or(text);
-    let millis = humantime::parse_duration(text).ok()?.as_millis();
-
-    let at = now.0.checked_sub(i64::try_from(millis).ok()?)?;
+fn ago(age: Duration, now: Timestamp) -> Option<Timestamp> {
+    let at = now.0.checked_sub(i64::try_from(age.as_millis()).ok()?)?;
     (at >= 0).then_some(Timestamp(at))
 }
 
@@ -145,7 +154,8 @@ mod tests {
             "99y",
             "é:é",
         ] {
-            assert_eq!(parse(text), Err(ParseMomentError), "{text}");
+            assert_eq!(parse(text), Err(ParseMomentError::Invalid), "{text}");
         }
+        assert_eq!(parse("30M ago"), Err(ParseMomentError::Ambiguous));
     }
 }
