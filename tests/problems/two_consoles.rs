@@ -284,6 +284,17 @@ async fn only_one_of_two_releases_succeeds_and_both_consoles_know_it() {
         );
     }
 
+    // Either console may be the one that sends the alerts.
+    let url = "/clusters/test/findings?code=released_holder_alive";
+    for console in [&fast, &slow] {
+        let about = |findings: &Value, lock| {
+            let items = findings["rows"].as_array().unwrap().iter();
+            items.filter(|it| it["about"]["directory"] == lock).count()
+        };
+        let warns_once = |findings: &Value| about(findings, "/numbered") == 1;
+        console.wait_for_json(url, warns_once).await;
+    }
+
     for name in clients[0].list_children("/zooscope/ops").await.unwrap() {
         let (data, _) = clients[0]
             .get_data(&format!("/zooscope/ops/{name}"))

@@ -10,6 +10,7 @@ use zooscope_host::clock::{Clock, ticks};
 use zooscope_host::retention::RetentionClock;
 use zooscope_host::tasks::{Tasks, run_blocking};
 use zooscope_model::{Revision, SessionReport};
+use zooscope_protocol::action::ActionKind;
 use zooscope_protocol::cluster::files::OpeningStage;
 use zooscope_protocol::history::problem::HoldEnd;
 use zooscope_protocol::{Capabilities, Timestamp, ZnodePath};
@@ -18,7 +19,7 @@ use crate::demand::Demand;
 use crate::ensemble::{EarlierRun, EnsembleWatcher, Outage};
 use crate::files::{Files, FilesReader, OpenFilesError, ReplayClock};
 use crate::memory::MemoryBudget;
-use crate::mirror::{self, Mirror, Removal};
+use crate::mirror::{self, Mirror};
 use crate::options::{HistoryLimits, Options};
 use crate::problems::{AlertListener, AuditStatus, Monitor, StorageCheck};
 use crate::recorder::{Recorder, Summary};
@@ -184,12 +185,21 @@ impl Cluster {
         let (sender, mut removals) = mpsc::channel(MAX_QUEUED_REMOVALS);
         self.mirror.send_removals_to(sender);
 
-        while let Some((znode, Removal { removed, action })) = removals.recv().await {
-            if self.recorder.record_marked_removal(&znode, removed, action) {
-                self.mirror.record_forced_ends([removed]);
-                self.monitor
-                    .record_end(&znode, removed, &HoldEnd::ReleasedElsewhere);
-                self.monitor.record_action(&znode);
+        while let Some((znode, action)) = removals.recv().await {
+            let (path, czxid) = (&znode.path, znode.czxid);
+            if !self.recorder.record_marked_removal(path, czxid, action) {
+                continue;
+            }
+
+            self.mirror.record_forced_ends([czxid]);
+            self.monitor
+                .record_end(path, czxid, &HoldEnd::ReleasedElsewhere);
+            self.monitor.record_action(path);
+
+            // A fix deletes only znodes that no client uses.
+            if let Some(mut holder) = znode.holder.filter(|_| action != ActionKind::Fix) {
+                holder.released = self.mirror.clock().now();
+                self.mirror.add_released_holders(&[*holder]);
             }
         }
     }

@@ -312,7 +312,7 @@ impl Driver {
 
         self.mirror
             .removals()
-            .note_events(&changes, &self.mirror.current().tree);
+            .note_events(&changes, &self.mirror.current());
 
         let journal = self.mirror.journal();
         for change in changes

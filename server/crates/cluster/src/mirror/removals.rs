@@ -16,7 +16,7 @@ use std::collections::VecDeque;
 
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
-use zooscope_model::{Difference, DifferenceKind, Tree};
+use zooscope_model::{Difference, DifferenceKind, ReleasedHolder, Revision, Tree};
 use zooscope_protocol::action::ActionKind;
 use zooscope_protocol::{EventKind, ZnodePath, Zxid};
 
@@ -35,8 +35,34 @@ pub struct Removal {
     pub action: ActionKind,
 }
 
-/// Receives each proved removal with the path of its znode.
-pub(crate) type RemovalSender = mpsc::Sender<(ZnodePath, Removal)>;
+/// Receives each proved removal: the znode, and the kind of action that has deleted it.
+pub(crate) type RemovalSender = mpsc::Sender<(DeletedZnode, ActionKind)>;
+
+#[derive(Debug, Clone)]
+pub(crate) struct DeletedZnode {
+    pub(crate) path: ZnodePath,
+    pub(crate) czxid: Zxid,
+    /// The client that held a lock with this znode. It must be found before the deletion is
+    /// published, whereas the proof may arrive some revisions later.
+    pub(crate) holder: Option<Box<ReleasedHolder>>,
+}
+
+impl DeletedZnode {
+    fn find(before: &Revision, path: &ZnodePath) -> Option<Self> {
+        let stat = before.tree.get(path)?.stat();
+        let holder = (stat.owner())
+            .and_then(|session| ReleasedHolder::of_znode(before, path, session, before.at));
+
+        Some(Self {
+            path: path.clone(),
+            czxid: stat.czxid,
+            holder: holder.map(Box::new),
+        })
+    }
+}
+
+/// A deleted znode with the zxid of its event, if the server sends one.
+type DeletionEvent = (DeletedZnode, Option<Zxid>);
 
 #[derive(Debug, Default)]
 pub(super) struct Removals(Mutex<State>);
@@ -44,9 +70,8 @@ pub(super) struct Removals(Mutex<State>);
 #[derive(Debug, Default)]
 struct State {
     sender: Option<RemovalSender>,
-    /// The path of the marker that was created last, and the deletion events since then, each with
-    /// the czxid of the deleted znode.
-    last_marker: Option<(ZnodePath, Vec<(ZnodeEvent, Zxid)>)>,
+    /// The path of the marker that was created last, and the deletion events since then.
+    last_marker: Option<(ZnodePath, Vec<DeletionEvent>)>,
     deletions: VecDeque<Deletion>,
     /// The removal markers that have not been matched with a deletion yet, each with the zxid that
     /// created it.
@@ -55,8 +80,7 @@ struct State {
 
 #[derive(Debug)]
 struct Deletion {
-    path: ZnodePath,
-    czxid: Zxid,
+    znode: DeletedZnode,
     transaction: Transaction,
 }
 
@@ -78,9 +102,9 @@ impl Removals {
         self.0.lock().forget_markers(|_| true);
     }
 
-    /// Notes the created markers and the deletions among these events. `tree` must be the tree from
-    /// before the events.
-    pub(super) fn note_events(&self, events: &[ZnodeEvent], tree: &Tree) {
+    /// Notes the created markers and the deletions among these events. `before` must be the
+    /// revision from before the events.
+    pub(super) fn note_events(&self, events: &[ZnodeEvent], before: &Revision) {
         let state = &mut *self.0.lock();
 
         for event in events {
@@ -100,9 +124,9 @@ impl Removals {
             } else if *kind == EventKind::Deleted
                 && let Some((_, deleted)) = &mut state.last_marker
                 && deleted.len() < MAX_DELETIONS
-                && let Some(znode) = tree.get(path)
+                && let Some(znode) = DeletedZnode::find(before, path)
             {
-                deleted.push((event.clone(), znode.stat().czxid));
+                deleted.push((znode, event.zxid));
             }
         }
     }
@@ -110,7 +134,7 @@ impl Removals {
     /// Finds the new markers between two published trees, and reports the removals that they prove.
     pub(super) fn note_changes(
         &self,
-        (before, after): (&Tree, &Tree),
+        (before, after): (&Revision, &Tree),
         differences: &[Difference],
         has_events: bool,
     ) {
@@ -119,7 +143,8 @@ impl Removals {
 
         for Difference { path, kind } in differences {
             if is_marker(path) {
-                let Some(marker) = after.get(path).filter(|_| before.get(path).is_none()) else {
+                let Some(marker) = after.get(path).filter(|_| before.tree.get(path).is_none())
+                else {
                     continue;
                 };
                 has_new_marker = true;
@@ -129,10 +154,10 @@ impl Removals {
                 }
             } else if !has_events
                 && *kind == DifferenceKind::Deleted
-                && let Some(znode) = before.get(path)
-                && let Some(zxid) = only_change_beside(path, before, after)
+                && let Some(zxid) = only_change_beside(path, &before.tree, after)
+                && let Some(znode) = DeletedZnode::find(before, path)
             {
-                state.add(path.clone(), znode.stat().czxid, Transaction::Known(zxid));
+                state.add(znode, Transaction::Known(zxid));
             }
         }
 
@@ -150,10 +175,9 @@ impl State {
             return;
         };
 
-        for (event, czxid) in deleted {
+        for (znode, zxid) in deleted {
             let between = || Transaction::Between(first.clone(), last.clone());
-            let transaction = event.zxid.map_or_else(between, Transaction::Known);
-            self.add(event.path, czxid, transaction);
+            self.add(znode, zxid.map_or_else(between, Transaction::Known));
         }
     }
 
@@ -167,13 +191,9 @@ impl State {
             });
     }
 
-    fn add(&mut self, path: ZnodePath, czxid: Zxid, transaction: Transaction) {
+    fn add(&mut self, znode: DeletedZnode, transaction: Transaction) {
         self.deletions.truncate(MAX_DELETIONS - 1);
-        self.deletions.push_front(Deletion {
-            path,
-            czxid,
-            transaction,
-        });
+        self.deletions.push_front(Deletion { znode, transaction });
     }
 
     /// Reports each deletion for which a removal marker names the deleted znode and was created by
@@ -183,7 +203,7 @@ impl State {
 
         self.markers.retain(|(removal, zxid)| {
             let is_its_deletion = |deletion: &&Deletion| {
-                deletion.czxid == removal.removed
+                deletion.znode.czxid == removal.removed
                     && match &deletion.transaction {
                         Transaction::Known(own) => own == zxid,
                         Transaction::Between(first, last) => {
@@ -196,7 +216,9 @@ impl State {
             for deletion in self.deletions.iter().filter(is_its_deletion) {
                 is_proved = true;
                 if let Some(sender) = &self.sender {
-                    sender.try_send((deletion.path.clone(), *removal)).ok();
+                    sender
+                        .try_send((deletion.znode.clone(), removal.action))
+                        .ok();
                 }
             }
             !is_proved

@@ -492,10 +492,16 @@ impl Mirror {
     }
 
     /// Adds the former holders of locks that an operator has released. Such a client may still act
-    /// as the holder, so it is reported until its session ends.
+    /// as the holder, so it is reported until its session ends. Each holder replaces an earlier
+    /// entry of its session and znode, because an action and its marker both report the same
+    /// release.
     pub fn add_released_holders(&self, holders: &[ReleasedHolder]) {
         self.publish(|newest| {
-            let all = [newest.released_holders.as_slice(), holders].concat();
+            let mut all = newest.released_holders.to_vec();
+            for holder in holders {
+                all.retain(|it| (it.session, &it.znode) != (holder.session, &holder.znode));
+                all.push(holder.clone());
+            }
             (!holders.is_empty())
                 .then(|| newest.apply(Input::ReleasedHolders(all), self.clock().now()))
         });
@@ -817,11 +823,10 @@ impl Writer {
         self.info.znodes = published.info.znodes;
         journal.explain(&before, &published, &differences, |_| None);
 
-        let trees = (&before.tree, &published.tree);
         let has_events = self.info.fallback.is_none() && self.info.status == ClusterStatus::Live;
         self.mirror
             .removals()
-            .note_changes(trees, &differences, has_events);
+            .note_changes((&before, &published.tree), &differences, has_events);
     }
 
     /// Returns the `ClusterInfo` for the next revision. It is the writer's own, except for

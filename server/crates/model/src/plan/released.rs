@@ -1,6 +1,6 @@
-//! Finds the holders that a plan releases.
+//! Finds the holders that an action releases.
 
-use zooscope_protocol::{Action, LockKind, MemberState, Plan, Timestamp, ZnodePath};
+use zooscope_protocol::{Action, LockKind, MemberState, Plan, SessionId, Timestamp, ZnodePath};
 
 use super::holder::LockMember;
 use crate::learn::baseline::Baseline;
@@ -17,39 +17,49 @@ impl ReleasedHolder {
             return Vec::new();
         }
 
-        let holders = plan.work.deleted_znodes().filter_map(|znode| {
-            let session = znode.session?;
-            let holder = LockMember::at(state, &znode.path)?;
-            let chain = (holder.has_reusable_name())
-                .then(|| UnlockChain::new(long_hold_ms(state, &holder.lock_path)));
-            let LockMember {
-                lock_path: path,
-                lock,
-                member,
-                ..
-            } = holder;
-            let (kind, _) = state.kind_of(&path, lock);
-            let address = state.session_report.client_address(session);
-            let owned = state.catalog.ephemerals.owned_by(session);
-            let czxids = owned.filter_map(|(_, path)| Some(state.tree.get(path)?.stat().czxid));
-
-            (member.state == MemberState::Holding && kind != LockKind::Barrier).then(|| Self {
-                lock: path,
-                kind,
-                znode: member.path,
-                session,
-                name: member.identity,
-                name_sources: member.name_sources,
-                address: address.map(str::to_owned),
-                released,
-                is_listed: address.is_some(),
-                newest_czxid: czxids.max().unwrap_or(member.czxid),
-                has_reacquired: false,
-                has_ended: false,
-                chain,
-            })
-        });
+        let znodes = plan.work.deleted_znodes();
+        let holders =
+            znodes.filter_map(|znode| Self::of_znode(state, &znode.path, znode.session?, released));
         holders.take(MAX_HOLDERS).collect()
+    }
+
+    /// Returns the holder that the deletion of a session's znode releases, or `None` if the znode
+    /// holds no lock. `state` must be from before the deletion.
+    pub fn of_znode(
+        state: &ClusterState,
+        znode: &ZnodePath,
+        session: SessionId,
+        released: Timestamp,
+    ) -> Option<Self> {
+        let holder = LockMember::at(state, znode)?;
+        let chain = (holder.has_reusable_name())
+            .then(|| UnlockChain::new(long_hold_ms(state, &holder.lock_path)));
+        let LockMember {
+            lock_path: path,
+            lock,
+            member,
+            ..
+        } = holder;
+        let (kind, _) = state.kind_of(&path, lock);
+        let address = state.session_report.client_address(session);
+        let owned = state.catalog.ephemerals.owned_by(session);
+        let czxids = owned.filter_map(|(_, path)| Some(state.tree.get(path)?.stat().czxid));
+
+        (member.state == MemberState::Holding && kind != LockKind::Barrier).then(|| Self {
+            lock: path,
+            kind,
+            znode: member.path,
+            session,
+            name: member.identity,
+            name_sources: member.name_sources,
+            address: address.map(str::to_owned),
+            released,
+            is_listed: address.is_some(),
+            newest_czxid: czxids.max().unwrap_or(member.czxid),
+            has_reacquired: false,
+            has_ended: false,
+            chain,
+        })
     }
 }
 

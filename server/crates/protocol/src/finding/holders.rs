@@ -205,7 +205,7 @@ impl FindingType for ReleasedHolderAlive {
         label: "released, but may still be running",
     };
     const MEANING: &str = "\
-        A lock was force-released from this console, and the console has not seen the previous \
+        A lock was force-released through this or another console, and this one has not seen the previous \
         holder's session end. Most libraries do not notice a forced release, so two clients may \
         now be acting as the holder.";
     const FIX: &str = "\
