@@ -5,7 +5,8 @@ use std::hash::{BuildHasher as _, RandomState};
 use std::time::Duration;
 
 use harness::history::{
-    LOCK, block_lock, hold_lock, lock_at, sessions, sessions_at, wait_for_gap, wait_for_recording,
+    LOCK, block_lock, hold_lock, lock_at, sessions, sessions_at, wait_for_gap, wait_for_gap_causes,
+    wait_for_recording,
 };
 use harness::queue_fixture::create_items;
 use harness::scale::seeded_zookeeper;
@@ -455,6 +456,39 @@ async fn full_disk_and_damaged_file_leave_console_live() {
         sessions_at(console, clock::now()).await,
         [zookeeper::session_id(&client)]
     );
+}
+
+#[tokio::test]
+async fn hold_outlasts_a_change_and_a_restart_after_the_range() {
+    let mut fixture = Fixture::start().await;
+    let client = fixture.client().await;
+    let console = &mut fixture.console;
+    wait_for_recording(console).await;
+    let holder = hold_lock(&client).await;
+
+    let url = format!("/clusters/test/history/lock?path={LOCK}");
+    let is_recorded = |timeline: &LockTimeline| timeline.contenders.len() == 1;
+    console.wait_for_json(&url, is_recorded).await;
+    let range = format!("{url}&to={}", clock::now());
+
+    client.set_data(&holder, b"renamed", None).await.unwrap();
+    let is_renamed = |lock: &Lock| lock.holders[0].version == 1;
+    console.wait_for_lock(LOCK, is_renamed).await;
+    console.stop().await;
+    console.restart().await;
+    wait_for_gap_causes(console).await;
+
+    let timeline: LockTimeline = console.get_json(&range).await;
+    let [hold] = timeline.contenders.as_slice() else {
+        panic!("{timeline:?}");
+    };
+    assert_eq!((hold.ended, hold.ended_between), (None, None));
+
+    let released_at = clock::now();
+    client.delete(&holder, None).await.unwrap();
+    let has_ended = |timeline: &LockTimeline| timeline.contenders[0].ended >= Some(released_at);
+    let timeline = console.wait_for_json(&range, has_ended).await;
+    assert_eq!(timeline.contenders[0].ended_between, None);
 }
 
 #[tokio::test]

@@ -437,11 +437,12 @@ impl Recorder {
             let mut records = LockRecords::new(lock.clone(), from, to);
             let mut until = from;
             for file in files.iter().filter(|file| file.until >= from) {
-                if file.since >= to && !records.has_open() {
+                let carryover = records.carryover(file.since);
+                if file.since >= to && carryover.znodes.is_empty() {
                     break;
                 }
 
-                let read = reader::read_lock(&file.path, &lock, (from, to));
+                let read = reader::read_lock(&file.path, &lock, (from, to), &carryover);
                 let Some(read) = unless_damaged(periods, file, read)? else {
                     continue;
                 };

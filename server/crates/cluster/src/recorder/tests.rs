@@ -15,7 +15,7 @@ use super::changes::{ChangesQuery, read_changes};
 use super::file::RecordingFile;
 use super::periods::{Periods, RecordedFile};
 use super::queues::QueueColumns;
-use super::reader::{nearest_change, read_lock, read_moment};
+use super::reader::{Carryover, nearest_change, read_lock, read_moment};
 use super::thinning::thin_out;
 use super::timeline::LockRecords;
 
@@ -309,16 +309,20 @@ fn timeline_continues_in_the_next_file() {
     next.commit(Timestamp(4_000)).unwrap();
 
     let lock = path("/l");
-    let range = (Timestamp(0), Timestamp(9_000));
-    let mut records = LockRecords::new(lock.clone(), range.0, range.1);
-    for (file, until) in files.iter().zip([0, 2_500]) {
-        records.add(read_lock(file, &lock, range).unwrap(), Timestamp(until));
-    }
+    let timeline_until = |to| {
+        let range = (Timestamp(0), Timestamp(to));
+        let mut records = LockRecords::new(lock.clone(), range.0, range.1);
+        for (file, since) in files.iter().zip([0, 2_500].map(Timestamp)) {
+            let carryover = records.carryover(since);
+            records.add(read_lock(file, &lock, range, &carryover).unwrap(), since);
+        }
 
-    let timeline = records.timeline(10, |revision| {
-        let lock = lock.clone();
-        move |path| views::lock_member(&revision, &lock, path)
-    });
+        records.timeline(10, |revision| {
+            let lock = lock.clone();
+            move |path| views::lock_member(&revision, &lock, path)
+        })
+    };
+    let timeline = timeline_until(9_000);
 
     let times = |contender: &RecordedContender| {
         let ms = |time: Option<Timestamp>| time.map(|time| time.0);
@@ -339,6 +343,11 @@ fn timeline_continues_in_the_next_file() {
         expected
     );
     assert_eq!(timeline.contenders[1].client.as_deref(), Some("10.0.0.7:5"));
+    assert_eq!(
+        timeline_until(2_200).contenders,
+        timeline.contenders,
+        "a file that begins after the range continues its contenders"
+    );
     assert_eq!(timeline.durations.acquisitions, 2);
     assert_eq!(timeline.durations.missed, Some(7));
     assert_eq!(timeline.throughput.acquisitions.iter().sum::<u64>(), 9);
@@ -547,7 +556,10 @@ fn claims_have_a_timeline_but_are_no_locks() {
     let holds = || {
         let range = (Timestamp(0), Timestamp(91_000));
         let mut records = LockRecords::new(queue.clone(), range.0, range.1);
-        records.add(read_lock(&db, &queue, range).unwrap(), range.0);
+        records.add(
+            read_lock(&db, &queue, range, &Carryover::default()).unwrap(),
+            range.0,
+        );
         let timeline = records.timeline(10, |revision| {
             let queue = queue.clone();
             move |path| views::lock_member(&revision, &queue, path)

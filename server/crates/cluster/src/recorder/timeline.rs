@@ -11,7 +11,7 @@ use zooscope_protocol::{ClusterInfo, Member, SessionId, Timestamp, ZnodePath, Zx
 
 use super::block::TurnCount;
 use super::durations::{Observation, Tenure};
-use super::reader::{LockFile, ZnodeRecord};
+use super::reader::{Carryover, LockFile, ZnodeKey, ZnodeRecord};
 
 /// The records of a lock in a range of time.
 #[derive(Debug)]
@@ -33,7 +33,7 @@ pub struct LockRecords {
     /// statistics.
     short_claims: Vec<Tenure>,
     moment: RecordedMoment,
-    contenders: BTreeMap<(ZnodePath, (Zxid, Timestamp)), ZnodeRecord>,
+    contenders: BTreeMap<ZnodeKey, ZnodeRecord>,
     /// The earlier records of znodes that came back, because ZooKeeper was restored from a backup.
     superseded: Vec<ZnodeRecord>,
     /// The counts of turns that were too short to be recorded, or `None` if the caller may not see
@@ -77,11 +77,13 @@ impl LockRecords {
             .any(|znode| znode.queue.is_some())
     }
 
-    /// Whether a contender has not ended yet, so that later files must be read.
-    pub(super) fn has_open(&self) -> bool {
-        self.contenders
-            .values()
-            .any(|contender| contender.until.is_none())
+    /// Returns the contenders that the next file, which begins at `since`, may continue.
+    pub(super) fn carryover(&self, since: Timestamp) -> Carryover {
+        let open = self.contenders.iter().filter(|(_, it)| it.until.is_none());
+        Carryover {
+            since,
+            znodes: open.map(|(key, _)| key.clone()).collect(),
+        }
     }
 
     /// Adds the records of the next file. `until` is the end of the previous file.
@@ -117,9 +119,11 @@ impl LockRecords {
         self.moment.locations.extend(locations);
 
         for record in file.contenders {
-            self.moment
-                .znodes
-                .insert(record.path.clone(), record.znode.clone());
+            if record.since < self.to {
+                self.moment
+                    .znodes
+                    .insert(record.path.clone(), record.znode.clone());
+            }
 
             let ZnodeRecord {
                 acquired,
@@ -135,6 +139,9 @@ impl LockRecords {
                 .get(&key)
                 .is_some_and(|earlier| !continues(earlier, &record))
             {
+                if record.since >= self.to {
+                    continue;
+                }
                 self.superseded.extend(self.contenders.remove(&key));
             }
 

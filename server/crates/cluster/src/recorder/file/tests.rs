@@ -9,7 +9,7 @@ use zooscope_protocol::history::Direction;
 use zooscope_protocol::{Confidence, RecipeNames, Stat, Zxid};
 
 use super::super::periods::{Periods, folder_bytes};
-use super::super::reader::{change_times, for_each_znode, read_lock, read_moment};
+use super::super::reader::{Carryover, change_times, for_each_znode, read_lock, read_moment};
 use super::super::thinned_copy;
 use super::*;
 
@@ -201,7 +201,13 @@ impl Fleet {
     /// Checks the only hold of a lock, and returns the cause of its end.
     fn assert_hold(&self, number: i64) -> Option<ContenderEnd> {
         let [directory, holder] = hold(number);
-        let read = read_lock(&self.path(), &directory.path, ALL_TIME).unwrap();
+        let read = read_lock(
+            &self.path(),
+            &directory.path,
+            ALL_TIME,
+            &Carryover::default(),
+        )
+        .unwrap();
         assert_eq!(
             read.moment.znodes,
             [(directory.path, directory.znode)].into()
@@ -280,9 +286,14 @@ fn missed_contender_takes_less_room_than_a_hold() {
     assert!(fleet.file.size().unwrap() - before < 5 * COUNT);
 
     let missed = |from| {
-        read_lock(&fleet.path(), &lock(7), (time(from), time(9)))
-            .unwrap()
-            .missed
+        read_lock(
+            &fleet.path(),
+            &lock(7),
+            (time(from), time(9)),
+            &Carryover::default(),
+        )
+        .unwrap()
+        .missed
     };
     assert_eq!((missed(7), missed(8)), (vec![count(7)], Vec::new()));
     for_each_znode(&fleet.path(), |record| panic!("{record:?}")).unwrap();
