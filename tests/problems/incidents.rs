@@ -13,7 +13,7 @@ use ring::hmac;
 use serde_json::{Value, json};
 use zooscope_protocol::action::SessionTarget;
 use zooscope_protocol::api::JournalPage;
-use zooscope_protocol::history::problem::{ProblemList, ProblemState};
+use zooscope_protocol::history::problem::{ProblemDetail, ProblemList, ProblemState};
 use zooscope_protocol::history::{ContentionMap, Incident, IncidentPage};
 use zooscope_protocol::{Action, Event, EventKind, FindingCode, Member, RefusalCode, Severity};
 
@@ -149,6 +149,13 @@ async fn assert_ended_by_release(console: &ApiClient, incident: &Incident) {
         ended.until > Some(ended.since) && ended.since == incident.since,
         "{ended:?}"
     );
+
+    // The list of earlier incidents and the incident's own page show the same duration.
+    let url = format!("/clusters/test/problems/at?key=incident:{}", incident.id);
+    let page: ProblemDetail = console.get_json(&url).await;
+    let duration = ended.duration.unwrap();
+    assert_eq!(Some(duration), page.problem.duration());
+    assert!(duration.since < ended.since, "{ended:?}");
 
     let notes: Vec<String> = ended
         .actions

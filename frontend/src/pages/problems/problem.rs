@@ -15,11 +15,10 @@ use zooscope_protocol::history::problem::{
     ENDED_BY_SETTING, ProblemClient, ProblemDetail, ProblemItem, ProblemKey, ProblemRow,
     ProblemState, ProblemStep, StepKind,
 };
-use zooscope_protocol::text::duration::Bound;
 use zooscope_protocol::{FindingCode, Timestamp};
 
 use self::cycle::cycle_panel;
-use self::figures::{figures, time_between};
+use self::figures::figures;
 use self::lesson::lesson_note;
 use self::redirect::redirect_to_subject;
 use crate::browser::{find_element, set_focus};
@@ -444,12 +443,10 @@ fn incidents_panel(problem: ProblemMemo, detail: Fetch<ProblemDetail>) -> AnyVie
 fn incident_line(incident: &Incident) -> AnyView {
     let href = expect_context::<Router>().live_href(Page::Incident(incident.id.to_string()));
     let (page, _) = scope_page(&incident.finding.about);
-    // If the console did not see the end, `ended_after` is its earliest possible time, and the
-    // length is only a lower bound.
     let until = incident.ended_after.or(incident.until);
     let link = moment_link(page, Some(incident.since).zip(until));
-    let sign = incident.ended_after.map(|_| Bound::AtLeast.sign());
-    let length = time_between(Some(incident.since), until);
+    let began = incident.duration.map_or(incident.since, |it| it.since);
+    let length = (incident.duration).map_or_else(|| UNKNOWN.to_owned(), |it| it.text(began));
 
     let actions = (!incident.actions.is_empty()).then(|| {
         let lines = incident.actions.iter().map(action_line).collect_view();
@@ -458,7 +455,7 @@ fn incident_line(incident: &Incident) -> AnyView {
 
     view! {
         <li data-testid="incident">
-            <a class="link" href=href>{date(incident.since)}</a> <span class="soft num">{sign} {length}</span> <span class="spacer"></span> {link}
+            <a class="link" href=href>{date(began)}</a> <span class="soft num">{length}</span> <span class="spacer"></span> {link}
             {actions}
             {missing_actions_note(incident)}
         </li>

@@ -13,7 +13,7 @@ use crate::fact::Statement;
 use crate::fact::gap::{GapCause, KeptHolds};
 use crate::fact::limit::Lesson;
 use crate::history::event::{ContenderEnd, EventNote};
-use crate::text::duration::Bound;
+use crate::text::duration::{Bound, Elapsed};
 use crate::tree::location::Location;
 use crate::{Event, Finding, LockMode, SessionId, Timestamp, ZnodePath};
 
@@ -534,13 +534,16 @@ pub struct Incident {
     /// The finding that caused the incident, in its newest version with the highest severity.
     #[serde(flatten)]
     pub finding: Finding,
-    /// When the finding began.
+    /// When the console detected the finding.
     pub since: Timestamp,
     /// When the incident ended. `None` if it is open.
     pub until: Option<Timestamp>,
     /// Set if the incident ended while the console had no live data. The true end then lies between
     /// this time and `until`.
     pub ended_after: Option<Timestamp>,
+    /// How long the fault has lasted, including the time before its detection. `None` if the
+    /// incident is open.
+    pub duration: Option<Elapsed>,
     /// The affected sessions, at most 100.
     pub sessions: Vec<SessionId>,
     /// Related actions of operators, the oldest first.

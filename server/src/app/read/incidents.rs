@@ -205,6 +205,7 @@ fn to_incident(record: &IncidentRecord, actions: &[Event], actions_incomplete: b
         since: record.since,
         until: record.until,
         ended_after: record.ended_after(),
+        duration: record.duration(),
         sessions: record.sessions.clone(),
         actions,
         actions_incomplete,

@@ -135,7 +135,7 @@ fn problem_figures(problem: ProblemMemo) -> AnyView {
 
 /// Formats the time from `from` to `to`. The result is the text for an unknown value unless `to` is
 /// later.
-pub(super) fn time_between(from: Option<Timestamp>, to: Option<Timestamp>) -> String {
+fn time_between(from: Option<Timestamp>, to: Option<Timestamp>) -> String {
     let times = from.zip(to).filter(|(from, to)| from < to);
     or_unknown(times.map(|(from, to)| format_duration(from.millis_until(to))))
 }

@@ -12,6 +12,7 @@ use zooscope_protocol::history::problem::{
     ProblemRow, ProblemState,
 };
 use zooscope_protocol::stream::view::ProblemFilter;
+use zooscope_protocol::text::duration::Elapsed;
 use zooscope_protocol::{Finding, FindingCode, Timestamp};
 
 use super::incident_record::IncidentRecord;
@@ -285,6 +286,20 @@ fn rows(causes: Vec<Cause>, records: &[Arc<IncidentRecord>], moment: Moment) -> 
 
     rows.sort_by(ProblemRow::order);
     rows
+}
+
+impl IncidentRecord {
+    /// Returns how long the fault has lasted, as the incident's own page says it: from its start,
+    /// not from its detection. Returns `None` while the incident is open.
+    pub fn duration(&self) -> Option<Elapsed> {
+        let moment = Moment {
+            time: self.until?,
+            is_past: false,
+        };
+        rows(Vec::new(), &[Arc::new(self.clone())], moment)
+            .first()?
+            .duration()
+    }
 }
 
 /// Rebuilds a cause from an incident, for the row of a problem that has no current cause.
