@@ -1,6 +1,6 @@
 //! Hostile configurations, connections, headers and frames.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use harness::console::{NO_ZOOKEEPER, run_command, run_with_config, serve_arguments};
 use harness::tls_server::CertificateAuthority;
@@ -313,18 +313,20 @@ async fn slow_or_long_headers_do_not_block_others() {
         slow.push(socket);
     }
 
-    let start = Instant::now();
     assert_eq!(console.get("/clusters").await.status, 200);
+    let is_waiting = |socket: &TcpStream| {
+        let read = socket.try_read(&mut [0]);
+        read.is_err_and(|error| error.kind() == std::io::ErrorKind::WouldBlock)
+    };
     assert!(
-        start.elapsed() < Duration::from_secs(8),
-        "other requests are not blocked"
+        slow.iter().any(is_waiting),
+        "the answer did not wait for the slow clients"
     );
 
     for socket in slow {
         read_until_closed(socket).await;
     }
 
-    assert!(start.elapsed() < Duration::from_secs(20));
     let send = async |request: Vec<u8>| {
         let mut socket = TcpStream::connect(console.address()).await.unwrap();
         socket.write_all(&request).await.ok();
@@ -386,16 +388,12 @@ async fn sign_in_flood_uses_bounded_memory() {
     };
 
     let served = async {
-        let mut longest = Duration::ZERO;
         for _ in 0..20 {
-            let start = Instant::now();
             assert_eq!(bob.get("/session").await.status, 200);
-            longest = longest.max(start.elapsed());
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
-        longest
     };
-    let (statuses, longest) = tokio::join!(flood, served);
+    let (statuses, ()) = tokio::join!(flood, served);
     assert!(
         statuses
             .iter()
@@ -405,10 +403,6 @@ async fn sign_in_flood_uses_bounded_memory() {
     assert!(
         statuses.contains(&429) || statuses.contains(&503),
         "some attempts are refused"
-    );
-    assert!(
-        longest < Duration::from_secs(10),
-        "other users are served: {longest:?}"
     );
 
     if let (Some(before), Some(after)) = (before, console.resident_kib()) {

@@ -232,23 +232,20 @@ async fn flapping_connection_loses_no_changes() {
 async fn unresponsive_server_makes_mirror_stale() {
     let fixture = Fixture::start().await;
     fixture.zookeeper.pause().unwrap();
-    let paused_at = Instant::now();
-    wait_for_status(&fixture.console, Duration::from_secs(15), |status| {
-        status == ClusterStatus::Stale
-    })
-    .await;
 
-    let noticed = paused_at.elapsed();
+    // These causes come from the mirror's own deadlines, which pass long before the connection
+    // times out.
+    let is_noticed = |clusters: &serde_json::Value| {
+        let cause = clusters[0]["error"]["code"].as_str();
+        clusters[0]["status"] == "stale" && matches!(cause, Some("unresponsive" | "falling_behind"))
+    };
+    fixture.console.wait_for_json("/clusters", is_noticed).await;
+
     fixture.zookeeper.resume().unwrap();
-    wait_for_status(&fixture.console, Duration::from_secs(15), |status| {
+    wait_for_status(&fixture.console, TIMEOUT, |status| {
         status == ClusterStatus::Live
     })
     .await;
-
-    assert!(
-        noticed < Duration::from_secs(6),
-        "detected after {noticed:?}"
-    );
 }
 
 #[tokio::test]

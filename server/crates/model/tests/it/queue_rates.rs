@@ -1,6 +1,6 @@
 //! The rates of queues, and the time that the model needs for one change.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use proptest::collection::vec;
 use proptest::prelude::*;
@@ -8,7 +8,7 @@ use zooscope_model::{Input, Revision, views};
 use zooscope_protocol::tree::recipe::DeclaredKind;
 use zooscope_protocol::{ClusterStatus, Declaration, Timestamp};
 
-use crate::support::{at, declaration, declarations, info};
+use crate::support::{at, declaration, declarations, info, thread_cpu_time};
 use crate::test_tree::{TestTree, hex};
 
 /// Generates a run of 2 to 89 seconds. Each entry has the number of items that are created in that
@@ -33,17 +33,21 @@ fn with_members(members: u32, name: impl Fn(u32) -> String, session: i64) -> (Re
     (now, zk)
 }
 
-/// Measures how long it takes to compute the next revision from the changed tree. Returns the
-/// shortest of 400 runs, because other programs can only make a run longer.
-fn min_duration((now, zk): &(Revision, TestTree)) -> Duration {
-    let once = || {
-        let start = Instant::now();
-        let next = now.next(zk.tree.clone(), info(ClusterStatus::Live), zk.now());
-        let elapsed = start.elapsed();
-        drop(next);
-        elapsed
-    };
-    (0..400).map(|_| once()).min().unwrap()
+/// Counts how often the next revision can be computed from the changed tree in a fixed amount of
+/// processor time. Unlike elapsed time, that does not depend on other programs.
+fn changes_in_fixed_time((now, zk): &(Revision, TestTree)) -> u32 {
+    const CPU_TIME: Duration = Duration::from_millis(200);
+    const BATCH: u32 = 20;
+
+    let start = thread_cpu_time();
+    let mut count = 0;
+    while thread_cpu_time() - start < CPU_TIME {
+        for _ in 0..BATCH {
+            drop(now.next(zk.tree.clone(), info(ClusterStatus::Live), zk.now()));
+        }
+        count += BATCH;
+    }
+    count
 }
 
 /// How many times longer a change may take with many members than with few. Debug builds get a
@@ -53,14 +57,10 @@ const MAX_RATIO: u32 = if cfg!(debug_assertions) { 6 } else { 3 };
 
 /// Checks that a change takes about as long with many members as with few.
 fn check_ratio(label: &str, short: &(Revision, TestTree), long: &(Revision, TestTree)) {
-    // Use the best of five attempts, because another program may occupy the processor during a
-    // whole attempt.
-    let ratios =
-        (0..5).map(|_| min_duration(long).as_secs_f64() / min_duration(short).as_secs_f64());
-    let best = ratios.fold(f64::INFINITY, f64::min);
+    let ratio = f64::from(changes_in_fixed_time(short)) / f64::from(changes_in_fixed_time(long));
     assert!(
-        best < f64::from(MAX_RATIO),
-        "one change in {label} of 100,000 costs {best:.1} times as much as in one of 100"
+        ratio < f64::from(MAX_RATIO),
+        "one change in {label} of 100,000 costs {ratio:.1} times as much as in one of 100"
     );
 }
 

@@ -287,7 +287,7 @@ pub(crate) fn within_cpu_time<T>(limit: Duration, what: &str, work: impl FnOnce(
     result
 }
 
-fn thread_cpu_time() -> Duration {
+pub(crate) fn thread_cpu_time() -> Duration {
     const MILLIS_PER_TICK: u64 = 10;
 
     // User and system time are fields 14 and 15 of proc(5). Field 2 is a name in parentheses that
