@@ -9,6 +9,7 @@ use wasm_bindgen_futures::JsFuture;
 use zooscope_protocol::action::operation::{ApprovalDecision, Operation, Requirements};
 use zooscope_protocol::action::{ExecutionResult, OperationPlan, Work};
 use zooscope_protocol::api::command::{self, Command, Method};
+use zooscope_protocol::api::precondition::version_of;
 use zooscope_protocol::api::request::{
     AuditRequest, ClustersRequest, Download, OperationRequest, ProblemRequest, Request,
     SelectionExport,
@@ -312,13 +313,15 @@ async fn change_session<T>(request: impl Future<Output = Result<T>>) -> Result<T
     answer.inspect_err(redirect_if_signed_out)
 }
 
+/// Saves the setting of a path, unless the saved one differs from `replaced`.
 pub(crate) async fn save_recipe(
     declaration: &Declaration,
-    replaced_name: Option<&str>,
+    replaced: Option<&Declaration>,
 ) -> Result<()> {
-    match replaced_name.map(str::to_owned) {
-        Some(name) => send_console(command::ReplaceRecipe { name }, declaration).await,
-        None => send_console(command::SaveRecipe {}, declaration).await,
+    let if_version = Some(version_of(replaced));
+    match replaced.map(|saved| saved.name.clone()) {
+        Some(name) => send_console(command::ReplaceRecipe { name, if_version }, declaration).await,
+        None => send_console(command::SaveRecipe { if_version }, declaration).await,
     }
 }
 

@@ -26,6 +26,7 @@ use zooscope_protocol::action::refusal::{ClusterRefusal, ReadRefusal};
 use zooscope_protocol::api::cluster_settings::{
     ClusterForm, ClusterList, ClusterOrigin, ClusterSettings, ListedCluster,
 };
+use zooscope_protocol::api::precondition::{Precondition, version_of};
 use zooscope_protocol::api::request::OversizeRequest;
 use zooscope_protocol::cluster::connection_test::{ConnectionCheck, ConnectionTest};
 use zooscope_protocol::fact::Verbatim;
@@ -72,10 +73,21 @@ struct State {
 #[derive(Debug)]
 pub enum Edit {
     Add(ClusterForm),
-    Change { name: String, form: ClusterForm },
-    Remove { name: String },
-    AcceptPatterns { name: String, patterns: Vec<String> },
-    RemoveAcceptedPatterns { name: String },
+    Change {
+        name: String,
+        form: ClusterForm,
+        precondition: Precondition,
+    },
+    Remove {
+        name: String,
+    },
+    AcceptPatterns {
+        name: String,
+        patterns: Vec<String>,
+    },
+    RemoveAcceptedPatterns {
+        name: String,
+    },
 }
 
 impl ClusterManager {
@@ -235,6 +247,7 @@ impl ClusterManager {
 
             ListedCluster {
                 origin: cluster.origin,
+                version: version_of(Some(&settings)),
                 settings,
                 unused: None,
                 accepted_patterns: accepted,
@@ -244,6 +257,7 @@ impl ClusterManager {
         let saved = known.saved.iter().map(|saved| ListedCluster {
             origin: ClusterOrigin::Saved,
             settings: saved.settings.clone(),
+            version: version_of(Some(&saved.settings)),
             unused: unused.get(saved.name()).cloned(),
             accepted_patterns: known.accepted.of(&saved.config),
         });
@@ -341,7 +355,14 @@ impl ClusterManager {
 
         match edit {
             Edit::Add(form) => self.add(state, principal, form).await,
-            Edit::Change { name, form } => self.change(state, principal, &name, form).await,
+            Edit::Change {
+                name,
+                form,
+                precondition,
+            } => {
+                self.change(state, principal, &name, form, &precondition)
+                    .await
+            }
             Edit::Remove { name } => self.remove(state, principal, &name).await,
             Edit::AcceptPatterns { name, patterns } => {
                 self.accept_patterns(state, principal, &name, patterns)
@@ -391,8 +412,12 @@ impl ClusterManager {
         principal: &Principal,
         name: &str,
         form: ClusterForm,
+        precondition: &Precondition,
     ) -> Result<(), Refusal> {
         self.check_editing(&state.known)?;
+        let saved = state.known.saved.iter().find(|saved| saved.name() == name);
+        precondition.check(saved.map(|saved| &saved.settings))?;
+
         let mut known = state.known.clone();
         let changed = known.change(name, form)?;
         self.check_servers(state, principal, &changed).await?;

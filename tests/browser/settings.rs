@@ -8,7 +8,7 @@ use harness::peers::ObjectState;
 use harness::service::unused_port;
 use harness::zookeeper::{self, EPHEMERAL, options};
 use harness::{Console, Fixture, TIMEOUT};
-use serde_json::Value;
+use serde_json::{Value, json};
 use zookeeper_client::Client;
 use zooscope_protocol::api::RecipesBody;
 use zooscope_protocol::{Confidence, Lock, Severity};
@@ -138,6 +138,7 @@ async fn setting_is_tried_saved_changed_and_removed() {
     assert_eq!(receiver.messages()[0]["type"], "test");
 
     add_layout(&browser, console).await;
+    save_outdated_form(&browser, console).await;
     move_and_remove(&browser, console).await;
     assert_catalogue_is_complete(&browser, console).await;
     confirm_guess(&browser, console).await;
@@ -197,6 +198,38 @@ async fn add_layout(browser: &Browser, console: &Console) {
         console.lock("/app/orders/a").await.unwrap().lock.confidence,
         Confidence::Declared
     );
+}
+
+/// Another user adds a limit while the form is open. Both changes must survive.
+async fn save_outdated_form(browser: &Browser, console: &Console) {
+    browser.ignore_failed_requests(
+        "Failed to load resource: the server responded with a status of 409",
+    );
+    browser.click("setting-edit").await;
+    browser.fill("setting-note", "Ask the shop's team").await;
+
+    let url = "/clusters/test/settings/at?path=/app/orders/*";
+    let mut setting = console.get_json::<Value>(url).await["saved"].take();
+    setting["give_up_percent"] = json!(30);
+    let address = format!("/recipes/{}", setting["name"].as_str().unwrap());
+    assert_eq!(console.put(&address, &setting).await.status, 200);
+
+    browser.click("setting-save").await;
+    browser
+        .wait_for_text(
+            "[data-testid=setting-error]",
+            "has changed since you opened it",
+        )
+        .await;
+    browser
+        .wait_for_text(FORM, "Attempts that may give up")
+        .await;
+    check_appearance(browser, "settings-conflict").await;
+    save(browser).await;
+
+    let saved = console.get_json::<Value>(url).await["saved"].take();
+    assert_eq!(saved["give_up_percent"], 30);
+    assert_eq!(saved["note"], "Ask the shop's team");
 }
 
 async fn move_and_remove(browser: &Browser, console: &Console) {

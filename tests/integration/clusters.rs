@@ -163,11 +163,20 @@ async fn saved_cluster_survives_restart_and_guards_its_password() {
         RefusalCode::ClusterExists,
         "name",
     );
+
+    // Of two forms that were opened together, only the first may be saved.
+    let list: Value = console.get_json(ALL).await;
+    let opened = format!(
+        "{SAVED}?if_version={}",
+        list["items"][1]["version"].as_str().unwrap()
+    );
     assert_done(
         &console
-            .put(SAVED, &with(login(""), "read_only", true))
+            .put(&opened, &with(login(""), "read_only", true))
             .await,
     );
+    let outdated = console.put(&opened, &login("")).await;
+    assert_refused(&outdated, RefusalCode::Changed, "has changed since");
 
     console.restart().await;
     assert!(console.wait_until_live(TIMEOUT).await.info.read_only);

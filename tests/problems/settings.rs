@@ -152,6 +152,28 @@ async fn operator_changes_only_the_limits_of_own_locks() {
 }
 
 #[tokio::test]
+async fn write_from_an_outdated_version_is_refused() {
+    let console = Console::start(harness::console::NO_ZOOKEEPER).await;
+    let hold = json!({"path": "/pay", "hold_s": 600});
+    let note = json!({"path": "/pay", "note": "by another user"});
+
+    let unset = setting_at(&console, "/pay").await.version;
+    let creation = format!("/recipes?if_version={unset}");
+    assert_eq!(console.post(&creation, &note).await.status, 200);
+    assert_eq!(console.post(&creation, &hold).await.status, 409);
+
+    let read = setting_at(&console, "/pay").await;
+    let name = read.saved.unwrap().name;
+    let change = format!("/recipes/{name}?if_version={}", read.version);
+    assert_eq!(console.put(&change, &hold).await.status, 200);
+    assert_eq!(console.put(&change, &note).await.status, 409);
+    assert_eq!(console.delete(&change).await.status, 409);
+
+    let saved = setting_at(&console, "/pay").await.saved.unwrap();
+    assert_eq!((saved.hold_s, saved.note), (Some(600), None));
+}
+
+#[tokio::test]
 async fn command_changes_the_settings_of_one_cluster() {
     let server = zookeeper::start(zookeeper::options()).await;
     let connect = server.connect();

@@ -123,14 +123,17 @@ pub(super) async fn run(flags: &SettingsFlags) -> Result<(), Failure> {
     let mut overriding = Vec::new();
     if let Some(path) = &flags.path {
         let PathSetting {
-            saved, configured, ..
+            saved,
+            version,
+            configured,
+            ..
         } = client
             .read(&PathSettingRequest { path: path.clone() })
             .await?;
         overriding = configured;
 
         if flags.action != Action::List {
-            change(&client, flags, path, saved).await?;
+            change(&client, flags, path, saved, version).await?;
         }
     }
 
@@ -164,6 +167,7 @@ async fn change(
     flags: &SettingsFlags,
     path: &ZnodePath,
     saved: Option<Declaration>,
+    version: String,
 ) -> Result<(), Failure> {
     let name = saved.as_ref().map(|saved| saved.name.clone());
     let setting = flags.fields.apply(saved.unwrap_or_else(|| Declaration {
@@ -172,10 +176,19 @@ async fn change(
     }))?;
 
     let is_removed = flags.action == Action::Remove || setting.is_empty();
+    let if_version = Some(version);
     match (name, is_removed) {
-        (Some(name), true) => client.write(&RemoveRecipe { name }, &()).await?,
-        (Some(name), false) => client.write(&ReplaceRecipe { name }, &setting).await?,
-        (None, false) => client.write(&SaveRecipe {}, &setting).await?,
+        (Some(name), true) => {
+            client
+                .write(&RemoveRecipe { name, if_version }, &())
+                .await?
+        }
+        (Some(name), false) => {
+            client
+                .write(&ReplaceRecipe { name, if_version }, &setting)
+                .await?
+        }
+        (None, false) => client.write(&SaveRecipe { if_version }, &setting).await?,
         (None, true) => {
             let message =
                 format!("`{path}` has no setting that you can remove in the console (no_recipe)");

@@ -6,11 +6,12 @@ use axum::extract::Path;
 use axum::http::StatusCode;
 use axum::{Extension, Json};
 use zooscope_protocol::api::cluster_settings::{ClusterForm, ClusterList};
+use zooscope_protocol::api::precondition::Precondition;
 use zooscope_protocol::cluster::connection_test::ConnectionTest;
 use zooscope_protocol::cluster::memory::AcceptedPatterns;
 
 use super::HttpError;
-use super::extractors::Body;
+use super::extractors::{Body, Query};
 use crate::access::Principal;
 use crate::clusters::{ClusterManager, Edit};
 
@@ -44,10 +45,18 @@ pub(super) async fn change(
     Extension(clusters): Manager,
     principal: Principal,
     Path(name): Path<String>,
+    Query(precondition): Query<Precondition>,
     Body(form): Body<ClusterForm>,
 ) -> Result<StatusCode, HttpError> {
     clusters
-        .edit(principal, Edit::Change { name, form })
+        .edit(
+            principal,
+            Edit::Change {
+                name,
+                form,
+                precondition,
+            },
+        )
         .await?;
     Ok(StatusCode::NO_CONTENT)
 }

@@ -496,6 +496,7 @@ describe_handler!();
 describe_handler!(A);
 describe_handler!(A, B);
 describe_handler!(A, B, C);
+describe_handler!(A, B, C, D);
 
 #[cfg(test)]
 mod tests;

@@ -10,6 +10,7 @@ use zooscope_model::{DeclarationError, DeclaredRecipe};
 use zooscope_protocol::action::audit::{AuditDetail, AuditKind};
 use zooscope_protocol::action::refusal::{ReadRefusal, RequestRefusal};
 use zooscope_protocol::api::RecipesBody;
+use zooscope_protocol::api::precondition::Precondition;
 use zooscope_protocol::api::request::RecipesRequest;
 use zooscope_protocol::api::settings::{Author, ReceiverTest};
 use zooscope_protocol::fact::Verbatim;
@@ -17,7 +18,7 @@ use zooscope_protocol::tree::recipe::RecipeTrial;
 use zooscope_protocol::{Declaration, Refusal, ZnodePath};
 
 use super::HttpError;
-use super::extractors::Body;
+use super::extractors::{Body, Query};
 use crate::access::{Permission, Principal};
 use crate::app::read::{invalid_path, read_console};
 use crate::app::{App, ClusterContext};
@@ -64,6 +65,7 @@ fn validate(declaration: &Declaration) -> Result<String, HttpError> {
 pub(super) async fn create(
     State(app): State<App>,
     principal: Principal,
+    Query(precondition): Query<Precondition>,
     Body(mut wanted): Body<Declaration>,
 ) -> Result<Json<RecipesBody>, HttpError> {
     let _changing = begin_change(&app, &principal).await?;
@@ -76,6 +78,13 @@ pub(super) async fn create(
     let saved = app
         .recipes
         .saved_at(wanted.cluster.as_deref(), &wanted.path);
+    // A setting that is hidden from the caller counts as missing here, and `change` refuses it.
+    precondition.check(
+        saved
+            .as_ref()
+            .filter(|it| app.shows_setting(&principal, it)),
+    )?;
+
     let nothing = || Declaration {
         name: String::new(),
         ..wanted.emptied()
@@ -90,10 +99,12 @@ pub(super) async fn replace(
     State(app): State<App>,
     principal: Principal,
     Path(name): Path<String>,
+    Query(precondition): Query<Precondition>,
     Body(mut wanted): Body<Declaration>,
 ) -> Result<Json<RecipesBody>, HttpError> {
     let _changing = begin_change(&app, &principal).await?;
     let earlier = find_saved(&app, &principal, &name)?;
+    precondition.check(Some(&earlier))?;
     validate(&wanted)?;
 
     wanted.cluster = match wanted.cluster {
@@ -109,9 +120,11 @@ pub(super) async fn delete(
     State(app): State<App>,
     principal: Principal,
     Path(name): Path<String>,
+    Query(precondition): Query<Precondition>,
 ) -> Result<Json<RecipesBody>, HttpError> {
     let _changing = begin_change(&app, &principal).await?;
     let earlier = find_saved(&app, &principal, &name)?;
+    precondition.check(Some(&earlier))?;
 
     let nothing = earlier.emptied();
     change(&app, &principal, earlier, nothing).await

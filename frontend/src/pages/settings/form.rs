@@ -4,14 +4,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use leptos::prelude::*;
-use zooscope_protocol::api::command;
+use zooscope_protocol::api::precondition::version_of;
 use zooscope_protocol::api::request::PathSettingRequest;
 use zooscope_protocol::api::settings::PathSetting;
+use zooscope_protocol::api::{RecipesBody, command};
 use zooscope_protocol::fact::limit::Limit;
-use zooscope_protocol::{Declaration, PathPattern};
+use zooscope_protocol::{Declaration, PathPattern, RefusalCode};
 
 use super::draft::Draft;
 use super::names::name_fields;
+use crate::api::ApiError;
 use crate::browser::{find_element, is_touch_screen, set_focus};
 use crate::components::{
     Icon, PathField, SettingStart, Submission, button, cancel_button, dynamic, error_message,
@@ -31,6 +33,8 @@ struct Form {
     facts: Fetch<PathSetting>,
     /// The saved setting that the draft replaces.
     replaced: RwSignal<Option<Declaration>>,
+    /// Whether the server has refused to save because `replaced` is outdated.
+    is_outdated: RwSignal<bool>,
     /// Whether the user may change the whole setting, including the kind of the path. Other users
     /// may change only the limits and the note.
     may_declare: Memo<bool>,
@@ -51,6 +55,16 @@ impl Form {
     fn refusal(self) -> Option<String> {
         let refusal = self.facts.value(|facts| facts.refusal.clone())??;
         Some(text::as_sentence(&refusal.to_string()))
+    }
+
+    /// Notes a refusal which shows that another user has changed or removed the setting.
+    fn note_refusal(self, error: &ApiError) {
+        if matches!(
+            error.code(),
+            Some(RefusalCode::Changed | RefusalCode::NoRecipe)
+        ) {
+            self.is_outdated.try_set(true);
+        }
     }
 
     /// Returns the value that the form proposes for a limit. Reactive.
@@ -121,6 +135,7 @@ pub(super) fn setting_form(
         draft,
         facts,
         replaced: RwSignal::new(edited),
+        is_outdated: RwSignal::new(false),
         may_declare: Memo::new(move |_| {
             facts
                 .last_value(|facts| facts.may_declare)
@@ -131,17 +146,34 @@ pub(super) fn setting_form(
     };
 
     // If the form opens for a path, its fields appear only after the server's first answer has
-    // filled them. Later answers swap in the saved setting of whichever path is typed.
+    // filled them. Later answers swap in the saved setting of whichever path is typed. Another
+    // user's change is merged in only after a refusal has told this user about it.
+    let loaded_path = StoredValue::new(None);
     let is_filled = RwSignal::new(start.path.is_empty());
     Effect::new(move || {
         let Some(saved) = facts.value(|facts| facts.saved.clone()) else {
             return;
         };
+        let is_outdated = form.is_outdated.get();
 
         untrack(|| {
-            if follows_path && saved != form.replaced.get() {
-                draft.exchange(form.replaced.get().as_ref(), saved.as_ref());
+            let path = Some(draft.path.read().trim().to_owned());
+            let replaced = form.replaced.get();
+            let is_wanted = match follows_path {
+                true => is_outdated || path != loaded_path.get_value(),
+                false => {
+                    is_outdated
+                        && replaced
+                            .as_ref()
+                            .is_none_or(|it| Some(&it.path) == path.as_ref())
+                }
+            };
+            loaded_path.set_value(path);
+
+            if is_wanted && saved != replaced {
+                draft.exchange(replaced.as_ref(), saved.as_ref());
                 form.replaced.set(saved);
+                form.is_outdated.set(false);
             }
             if !is_filled.get() {
                 prefill(form, &start);
@@ -350,7 +382,7 @@ fn consequence(form: Form) -> AnyView {
 }
 
 fn save(form: Form, cluster: String, toasts: Toasts) {
-    let replaced = form.replaced.get().map(|saved| saved.name);
+    let replaced = form.replaced.get();
     let setting = match form.setting() {
         Ok(setting) if setting.is_empty() && replaced.is_some() => return remove(form, toasts),
         Ok(setting) => Declaration {
@@ -361,7 +393,8 @@ fn save(form: Form, cluster: String, toasts: Toasts) {
     };
 
     form.submission.send(async move {
-        api::save_recipe(&setting, replaced.as_deref()).await?;
+        let saved = api::save_recipe(&setting, replaced.as_ref()).await;
+        saved.inspect_err(|error| form.note_refusal(error))?;
         toasts.show_success(format!("Saved the setting of {}.", setting.path));
         form.close.try_run(());
         Ok(())
@@ -380,19 +413,21 @@ fn remove(form: Form, toasts: Toasts) {
     let message = format!("Removed the {part} of {}.", saved.path);
 
     form.submission.send(async move {
-        api::send_console(
-            command::RemoveRecipe {
-                name: saved.name.clone(),
-            },
-            &(),
-        )
-        .await?;
+        let removal = command::RemoveRecipe {
+            name: saved.name.clone(),
+            if_version: Some(version_of(Some(&saved))),
+        };
+        let left: RecipesBody = (api::write_console(removal, &()).await)
+            .inspect_err(|error| form.note_refusal(error))?;
+
+        // An operator removes only the limits and the note, so the undo may replace what is left.
+        let rest = left.declared.into_iter().find(|it| it.name == saved.name);
 
         // A setting that applies to all clusters cannot be saved again, so it gets no undo.
         let has_undo = saved.cluster.is_some();
         let run = Arc::new(move || {
-            let saved = saved.clone();
-            toasts.run(async move { api::save_recipe(&saved, None).await });
+            let (saved, rest) = (saved.clone(), rest.clone());
+            toasts.run(async move { api::save_recipe(&saved, rest.as_ref()).await });
         });
         toasts.show(
             Level::Ok,

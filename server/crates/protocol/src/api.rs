@@ -3,6 +3,7 @@
 pub mod cluster_settings;
 pub mod command;
 pub mod link;
+pub mod precondition;
 pub mod prometheus;
 pub mod request;
 pub mod schema;

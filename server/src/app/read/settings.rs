@@ -6,6 +6,7 @@ use std::sync::Arc;
 use zooscope_cluster::IncidentRecord;
 use zooscope_protocol::action::audit::{AuditDetail, AuditEntry, AuditKind};
 use zooscope_protocol::action::refusal::RequestRefusal;
+use zooscope_protocol::api::precondition::version_of;
 use zooscope_protocol::api::request::{PathSettingRequest, SettingsRequest};
 use zooscope_protocol::api::settings::{
     ActivityQuery, Author, DefaultLimits, ListedMute, ListedSetting, NamedIncident, PastIncident,
@@ -143,8 +144,10 @@ fn path_setting(
         record.is_resolved() && record.subjects().any(|path| pattern.matches(path))
     });
 
+    let saved = saved.into_iter().find(is_replaced);
     PathSetting {
-        saved: saved.into_iter().find(is_replaced),
+        version: version_of(saved.as_ref()),
+        saved,
         configured,
         activity: activity(visible, pattern),
         incidents: incidents

@@ -4,6 +4,7 @@ use leptos::prelude::*;
 use zooscope_protocol::Severity;
 use zooscope_protocol::api::cluster_settings::{ClusterForm, ClusterSettings, PasswordScheme};
 use zooscope_protocol::api::command;
+use zooscope_protocol::api::precondition::version_of;
 use zooscope_protocol::cluster::connection_test::ConnectionTest;
 
 use super::Clusters;
@@ -143,6 +144,7 @@ fn saver(draft: Draft, submission: Submission, clusters: Clusters) -> impl Fn() 
 
     move || {
         let request = untrack(|| draft.request());
+        let version = draft.saved.with_value(|saved| version_of(saved.as_ref()));
         submission.send(async move {
             let name = &request.settings.name;
             if is_new {
@@ -152,10 +154,13 @@ fn saver(draft: Draft, submission: Submission, clusters: Clusters) -> impl Fn() 
                 api::send_console(
                     command::ChangeCluster {
                         name: request.settings.name.clone(),
+                        if_version: Some(version),
                     },
                     &request,
                 )
-                .await?;
+                .await
+                // After a conflict, the list must have the settings that another user has saved.
+                .inspect_err(|_| clusters.refetch())?;
                 clusters.edited.try_set(None);
                 clusters.refetch();
             }

@@ -87,6 +87,8 @@ pub struct ListedCluster {
     pub origin: ClusterOrigin,
     /// The settings of the cluster. Authentication and TLS are included only for a saved cluster.
     pub settings: ClusterSettings,
+    /// The value for `if_version` that lets a change succeed only while `settings` are unchanged.
+    pub version: String,
     /// Why a saved cluster is not used. `None` for a cluster that runs.
     pub unused: Option<Refusal>,
     /// The suggested patterns that an administrator has accepted. Their subtrees are excluded from

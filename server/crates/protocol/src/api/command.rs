@@ -133,16 +133,19 @@ const RECIPE: &str = "/recipes/{name}";
 const CLUSTER: &str = "/cluster-settings/{name}";
 const ACCEPTED_PATTERNS: &str = "/cluster-settings/{name}/accepted-patterns";
 
-// These commands change the settings of paths and of clusters.
+// These commands change the settings of paths and of clusters. `Precondition` explains
+// `if_version`.
 commands! {
     TryRecipe {}: Post("/clusters/{cluster}/recipes/try"), Declaration => RecipeTrial;
-    SaveRecipe {}: Post(request::RecipesRequest::PATH), Declaration => RecipesBody;
-    ReplaceRecipe { name: String }: Put(RECIPE), Declaration => RecipesBody;
-    RemoveRecipe { name: String }: Delete(RECIPE), () => RecipesBody;
+    SaveRecipe { if_version: Option<String> }:
+        Post(request::RecipesRequest::PATH), Declaration => RecipesBody;
+    ReplaceRecipe { name: String, if_version: Option<String> }:
+        Put(RECIPE), Declaration => RecipesBody;
+    RemoveRecipe { name: String, if_version: Option<String> }: Delete(RECIPE), () => RecipesBody;
 
     TestConnection {}: Post("/connection-tests"), ClusterForm => ConnectionTest;
     AddCluster {}: Post(request::ClusterSettingsRequest::PATH), ClusterForm => ();
-    ChangeCluster { name: String }: Put(CLUSTER), ClusterForm => ();
+    ChangeCluster { name: String, if_version: Option<String> }: Put(CLUSTER), ClusterForm => ();
     RemoveCluster { name: String }: Delete(CLUSTER), () => ();
     AcceptPatterns { name: String }: Post(ACCEPTED_PATTERNS), AcceptedPatterns => ();
     RemoveAcceptedPatterns { name: String }: Delete(ACCEPTED_PATTERNS), () => ();
@@ -169,7 +172,11 @@ mod tests {
     fn name_is_one_segment_of_the_path() {
         let name = "nightly batch/a+b".to_owned();
         assert_eq!(
-            RemoveRecipe { name }.url(""),
+            RemoveRecipe {
+                name,
+                if_version: None
+            }
+            .url(""),
             "/recipes/nightly%20batch%2Fa%2Bb"
         );
     }

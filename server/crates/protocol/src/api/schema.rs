@@ -14,6 +14,7 @@ use crate::action::operation::{
     PlanOptions, PlanRequest,
 };
 use crate::api::cluster_settings::{ClusterForm, ClusterList};
+use crate::api::precondition::Precondition;
 use crate::api::request::*;
 use crate::api::settings::{PathSetting, ReceiverTest, Settings};
 use crate::api::{
@@ -124,6 +125,7 @@ schemas! {
     OversizeRequest,
     PermissionsRequest,
     PlanOptions,
+    Precondition,
     PlannedChangesRequest,
     ProblemRequest,
     ProblemsRequest,

@@ -213,6 +213,8 @@ pub struct SeenValue {
 pub struct PathSetting {
     /// The saved setting that has exactly this path, and that the caller would overwrite by saving.
     pub saved: Option<Declaration>,
+    /// The value for `if_version` that lets a write succeed only while `saved` is unchanged.
+    pub version: String,
     /// The matching settings from the configuration file. Their fields take precedence over saved
     /// settings.
     pub configured: Vec<Declaration>,

@@ -68,7 +68,7 @@ pub enum RefusalCode {
     NotLive,
     /// The server is in read-only mode.
     ReadOnly,
-    /// The znode has changed: it has another czxid, owner or version.
+    /// The znode has another czxid, owner or version, or the setting has another version.
     Changed,
     /// The znode does not hold the lock.
     NotHolder,

@@ -105,6 +105,7 @@ fn request_refusals() {
             error: Verbatim::new("the path pattern is invalid"),
         },
         RecipeNameTaken,
+        SettingChanged,
         FieldNeedsAdministrator {
             key: Verbatim::new("kind"),
         },

@@ -98,6 +98,9 @@ reasons! {
         #[refusal(RecipeExists, "a setting with this name or this path already exists; edit that one")]
         RecipeNameTaken,
 
+        #[refusal(Changed, "nothing was saved, because this setting has changed since you opened it; review its current values, and try again")]
+        SettingChanged,
+
         #[refusal(NotAllowed, "this setting is in the configuration file; change it there, and restart the console")]
         RecipeInConfiguration,
 
