@@ -220,6 +220,12 @@ impl MirroredCluster {
         self.unredacted.monitor().mute(incident, until);
     }
 
+    /// Ends an open incident, although the console has not seen its problem recover.
+    pub async fn dismiss_incident(&self, incident: u64) {
+        let cluster = self.unredacted.clone();
+        run_blocking(move || cluster.monitor().dismiss(incident)).await;
+    }
+
     /// Marks an ended incident as a fault. The console forgets the durations seen during it, so
     /// that they do not raise any learned limit.
     pub async fn mark_as_fault(&self, incident: u64) {

@@ -221,6 +221,7 @@ fn history_routes() -> Routes {
         .returns::<Incident>(StatusCode::OK)
         .returns_media(StatusCode::OK, &["text/markdown"])
         .write::<command::MuteIncident, _, _>(incidents::mute, "Mute an incident")
+        .write::<command::DismissIncident, _, _>(incidents::dismiss, "Dismiss an incident")
         .write::<command::MarkAsFault, _, _>(
             incidents::mark_as_fault,
             "Mark an incident as a fault",

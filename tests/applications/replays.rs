@@ -5,13 +5,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use harness::print_line;
 use serde_json::Value;
 use zooscope_model::views::{self, Query as _};
-use zooscope_model::{Revision, Thresholds, Tree, check_change};
+use zooscope_model::{Input, Revision, Thresholds, Tree, check_change};
 use zooscope_protocol::access::redact::Unrestricted;
 use zooscope_protocol::action::Warning;
 use zooscope_protocol::stream::view::{ApplicationDetail, ApplicationQuery, ApplicationsQuery};
 use zooscope_protocol::tree::lock::LockSort;
 use zooscope_protocol::tree::queue::QueueSort;
-use zooscope_protocol::{Finding, FindingCode, SessionId, Severity, Timestamp, ZnodePath};
+use zooscope_protocol::{Finding, FindingCode, SessionId, Severity, Timestamp, ZnodePath, Zxid};
 
 use crate::recording::{Recording, Trial, live_revision};
 use crate::score::{Answer, Score};
@@ -388,6 +388,79 @@ fn missing_leader_is_reported_until_one_is_elected() {
         let repaired = broken.next(healthy, broken.info.clone(), broken.at);
         assert_eq!(problems(&repaired.tick(broken.at).unwrap()), [], "{name}");
     }
+}
+
+/// Ends all sessions at once. Returns the next revision, and the znodes that they owned.
+fn without_sessions(revision: &Revision) -> (Revision, Vec<(ZnodePath, Zxid)>) {
+    let owned = revision.tree.walk().filter(|(_, it)| it.is_ephemeral());
+    let owned: Vec<_> = owned.map(|(path, it)| (path, it.stat().czxid)).collect();
+
+    let mut tree = revision.tree.clone();
+    for (path, _) in &owned {
+        tree.remove(path);
+    }
+    let next = revision.next(tree, revision.info.clone(), revision.at);
+    (next, owned)
+}
+
+fn a_minute_later(revision: Revision) -> Revision {
+    let times = [0, 60_000].map(|ms| Timestamp(revision.at.0 + ms));
+    times.into_iter().fold(revision, |revision, time| {
+        revision.tick(time).unwrap_or(revision)
+    })
+}
+
+#[test]
+fn crash_of_all_processes_is_one_problem_and_a_stop_none() {
+    let mut crashes = Vec::new();
+
+    for recording in Recording::all() {
+        let running = at_end_of(&recording, &recording.trials[0]);
+        let (stopped, znodes) = without_sessions(&running);
+        let crashed = a_minute_later(stopped.apply(Input::Expiries(znodes), stopped.at));
+
+        let is_crash = |finding: &Finding| finding.code() == FindingCode::LeaderExpired;
+        assert!(!problems(&a_minute_later(stopped)).iter().any(is_crash));
+
+        for problem in problems(&crashed).into_iter().filter(is_crash) {
+            assert!(!running.fault_persists(&problem), "{problem:?}");
+            crashes.push(format!("{}: {}", recording.name, problem.about));
+        }
+    }
+
+    assert_eq!(crashes, [""; 0]);
+}
+
+#[test]
+fn faults_persist_through_a_restart_and_a_stop() {
+    let mut lost = Vec::new();
+
+    for recording in Recording::all() {
+        recording.replay(|revision| {
+            let mut trials = recording.trials.iter();
+            let trial = trials.find(|trial| trial.to == revision.at.0);
+            let Some(trial) = trial.filter(|trial| trial.problem.is_some()) else {
+                return;
+            };
+
+            let restarted = watched(revision.tree.clone(), trial.to, 1);
+            let stopped = a_minute_later(without_sessions(revision).0);
+            let healthy = at_end_of(&recording, &recording.trials[0]);
+
+            for problem in problems(revision) {
+                assert!(!healthy.fault_persists(&problem), "{problem:?}");
+
+                for (event, later) in [("restart", &restarted), ("stop", &stopped)] {
+                    let is_reported = problems(later).iter().any(|it| it.about == problem.about);
+                    if !is_reported && !later.fault_persists(&problem) {
+                        lost.push(format!("{}: {}, {event}", recording.name, trial.name));
+                    }
+                }
+            }
+        });
+    }
+
+    assert_eq!(lost, [""; 0]);
 }
 
 #[test]

@@ -194,6 +194,20 @@ async fn lost_transactions_have_a_banner() {
         )
         .await;
     check_appearance(&browser, "rollback").await;
+
+    let problem = "problem?key=zxid_went_back:/";
+    open_screen(&browser, &fixture.console, problem).await;
+    browser.find_id("incident-dismiss").await;
+    check_appearance(&browser, "incident-to-dismiss").await;
+    browser.click("incident-dismiss").await;
+    browser
+        .wait_for_texts(
+            "[data-testid=problem-page]",
+            &["An operator dismissed this problem", "dismiss incident"],
+        )
+        .await;
+    assert_eq!(browser.count("[data-testid=incident-dismiss]").await, 0);
+    check_appearance(&browser, "dismissed-incident").await;
     browser.close().await;
 
     let (_, locks) = run_command(&["locks", "--url", &fixture.console.url("")]).await;

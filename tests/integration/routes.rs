@@ -150,6 +150,10 @@ fn access_table() -> BTreeMap<(&'static str, &'static str), (RequiredAccess, Val
             (operator, json!({"minutes": 1})),
         ),
         (
+            ("POST", "/api/v1/clusters/{cluster}/incidents/{id}/dismiss"),
+            (operator, json!({})),
+        ),
+        (
             ("POST", "/api/v1/clusters/{cluster}/incidents/{id}/fault"),
             (operator, json!({})),
         ),

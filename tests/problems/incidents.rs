@@ -6,14 +6,14 @@ use harness::alert_receiver::AlertReceiver;
 use harness::console::{run_command, run_with_config};
 use harness::lock_fixture::release_action;
 use harness::service::unused_port;
-use harness::zookeeper::options;
+use harness::zookeeper::{self, options};
 use harness::{ApiClient, Fixture, Peer, TIMEOUT, eventually, write_private_file};
 use reqwest::header::ACCEPT;
 use ring::hmac;
 use serde_json::{Value, json};
 use zooscope_protocol::action::SessionTarget;
 use zooscope_protocol::api::JournalPage;
-use zooscope_protocol::history::problem::{ProblemDetail, ProblemList, ProblemState};
+use zooscope_protocol::history::problem::{DISMISSED, ProblemDetail, ProblemList, ProblemState};
 use zooscope_protocol::history::{ContentionMap, Incident, IncidentPage};
 use zooscope_protocol::{Action, Event, EventKind, FindingCode, Member, RefusalCode, Severity};
 
@@ -207,6 +207,93 @@ async fn assert_ended_by_release(console: &ApiClient, incident: &Incident) {
             assert!(report.text.contains(part), "{part}: {}", report.text);
         }
     }
+}
+
+#[tokio::test]
+async fn rollback_stays_open_until_an_operator_dismisses_it() {
+    let port = unused_port();
+    let receiver = AlertReceiver::start(port).await;
+    let config =
+        format!("[[alert]]\nurl = 'http://127.0.0.1:{port}'\ntypes = ['zxid_went_back']\n");
+    let mut fixture = Fixture::start_with_rules(&config).await;
+
+    // These writes raise the zxid, so that the server is clearly behind once it has lost its files.
+    let client = fixture.client().await;
+    for _ in 0..=20 {
+        zookeeper::put(&client, "/lost", b"").await;
+    }
+    let ann = fixture.console.sign_in("ann").await;
+    ann.wait_for_version("/lost", 20).await;
+    fixture.zookeeper.kill9();
+    std::fs::remove_dir_all(fixture.zookeeper.directory().join("data/version-2")).unwrap();
+    fixture.zookeeper.restart().await.unwrap();
+
+    let opened = receiver.wait_for_messages(1, INCIDENT_TIMEOUT * 2).await;
+    fixture.console.stop().await;
+    fixture.console.restart().await;
+
+    let [vic, ann, bob] = fixture.console.sign_in_each(["vic", "ann", "bob"]).await;
+    let problems = "/clusters/test/problems?code=zxid_went_back";
+    let is_open = |list: &ProblemList| list.items[0].state == ProblemState::Open;
+    assert!(ann.wait_for_json(problems, is_open).await.items[0].can_dismiss);
+
+    let url = format!("/clusters/test/incidents/{}/dismiss", opened[0]["incident"]);
+    assert_eq!(vic.post(&url, &json!({})).await.status, 403);
+    let dismissed: Incident = ann.post(&url, &json!({})).await.json();
+    assert!(dismissed.until.is_some());
+    assert_eq!(ann.post(&url, &json!({})).await.status, 400);
+
+    let ending = receiver.wait_for_messages(2, ALERT_TIMEOUT).await.remove(1);
+    assert_eq!(
+        (&ending["event"], &ending["sentence"]),
+        (&json!("dismissed"), &json!(DISMISSED))
+    );
+    let list: ProblemList = ann.get_json(problems).await;
+    assert_eq!(list.items[0].state, ProblemState::Dismissed);
+
+    let audit: Value = bob.get_json("/audit?kind=mute&outcome=done").await;
+    assert_eq!(audit["items"][0]["who"], "ann", "{audit}");
+    assert!(audit.to_string().contains("dismiss incident"), "{audit}");
+}
+
+#[tokio::test]
+async fn mute_keeps_its_name_and_lets_a_worse_problem_page() {
+    let port = unused_port();
+    let receiver = AlertReceiver::start(port).await;
+    let config = format!("{THRESHOLDS}[[alert]]\nurl = 'http://127.0.0.1:{port}'\n");
+    let fixture = Fixture::start_with(options(), &config).await;
+    let (console, kazoo) = (&fixture.console, fixture.kazoo().await);
+
+    for name in ["ann", "bob"] {
+        kazoo.connect_client(name).await;
+        for lock in ["/a", "/b"] {
+            let object = format!("{name}{lock}");
+            kazoo.create(name, &object, "Lock", lock, json!({})).await;
+        }
+    }
+    kazoo.hold("ann/a").await;
+    kazoo.hold("bob/b").await;
+    kazoo.start_acquiring("bob/a").await;
+
+    let opened = receiver.wait_for_messages(1, INCIDENT_TIMEOUT).await;
+    let url = format!("/clusters/test/incidents/{}", opened[0]["incident"]);
+    let refused = console.post(&format!("{url}/dismiss"), &json!({})).await;
+    assert_eq!(refused.status, 400, "the console still sees the fault");
+    let muted = console
+        .post(&format!("{url}/mute"), &json!({"minutes": 60}))
+        .await;
+    let name = muted.json::<Incident>().finding.name();
+
+    kazoo.start_acquiring("ann/b").await;
+    let page = receiver.wait_for_messages(2, ALERT_TIMEOUT).await.remove(1);
+    assert_eq!(
+        (&page["event"], &page["type"]),
+        (&json!("escalated"), &json!("deadlock"))
+    );
+
+    assert_eq!(console.get_json::<Incident>(&url).await.muted_until, None);
+    let settings: Value = console.get_json("/clusters/test/settings").await;
+    assert_eq!(settings["mutes"][0]["incident"]["name"], name, "{settings}");
 }
 
 #[tokio::test]

@@ -6,7 +6,9 @@ use zooscope_protocol::access::redact::{Reader, Redact as _};
 use zooscope_protocol::api::link::{Link, LinkClient, LinkTemplate, Period, links};
 use zooscope_protocol::fact::limit::Lesson;
 use zooscope_protocol::finding::Explanation;
-use zooscope_protocol::history::problem::{Blocker, ENDED_BY_SETTING, ProblemClient, ProblemKey};
+use zooscope_protocol::history::problem::{
+    Blocker, DISMISSED, ENDED_BY_SETTING, ProblemClient, ProblemKey,
+};
 use zooscope_protocol::text::escape::escape_invisible;
 use zooscope_protocol::{
     Finding, FindingCode, FindingFact, FindingScope, Severity, TeamNote, Timestamp, ZnodePath,
@@ -73,6 +75,7 @@ pub(super) enum Event {
     /// The alert has ended only because the console can no longer observe the problem.
     Unwatched,
     EndedBySetting,
+    Dismissed,
 }
 
 /// The content of an alert. It is the body in the format `json`.
@@ -125,6 +128,7 @@ impl Notification {
                 None => Event::Opened,
                 Some(_) if incident.is_unwatched => Event::Unwatched,
                 Some(_) if incident.is_ended_by_setting => Event::EndedBySetting,
+                Some(_) if incident.is_dismissed => Event::Dismissed,
                 Some(_) => Event::Resolved,
             },
             cluster: cluster.to_owned(),
@@ -259,6 +263,7 @@ impl Notification {
                 "Zooscope can no longer watch this problem, so it may still exist.".to_owned()
             }
             _ if event == Event::EndedBySetting => ENDED_BY_SETTING.to_owned(),
+            _ if event == Event::Dismissed => DISMISSED.to_owned(),
             Some(finding) if event == Event::Resolved => self.resolution(finding),
             Some(finding) => self.opening(finding),
             None => "A rule now hides the details of this incident.".to_owned(),
@@ -347,6 +352,7 @@ impl<'a> Message<'a> {
             (Event::Resolved, _) => ":large_green_circle: *Resolved",
             (Event::Unwatched, _) => ":white_circle: *No longer watched",
             (Event::EndedBySetting, _) => ":white_circle: *Ended by a setting",
+            (Event::Dismissed, _) => ":white_circle: *Dismissed",
             (Event::Escalated, _) => ":red_circle: *Now critical",
             (Event::Opened, Severity::Critical) => ":red_circle: *Critical",
             (Event::Opened, Severity::Warn) => ":large_orange_circle: *Warning",

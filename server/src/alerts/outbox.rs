@@ -177,8 +177,10 @@ impl Outbox {
     fn is_resolved(&self, notification: &Notification) -> bool {
         let mut pending = self.pending.iter();
         pending.any(|later| {
-            matches!(later.event, Event::Resolved | Event::EndedBySetting)
-                && later.has_same_alert(notification)
+            matches!(
+                later.event,
+                Event::Resolved | Event::EndedBySetting | Event::Dismissed
+            ) && later.has_same_alert(notification)
         })
     }
 

@@ -96,6 +96,7 @@ fn describe_problem(problem: &ProblemRow, explain: bool, now: Timestamp) -> Stri
         ProblemState::Unconfirmed => Tone::Muted.paint("unconfirmed"),
         ProblemState::Unwatched => Tone::Muted.paint("unwatched"),
         ProblemState::EndedBySetting => Tone::Muted.paint("ended by a setting"),
+        ProblemState::Dismissed => Tone::Muted.paint("dismissed"),
         ProblemState::Resolved => Tone::Muted.paint("resolved"),
     };
     let title = match problem.count {

@@ -1,5 +1,7 @@
-//! The handlers that return an incident as JSON or as a report, mute its alerts, or mark it as a
-//! fault.
+//! The handlers that return an incident as JSON or as a report, mute its alerts, dismiss it, or
+//! mark it as a fault.
+
+use std::sync::Arc;
 
 use axum::Json;
 use axum::http::HeaderMap;
@@ -42,25 +44,14 @@ pub(super) async fn mute(
     Query(request): Query<IncidentRequest>,
     Body(MuteRequest { minutes }): Body<MuteRequest>,
 ) -> Result<Json<Incident>, HttpError> {
-    let app = &context.app;
-    let principal = &context.principal;
-    let cluster = context.name();
-    let record = find(&context, &request.id);
-    let path = record
-        .as_ref()
-        .and_then(|record| record.finding.about.path());
-    let allowed = app
-        .authorizer
-        .check_at(principal, Permission::Mute, path, cluster);
-    app.audit
-        .record_if_denied(principal, AuditKind::Mute, Some(cluster), path, allowed)
-        .await?;
-
+    let ClusterContext { app, principal, .. } = &context;
+    let record = find_to_silence(&context, &request.id).await?;
     let IncidentRecord {
         id: number,
         finding,
         ..
-    } = record.as_deref().ok_or(ReadRefusal::NoSuchIncident)?;
+    } = &*record;
+    let (cluster, path) = (context.name(), finding.about.path());
     if minutes > MAX_MUTE_MINUTES {
         return Err(RequestRefusal::MuteTooLong {
             max_minutes: MAX_MUTE_MINUTES,
@@ -86,6 +77,51 @@ pub(super) async fn mute(
         .await?;
     context.cluster.mute_incident(*number, until);
     Ok(Json(context.read(request).await?))
+}
+
+/// Ends an incident that may never end by itself. This needs the same permission as a mute, and is
+/// audited in the same way.
+pub(super) async fn dismiss(
+    context: ClusterContext,
+    Query(request): Query<IncidentRequest>,
+) -> Result<Json<Incident>, HttpError> {
+    let ClusterContext { app, principal, .. } = &context;
+    let record = find_to_silence(&context, &request.id).await?;
+    if !record.can_dismiss() {
+        return Err(RequestRefusal::NotDismissible.into());
+    }
+
+    let detail = AuditDetail::IncidentDismissed {
+        incident: record.id,
+        finding: Verbatim::new(record.finding.code().to_string()),
+    };
+    let path = record.finding.about.path();
+    app.audit
+        .record_cluster_event(principal, AuditKind::Mute, context.name(), path, detail)
+        .await?;
+    context.cluster.dismiss_incident(record.id).await;
+    Ok(Json(context.read(request).await?))
+}
+
+/// Returns an incident if the caller may mute or dismiss it. A denial is audited.
+async fn find_to_silence(
+    context: &ClusterContext,
+    id: &str,
+) -> Result<Arc<IncidentRecord>, HttpError> {
+    let ClusterContext { app, principal, .. } = context;
+    let cluster = context.name();
+    let record = find(context, id);
+    let path = record
+        .as_ref()
+        .and_then(|record| record.finding.about.path());
+
+    let allowed = app
+        .authorizer
+        .check_at(principal, Permission::Mute, path, cluster);
+    app.audit
+        .record_if_denied(principal, AuditKind::Mute, Some(cluster), path, allowed)
+        .await?;
+    Ok(record.ok_or(ReadRefusal::NoSuchIncident)?)
 }
 
 /// Marks an incident as a real fault, so that the console does not learn its durations as normal

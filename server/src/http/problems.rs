@@ -52,9 +52,8 @@ pub(super) async fn dismiss(
         cause.finding.profile().fix == Some(FixKind::Dismiss)
             && cause.finding.about.path() == Some(&path)
     };
-    if !causes.iter().any(is_note) {
-        return Err(ReadRefusal::NoSuchProblem.into());
-    }
+    let note = causes.into_iter().find(is_note);
+    let key = note.ok_or(ReadRefusal::NoSuchProblem)?.key();
 
     let detail = AuditDetail::Dismissed {
         lock: (&path).into(),
@@ -63,5 +62,11 @@ pub(super) async fn dismiss(
         .record_cluster_event(principal, AuditKind::Mute, cluster, Some(&path), detail)
         .await?;
     context.cluster.dismiss_released_holders(&path);
+
+    // Otherwise the incident would end as resolved.
+    let incidents = context.visible().incidents();
+    if let Some(record) = incidents.iter().find(|record| record.key() == key) {
+        context.cluster.dismiss_incident(record.id).await;
+    }
     Ok(StatusCode::NO_CONTENT)
 }

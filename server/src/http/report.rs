@@ -106,6 +106,7 @@ fn facts(problem: &ProblemRow, cluster: &str, now: Timestamp) -> Vec<String> {
         ProblemState::Unconfirmed => "unconfirmed",
         ProblemState::Unwatched => "no longer watched, so it may still exist",
         ProblemState::EndedBySetting => "ended by a setting, not by a recovery",
+        ProblemState::Dismissed => "dismissed by an operator, without a recovery",
         ProblemState::Resolved if problem.has_returned => "resolved, but it came back later",
         ProblemState::Resolved => "resolved",
     };

@@ -109,9 +109,9 @@ impl Clients {
             .all(|thread| thread.state == State::Idle)
     }
 
-    /// Runs all client steps that are due, and the steps that these trigger. Returns the czxids of
-    /// the znodes whose expiry the servers report.
-    pub(super) fn advance(&mut self, now: i64) -> Vec<Zxid> {
+    /// Runs all client steps that are due, and the steps that these trigger. Returns the
+    /// znodes whose expiry the servers report.
+    pub(super) fn advance(&mut self, now: i64) -> Vec<(ZnodePath, Zxid)> {
         let server = &mut self.shared.server;
         server.now = now;
 
@@ -121,7 +121,7 @@ impl Clients {
                 .tree
                 .get(&orphan.znode)
                 .filter(|_| orphan.is_reported);
-            reported.extend(znode.map(|znode| znode.stat().czxid));
+            reported.extend(znode.map(|znode| (orphan.znode.clone(), znode.stat().czxid)));
             server.delete(&orphan.znode);
         }
 

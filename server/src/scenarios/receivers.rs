@@ -261,7 +261,7 @@ impl Endpoint {
             }
             // After a failed delivery, an alert can end without having been opened, because its
             // opening is dropped once the problem is resolved.
-            ("resolved" | "unwatched" | "ended_by_setting", open)
+            ("resolved" | "unwatched" | "ended_by_setting" | "dismissed", open)
                 if open.is_some() || self.has_failed =>
             {
                 self.ended.extend([id]);
@@ -333,6 +333,7 @@ impl Delivery {
             ("escalated", _) => "Now critical",
             ("resolved", _) => "Resolved",
             ("ended_by_setting", _) => "Ended by a setting",
+            ("dismissed", _) => "Dismissed",
             _ => "No longer watched",
         }
     }

@@ -16,7 +16,7 @@ use zooscope_protocol::fact::limit::{Lesson, LessonState, TimeLimit};
 use zooscope_protocol::history::contention::ContentionProfile;
 use zooscope_protocol::history::problem::{CausesQuery, Caveats, ProblemRow, ProblemState};
 use zooscope_protocol::stream::view::ProblemFilter;
-use zooscope_protocol::{FindingCode, FindingFact, Severity, Timestamp, ZnodePath};
+use zooscope_protocol::{FindingCode, FindingFact, Severity, Timestamp, ZnodePath, Zxid};
 
 use super::clients::Clients;
 use super::receivers::{Delivery, Receivers};
@@ -43,6 +43,8 @@ pub(super) struct Run {
     settings: Arc<Declarations>,
     is_connected: bool,
     next_read: Option<i64>,
+    /// The znodes whose expiry the servers report once the console has read their deletion.
+    expired: Vec<(ZnodePath, Zxid)>,
     next_tick: i64,
     /// The time at which a gap last started or ended.
     gap_at: Option<i64>,
@@ -79,6 +81,7 @@ impl Run {
             settings: Arc::default(),
             is_connected: true,
             next_read: None,
+            expired: Vec::new(),
             next_tick: 0,
             gap_at: None,
             verdicts: BTreeMap::new(),
@@ -163,9 +166,7 @@ impl Run {
 
     fn move_clients(&mut self) {
         let expired = self.clients.advance(self.now);
-        if let Some(console) = self.console.as_ref().filter(|_| !expired.is_empty()) {
-            console.cluster.mirror.record_forced_ends(expired);
-        }
+        self.expired.extend(expired);
 
         let tree = &self.clients.shared.server.tree;
         let is_behind = |console: &Console| !console.cluster.mirror.current().tree.is_same(tree);
@@ -178,8 +179,12 @@ impl Run {
         let tree = self
             .is_connected
             .then(|| self.clients.shared.server.tree.clone());
+        let expired = std::mem::take(&mut self.expired);
         if let Some(console) = &mut self.console {
             console.cluster.publish(tree);
+            for (znode, czxid) in expired {
+                console.cluster.mirror.record_expiry(&znode, czxid);
+            }
         }
 
         // Queues are measured only at ticks, so they need frequent ticks.
@@ -412,6 +417,12 @@ impl Run {
                 let until = (*length > 0).then(|| timestamp(self.now + length));
                 for id in self.verdicts.keys() {
                     self.cluster().monitor.mute(*id, until);
+                }
+            }
+            Command::Dismiss => {
+                let monitor = &self.cluster().monitor;
+                for incident in monitor.incidents().iter().filter(|it| it.can_dismiss()) {
+                    monitor.dismiss(incident.id);
                 }
             }
             Command::Answer { receiver, status } => self.receivers.answer_with(receiver, *status),

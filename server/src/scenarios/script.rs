@@ -83,6 +83,8 @@ pub(super) enum Command {
     Reconnect,
     /// Mutes the alerts for this duration. A duration of 0 ends the mute.
     Mute(i64),
+    /// An operator dismisses each incident that can be dismissed.
+    Dismiss,
     /// The receiver answers with this status from now on.
     Answer {
         receiver: String,
@@ -183,6 +185,7 @@ impl Script {
                 let table = format!("path = '{path}'\n{}", fields.join("\n"));
                 Command::Setting(toml::from_str(&table).expect(&table))
             }
+            ["dismiss"] => Command::Dismiss,
             ["look"] => Command::Look,
             ["explain", path, ref length @ ..] => Command::Explain {
                 path: path.to_owned(),

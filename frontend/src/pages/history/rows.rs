@@ -143,13 +143,17 @@ fn incident_cells(problem: ProblemMemo, page: Page) -> Cells {
             view! { <span class="mark ok">{icon(Icon::CHECK)}</span> }.into_any()
         }
         ProblemState::EndedBySetting => icon(Icon::SETTINGS).into_any(),
+        ProblemState::Dismissed => icon(Icon::PERSON).into_any(),
         ProblemState::Unconfirmed | ProblemState::Unwatched => icon(Icon::UNKNOWN).into_any(),
     });
     let end = problem_part(problem, state, move |(state, level)| {
         let (class, label) = match state {
             ProblemState::Open => (format!("pill {}", level_class(level)), "Open for "),
             ProblemState::Resolved => ("pill".to_owned(), "Lasted "),
-            ProblemState::Unconfirmed | ProblemState::Unwatched | ProblemState::EndedBySetting => {
+            ProblemState::Unconfirmed
+            | ProblemState::Unwatched
+            | ProblemState::EndedBySetting
+            | ProblemState::Dismissed => {
                 return state_pill(problem);
             }
         };

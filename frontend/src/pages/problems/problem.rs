@@ -2,6 +2,7 @@
 //! what happened.
 
 mod cycle;
+mod dismissal;
 mod figures;
 mod lesson;
 mod redirect;
@@ -12,12 +13,13 @@ use zooscope_protocol::api::request::ProblemRequest;
 use zooscope_protocol::finding::FixKind;
 use zooscope_protocol::history::Incident;
 use zooscope_protocol::history::problem::{
-    ENDED_BY_SETTING, ProblemClient, ProblemDetail, ProblemItem, ProblemKey, ProblemRow,
+    DISMISSED, ENDED_BY_SETTING, ProblemClient, ProblemDetail, ProblemItem, ProblemKey, ProblemRow,
     ProblemState, ProblemStep, StepKind,
 };
 use zooscope_protocol::{FindingCode, Timestamp};
 
 use self::cycle::cycle_panel;
+use self::dismissal::dismissal_note;
 use self::figures::figures;
 use self::lesson::lesson_note;
 use self::redirect::redirect_to_subject;
@@ -146,6 +148,7 @@ fn problem_body(problem: ProblemMemo) -> AnyView {
             {recap_or_headline(problem)} {suspect_links(problem)}
         </div>
         {next_step(problem, detail)}
+        {dismissal_note(problem)}
         {lesson_note(problem)}
         {return_note(problem)}
         {when(move || is_newest(problem), move || released_holders(problem))}
@@ -216,6 +219,7 @@ fn next_step(problem: ProblemMemo, detail: Fetch<ProblemDetail>) -> AnyView {
         }
 
         ProblemState::EndedBySetting => footnote(ENDED_BY_SETTING),
+        ProblemState::Dismissed => footnote(DISMISSED),
         ProblemState::Unwatched => footnote(text::PROBLEM_UNWATCHED),
         ProblemState::Unconfirmed | ProblemState::Resolved => ().into_any(),
     })
@@ -321,7 +325,7 @@ fn step_line(step: &ProblemStep) -> AnyView {
         StepKind::Detected => (Icon::WARN, "warn"),
         StepKind::Action => (Icon::PERSON, "ok"),
         StepKind::Attempt => (Icon::WARN, "warn"),
-        StepKind::Administration => (Icon::PERSON, "soft"),
+        StepKind::Administration | StepKind::Dismissed => (Icon::PERSON, "soft"),
         StepKind::HolderLeft => (Icon::LEAVE, "soft"),
         StepKind::HolderExpired => (Icon::LEAVE, "warn"),
         StepKind::Unwatched => (Icon::UNKNOWN, "quiet"),

@@ -6,7 +6,7 @@ use zooscope_protocol::api::request::ProblemRequest;
 use zooscope_protocol::finding::{FixKind, HarmLevel};
 use zooscope_protocol::history::problem::DismissRequest;
 use zooscope_protocol::history::problem::{
-    ENDED_BY_SETTING, Fix, ProblemKey, ProblemRow, ProblemState,
+    DISMISSED, ENDED_BY_SETTING, Fix, ProblemKey, ProblemRow, ProblemState,
 };
 use zooscope_protocol::tree::recipe::DeclaredKind;
 use zooscope_protocol::{FindingCode, FindingScope, Permission, ZnodePath};
@@ -85,6 +85,7 @@ pub(crate) fn state_pill(problem: ProblemMemo) -> AnyView {
         ProblemState::Unconfirmed => unsure("Unconfirmed", text::PROBLEM_UNCONFIRMED),
         ProblemState::Unwatched => unsure("Not watched", text::PROBLEM_UNWATCHED),
         ProblemState::EndedBySetting => unsure("Ended by a setting", ENDED_BY_SETTING),
+        ProblemState::Dismissed => unsure("Dismissed", DISMISSED),
         ProblemState::Resolved => {
             view! { <span class="pill ok">{icon(Icon::CHECK)} "Resolved"</span> }.into_any()
         }

@@ -36,7 +36,7 @@ use tokio::time::{sleep, timeout};
 use zooscope_host::clock::{self, ClockReading};
 use zooscope_protocol::cluster::ensemble::{CheckGap, Ensemble, EnsembleMark, WatchLimit};
 use zooscope_protocol::fact::mirror_error::MirrorErrorCode;
-use zooscope_protocol::{ClusterStatus, Finding, ZnodePath};
+use zooscope_protocol::{ClusterStatus, Finding, FindingCode, ZnodePath};
 
 use self::disk::DiskWatch;
 use self::evaluation::Evaluation;
@@ -79,7 +79,8 @@ pub struct EnsembleWatcher(Arc<Mutex<State>>);
 struct State {
     current: Arc<Ensemble>,
     sample_count: u64,
-    quotas: Vec<Finding>,
+    /// The findings about quotas, or `None` until the quotas have been read.
+    quotas: Option<Vec<Finding>>,
     unsaved_marks: Vec<EnsembleMark>,
     unsaved_states: Vec<Arc<Ensemble>>,
     /// The findings of [`EnsembleWatcher::watch_listings`], or the reason why it cannot check.
@@ -219,7 +220,7 @@ impl EnsembleWatcher {
             let sources = samples.iter().map(source).collect();
             self.0.lock().watches.set_sources(sources);
 
-            let quotas = self.0.lock().quotas.clone();
+            let quotas = self.0.lock().quotas.clone().unwrap_or_default();
             let unlisted = self.0.lock().unlisted.clone();
             let (mut ensemble, marks) = evaluation.step(Round {
                 now,
@@ -319,6 +320,19 @@ impl EnsembleWatcher {
         }
     }
 
+    /// Returns whether the check behind a finding has yet to finish, so that the absence of the
+    /// finding proves nothing. These checks need the mirror's session, which may take long to open.
+    pub(crate) fn awaits_evidence(&self, finding: &Finding) -> bool {
+        let state = self.0.lock();
+        match finding.code() {
+            FindingCode::QuotaNearlyFull => state.quotas.is_none(),
+            FindingCode::UnlistedZnode => {
+                matches!(state.unlisted, None | Some(Err(CheckGap::Pending)))
+            }
+            _ => false,
+        }
+    }
+
     /// Polls the quotas. While ZooKeeper does not answer, the last findings are kept.
     async fn watch_quotas(&self, chroot: &ZnodePath, mirror: &Mirror) {
         let mut pause = INTERVAL;
@@ -329,7 +343,7 @@ impl EnsembleWatcher {
                 && let Ok(found) = quotas::read(&session.without_chroot(), chroot).await
             {
                 pause = INTERVAL.max(PAUSE_PER_QUOTA_REQUEST * found.requests);
-                self.0.lock().quotas = found.findings();
+                self.0.lock().quotas = Some(found.findings());
             }
         }
     }

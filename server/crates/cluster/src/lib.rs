@@ -29,7 +29,7 @@ pub use mirror::{
 pub use options::{AdminUrl, HistoryLimits, Options, ReadRate};
 pub use problems::{
     Alert, AlertListener, AlertRecord, AlertState, AuditStatus, IncidentRecord, MERGED_TYPES,
-    Monitor, ProblemHistory, Problems, upgrade_findings,
+    Monitor, MuteScope, ProblemHistory, Problems, upgrade_findings,
 };
 pub use recorder::{
     ChangesQuery, ContentionCounters, ContentionQuery, ItemsQuery, LockCounters, LockRecords,

@@ -3,5 +3,6 @@
 pub(crate) mod findings;
 pub(crate) mod holds;
 pub(crate) mod lessons;
+mod persistence;
 pub(crate) mod stall;
 pub(crate) mod wait_graph;

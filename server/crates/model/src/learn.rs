@@ -95,6 +95,8 @@ pub(crate) struct Observations {
     /// its report has expired. It is `None` if there has been no query since the last outage.
     pub(crate) are_watches_hidden: Option<bool>,
     pub(crate) zxid_ages: ZxidAges,
+    /// The time of the last rollback of the ensemble that an operator has dismissed.
+    pub(crate) dismissed_rollback: Option<Timestamp>,
 }
 
 #[derive(Debug, Clone)]

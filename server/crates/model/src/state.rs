@@ -32,7 +32,7 @@ use crate::recognize::queue_items::QueueItems;
 use crate::recognize::recipes::{ApplicationRoots, DetectedLock, DetectedQueue, outer_directory};
 use crate::tree::session_report::SessionReport;
 use crate::tree::thresholds::Thresholds;
-use crate::tree::{LeaveOut, Tree};
+use crate::tree::{LeaveOut, Tree, Znode};
 
 pub(crate) mod applications;
 pub(crate) mod client_names;
@@ -331,6 +331,36 @@ impl ClusterState {
     /// Whether the waiters of a lock are standbys, which are not blocked.
     pub(crate) fn is_election(&self, path: &ZnodePath, lock: &DetectedLock) -> bool {
         lock.kind == LockKind::Election && self.kind_of(path, lock).0 == LockKind::Election
+    }
+
+    /// Whether an election may have a candidate again. This also looks at the znodes, because the
+    /// first returning candidate may not be enough to recognise the election.
+    pub(crate) fn may_have_candidate(&self, election: &ZnodePath) -> bool {
+        const MAX_SCANNED: usize = 64;
+
+        let may_be_candidate = |znode: &Znode| znode.is_ephemeral() || !znode.shows_children();
+        let has_leader = self
+            .lock(election)
+            .is_some_and(|lock| lock.counts.held_by > 0);
+
+        has_leader
+            || self.tree.get(election).is_some_and(|znode| {
+                let mut children = znode.children().take(MAX_SCANNED);
+                may_be_candidate(znode) || children.any(|(_, child)| may_be_candidate(child))
+            })
+    }
+
+    /// Whether a path belongs to a known application that has no ephemeral znode left. That proves
+    /// nothing in an unusual mode, in which the application may run without any.
+    pub(crate) fn is_application_stopped(&self, path: &ZnodePath) -> bool {
+        let Some((root, application)) = self.catalog.applications.root_of(path) else {
+            return false;
+        };
+        let subtrees = application.subtrees(&self.tree, &root, false);
+        let is_own = |znode: &ZnodePath| subtrees.iter().any(|top| znode.is_within(top));
+
+        application.mode(&self.tree, &root, self.at).is_none()
+            && !self.catalog.ephemerals.paths().any(is_own)
     }
 
     /// The directories and single znodes that may be locks or barriers. The servers' watches show

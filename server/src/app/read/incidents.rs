@@ -187,9 +187,11 @@ fn concerns(action: &Event, record: &IncidentRecord) -> bool {
     };
 
     match detail.as_ref().and_then(Statement::fact) {
-        Some(AuditDetail::Muted { incident, .. } | AuditDetail::Unmuted { incident, .. }) => {
-            *incident == record.id
-        }
+        Some(
+            AuditDetail::Muted { incident, .. }
+            | AuditDetail::Unmuted { incident, .. }
+            | AuditDetail::IncidentDismissed { incident, .. },
+        ) => *incident == record.id,
         _ => *kind == AuditKind::Freeze,
     }
 }
@@ -209,7 +211,7 @@ fn to_incident(record: &IncidentRecord, actions: &[Event], actions_incomplete: b
         sessions: record.sessions.clone(),
         actions,
         actions_incomplete,
-        muted_until: record.muted_until,
+        muted_until: record.covering_mute(),
         lesson: record.lesson,
     }
 }

@@ -199,9 +199,15 @@ fn past_incident(record: &IncidentRecord) -> Option<PastIncident> {
 async fn mutes(source: &Source, incidents: &[Arc<IncidentRecord>]) -> Vec<ListedMute> {
     let mut keys = HashSet::new();
     let mute = |record: &Arc<IncidentRecord>| {
-        let until = record.remaining_mute(source.visible.now())?;
+        // The incident may have turned into a problem that the mute does not cover, so the mute is
+        // listed under the name of the muted type.
+        let now = source.visible.now();
+        let until = record.muted_until.filter(|until| *until > now)?;
         Some(ListedMute {
-            incident: named(record),
+            incident: NamedIncident {
+                name: record.mute_scope?.code.title(),
+                ..named(record)
+            },
             until,
             author: None,
         })

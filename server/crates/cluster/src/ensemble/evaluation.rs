@@ -130,6 +130,7 @@ impl Evaluation {
                 (Some(FindingFact::ServersDisagree(fact)), _) => {
                     self.divergence.resume(fact.clone());
                 }
+                (Some(FindingFact::ZxidRunsOut(_)), _) => self.zxid.resume(),
                 (Some(FindingFact::DigestMismatch(fact)), FindingScope::Server(name)) => {
                     let history = self.servers.entry(name.clone()).or_default();
                     history.digests.resume(ClockReading {

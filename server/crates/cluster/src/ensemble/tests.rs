@@ -528,6 +528,23 @@ fn uptime_after_an_election_gives_no_usual_rate() {
 }
 
 #[test]
+fn zxid_finding_outlasts_a_restart_but_no_election() {
+    let codes_after_restart = |zxid: &str| {
+        let near_end = "Mode: leader\nZxid: 0x1fffffff0";
+        let open = Servers::new().answer([near_end, FOLLOWER, FOLLOWER]);
+
+        let mut restarted = Servers::new();
+        let now = restarted.now.instant;
+        restarted.evaluation.resume(&open.findings, now);
+        let leader = format!("Mode: leader\nZxid: {zxid}");
+        codes(&restarted.answer([&leader, FOLLOWER, FOLLOWER]))
+    };
+
+    assert!(codes_after_restart("0x1f0000000").contains(&FindingCode::ZxidRunsOut));
+    assert!(!codes_after_restart("0x200000001").contains(&FindingCode::ZxidRunsOut));
+}
+
+#[test]
 fn zxid_is_reported_a_day_before_its_end() {
     // The 32-bit counter has about 268 million values left. They last a month at 200 writes per
     // round, but only 15 hours at 10,000.

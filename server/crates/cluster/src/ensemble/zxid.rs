@@ -22,7 +22,12 @@ const MIN_MEASUREMENT: Duration = Duration::from_secs(60);
 const END_MARGIN: i64 = 100_000;
 
 #[derive(Debug, Default)]
-pub(super) struct ZxidCounter(Option<LastTenth>);
+pub(super) struct ZxidCounter {
+    last_tenth: Option<LastTenth>,
+    /// Whether an earlier run of the console has reported the finding, and this run has not seen
+    /// the leader's counter yet.
+    is_resumed: bool,
+}
 
 /// The state of an epoch that has used more than 90 % of its zxid counter.
 #[derive(Debug)]
@@ -40,6 +45,11 @@ struct LastTenth {
 }
 
 impl ZxidCounter {
+    /// Continues the finding of an earlier run, which has already measured the write rate.
+    pub(super) fn resume(&mut self) {
+        self.is_resumed = true;
+    }
+
     pub(super) fn observe(&mut self, round: &Round) {
         let Some((name, leader)) = round.leader() else {
             // The console may be unable to reach the new leader, so a newer epoch on any server
@@ -48,15 +58,18 @@ impl ZxidCounter {
                 .statistics()
                 .filter_map(|(_, found)| found.zxid.map(epoch))
                 .max();
-            self.0.take_if(|known| newest > Some(epoch(known.first.0)));
+            self.last_tenth
+                .take_if(|known| newest > Some(epoch(known.first.0)));
             return;
         };
         let Some(zxid) = leader.zxid else { return };
 
         let known = self
-            .0
+            .last_tenth
             .take()
             .filter(|known| epoch(known.first.0) == epoch(zxid));
+        let was_reported = std::mem::take(&mut self.is_resumed)
+            || known.as_ref().is_some_and(|known| known.is_reported);
         let left = LAST - (zxid.0 & LAST);
         if left > LAST / 10 {
             return;
@@ -68,23 +81,23 @@ impl ZxidCounter {
         let ends_in = estimate(left, zxid.0 - first.0.0, leader.at.duration_since(first.1));
         let is_near = left <= LAST / 1_000 || matches!(ends_in, Some(Period::Hour | Period::Day));
 
-        self.0 = Some(LastTenth {
+        self.last_tenth = Some(LastTenth {
             leader: name.to_owned(),
             first,
             left,
             ends_in,
-            is_reported: is_near || known.is_some_and(|known| known.is_reported),
+            is_reported: is_near || was_reported,
         });
     }
 
     pub(super) fn is_at_end(&self) -> bool {
-        self.0
+        self.last_tenth
             .as_ref()
             .is_some_and(|known| known.left <= END_MARGIN)
     }
 
     pub(super) fn fact(&self) -> Option<FindingFact> {
-        let known = self.0.as_ref().filter(|known| known.is_reported)?;
+        let known = self.last_tenth.as_ref().filter(|known| known.is_reported)?;
         Some(FindingFact::from(ZxidRunsOut {
             leader: Verbatim::new(&known.leader),
             percent: u32::try_from((LAST - known.left) * 100 / LAST).ok()?,

@@ -23,8 +23,8 @@ use zooscope_protocol::fact::{Statement, Verbatim};
 use zooscope_protocol::history::event::EventNote;
 use zooscope_protocol::tree::location::Location;
 use zooscope_protocol::{
-    Bytes, Capabilities, ClusterInfo, ClusterStatus, Node, PathPattern, RevisionId, SessionId,
-    Stat, Timestamp, ZnodePath, Zxid,
+    Bytes, Capabilities, ClusterInfo, ClusterStatus, Finding, Node, PathPattern, RevisionId,
+    SessionId, Stat, Timestamp, ZnodePath, Zxid,
 };
 
 use super::removals::{RemovalSender, Removals};
@@ -516,9 +516,14 @@ impl Mirror {
         });
     }
 
+    /// Stops reporting the finding of a dismissed incident. See [`Input::Dismissal`].
+    pub(crate) fn dismiss(&self, finding: &Finding) {
+        self.publish(|newest| Some(newest.apply(Input::Dismissal(finding), self.clock().now())));
+    }
+
     /// Notes that a znode was deleted because its session expired, which may have left an election
     /// without a leader.
-    pub(crate) fn record_expiry(&self, znode: &ZnodePath, czxid: Zxid) {
+    pub fn record_expiry(&self, znode: &ZnodePath, czxid: Zxid) {
         let expiry = Input::Expiries(vec![(znode.clone(), czxid)]);
         self.publish(|newest| Some(newest.apply(expiry, self.clock().now())));
     }

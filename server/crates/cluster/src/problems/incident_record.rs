@@ -6,11 +6,13 @@ use serde::{Deserialize, Serialize};
 use zooscope_model::{PathRules, StallPeriod};
 use zooscope_protocol::access::redact::{Reader, Redact as _};
 use zooscope_protocol::fact::limit::Lesson;
-use zooscope_protocol::finding::{FindingRole, Harm, HarmLevel};
+use zooscope_protocol::finding::{Evidence, FindingRole, Harm, HarmLevel};
 use zooscope_protocol::history::problem::{
     Blocker, Cause, HoldEnd, ProblemClient, ProblemItem, ProblemKey,
 };
 use zooscope_protocol::{Finding, FindingCode, SessionId, Severity, Timestamp, ZnodePath};
+
+use super::mute::MuteScope;
 
 const MAX_BLOCKERS: usize = 16;
 /// A problem that returns within this time counts as flapping. Its alert then ends only after the
@@ -29,7 +31,7 @@ pub struct IncidentRecord {
     pub finding: Finding,
     pub since: Timestamp,
     pub until: Option<Timestamp>,
-    /// When the console last saw the incident's cause. After a crash of the console, this may be up
+    /// When the console last saw the incident's fault. After a crash of the console, this may be up
     /// to a minute too early.
     pub seen_at: Option<Timestamp>,
     /// When the last overdue hold, claim or pause ended. This is set while the incident stays open
@@ -45,11 +47,19 @@ pub struct IncidentRecord {
     /// Whether the incident ended only because the settings in `rules` changed.
     #[serde(default)]
     pub is_ended_by_setting: bool,
+    /// Whether the incident ended only because an operator dismissed it.
+    #[serde(default)]
+    pub is_dismissed: bool,
+    /// Whether the last sample showed the incident's fault, although the model reported no cause.
+    #[serde(skip)]
+    pub is_persisting: bool,
     /// The settings for each of the incident's [subjects](Self::subjects) at the last sample, or
     /// `None` before the first sample.
     pub rules: Option<Vec<PathRules>>,
     pub sessions: Vec<SessionId>,
     pub muted_until: Option<Timestamp>,
+    /// The problem that was muted. The incident may have outgrown it.
+    pub mute_scope: Option<MuteScope>,
     /// The other findings that have belonged to the incident. Only the worst finding of each code
     /// and scope is kept.
     pub symptoms: Vec<Finding>,
@@ -86,9 +96,12 @@ impl IncidentRecord {
             has_recurred: false,
             is_unwatched: false,
             is_ended_by_setting: false,
+            is_dismissed: false,
+            is_persisting: false,
             rules: None,
             sessions: Vec::new(),
             muted_until: None,
+            mute_scope: None,
             symptoms: Vec::new(),
             severity_reason: None,
             clients: Vec::new(),
@@ -119,7 +132,24 @@ impl IncidentRecord {
 
     /// Returns whether the incident ended because the fault really went away.
     pub fn is_resolved(&self) -> bool {
-        self.until.is_some() && !self.is_unwatched && !self.is_ended_by_setting
+        self.until.is_some()
+            && !self.is_unwatched
+            && !self.is_ended_by_setting
+            && !self.is_dismissed
+    }
+
+    /// Returns whether the incident is open, and may never end unless an operator dismisses it.
+    pub fn can_dismiss(&self) -> bool {
+        self.until.is_none() && (self.is_persisting || self.is_about_event())
+    }
+
+    /// Returns whether the incident's finding is still true although the model has forgotten it.
+    pub(super) fn outlasts_finding(&self) -> bool {
+        self.is_persisting && self.is_about_event()
+    }
+
+    fn is_about_event(&self) -> bool {
+        self.finding.profile().evidence == Evidence::Event
     }
 
     /// Returns the incident's main finding, followed by its symptoms.
@@ -127,11 +157,16 @@ impl IncidentRecord {
         std::iter::once(&self.finding).chain(&self.symptoms)
     }
 
+    /// Returns the findings about the incident's own lock, queue, directory or server.
+    pub(super) fn own_findings(&self) -> impl Iterator<Item = &Finding> {
+        self.findings().filter(|it| it.about == self.finding.about)
+    }
+
     /// Returns the overdue holds, claims or pauses of the incident's own lock or queue that the
     /// console may learn from, or `None` if there were none.
     pub fn stalls(&self) -> Option<StallPeriod<'_>> {
-        let own = self.findings().filter(|it| it.about == self.finding.about);
-        StallPeriod::new(own, self.since..=self.seen_at.unwrap_or(self.since))
+        let period = self.since..=self.seen_at.unwrap_or(self.since);
+        StallPeriod::new(self.own_findings(), period)
     }
 
     /// Returns the name of the client, item or server that causes the incident. If clients wait for
@@ -157,7 +192,32 @@ impl IncidentRecord {
 
     /// Returns when the incident's mute ends, or `None` if it is not muted at `now`.
     pub fn remaining_mute(&self, now: Timestamp) -> Option<Timestamp> {
-        self.muted_until.filter(|until| *until > now)
+        self.covering_mute().filter(|until| *until > now)
+    }
+
+    /// Returns the end of the incident's mute, unless the incident has turned into a worse problem
+    /// of another type.
+    pub fn covering_mute(&self) -> Option<Timestamp> {
+        let covers = |muted: MuteScope| muted.covers(self.scope());
+        self.muted_until
+            .filter(|_| self.mute_scope.is_none_or(covers))
+    }
+
+    /// Returns the scope of a mute that begins now.
+    pub(super) fn scope(&self) -> MuteScope {
+        MuteScope::new(
+            &self.finding,
+            self.severity_reason.as_ref(),
+            self.harm.level,
+        )
+    }
+
+    /// Takes over the mute of an earlier incident, unless the incident's own mute lasts longer.
+    pub(super) fn inherit_mute(&mut self, earlier: &Self, now: Timestamp) {
+        if earlier.muted_until > self.muted_until.max(Some(now)) {
+            self.muted_until = earlier.muted_until;
+            self.mute_scope = earlier.mute_scope;
+        }
     }
 
     /// Returns a copy that is redacted for a reader. If the cause is hidden, the first visible
@@ -307,6 +367,7 @@ impl IncidentRecord {
     pub(super) fn close(&mut self, until: Timestamp) {
         self.until = Some(until);
         self.gone_at = None;
+        self.is_persisting = false;
         for blocker in &mut self.blockers {
             blocker.end.get_or_insert(HoldEnd::NotSeen);
         }

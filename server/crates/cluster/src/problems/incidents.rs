@@ -1,5 +1,5 @@
-//! Opens an incident when a cause has lasted long enough, and closes it when the cause has been
-//! gone long enough.
+//! Opens an incident when a cause has lasted long enough, and closes it when the cause and its
+//! fault have been gone long enough.
 //!
 //! A *stall* is something that lasts longer than its time limit: the hold of a lock, a consumer's
 //! claim on a queue item, or a pause in which a queue is not consumed. The incident of a stall
@@ -16,14 +16,11 @@ use zooscope_host::clock::ClockReading;
 use zooscope_model::{ClusterState, Declarations, Thresholds};
 use zooscope_protocol::fact::limit::LessonState;
 use zooscope_protocol::finding::Evidence;
-use zooscope_protocol::finding::Threshold;
-use zooscope_protocol::finding::holds::Demand;
 use zooscope_protocol::history::problem::{Blocker, Cause, HoldEnd, ProblemKey};
-use zooscope_protocol::{
-    Finding, FindingCode, FindingFact, FindingScope, Severity, Timestamp, ZnodePath, Zxid,
-};
+use zooscope_protocol::{Finding, FindingFact, FindingScope, Severity, Timestamp, ZnodePath, Zxid};
 
 use super::incident_record::{FLAP_WINDOW_MS, IncidentRecord, MAX_SAMPLE_GAP_MS, is_stall};
+use super::relearning::Relearning;
 use crate::recorder::EndedHold;
 use crate::recorder::summary_database::KEEP_MS;
 
@@ -69,6 +66,7 @@ pub(super) struct Incidents {
     /// Overdue holds, claims or pauses belong to the same incident if the gap between them is
     /// shorter than this.
     stall_gap: Duration,
+    thresholds: Thresholds,
     /// The time of the last update with live data.
     live_at: Option<Instant>,
     /// Incidents that were changed or removed since the last save.
@@ -106,32 +104,6 @@ struct OpenIncident {
     is_handled: bool,
 }
 
-/// Keeps an incident open after a restart of the console. Some findings are based on changes
-/// observed over time, and the console needs a while to observe them again.
-#[derive(Debug)]
-struct Relearning {
-    restarted: Timestamp,
-    time_to_detect: Duration,
-    /// The time by which the console should have found the fault again. It is set when the first
-    /// live data arrives.
-    deadline: Option<Instant>,
-}
-
-impl Relearning {
-    /// Returns whether the fault may still exist, although the restarted console has not found it
-    /// again yet.
-    fn may_continue(&self, record: &IncidentRecord, now: Instant) -> bool {
-        let mut blockers = record.blockers.iter();
-        let is_fixed = if record.blockers.is_empty() {
-            record.acted_at > Some(self.restarted)
-        } else {
-            blockers.all(|blocker| blocker.end.is_some())
-        };
-
-        !is_fixed && self.deadline.is_none_or(|deadline| now < deadline)
-    }
-}
-
 impl Incidents {
     /// Restores the saved incidents after a restart.
     ///
@@ -148,6 +120,7 @@ impl Incidents {
         let stall_gap = Duration::from_secs(thresholds.waiting.warn.saturating_mul(4));
         let mut incidents = Self {
             stall_gap: stall_gap.saturating_sub(MIN_DURATION).min(MAX_STALL_GAP),
+            thresholds: *thresholds,
             ..Self::default()
         };
 
@@ -156,12 +129,15 @@ impl Incidents {
                 incidents.learning.insert(record.id);
             }
 
+            // Version 0.1.0 saved mutes without their scope.
+            if record.muted_until.is_some() && record.mute_scope.is_none() {
+                record.mute_scope = Some(record.scope());
+            }
+
             if record.until.is_none() {
                 record.seen_at.get_or_insert(record.since);
 
                 let is_about_ensemble = record.finding.is_about_ensemble();
-                let time_to_detect =
-                    time_to_detect(&record, thresholds).filter(|_| record.gone_at.is_none());
                 let gone_since = match record.gone_at {
                     Some(time) => Some(ClockReading { time, ..now }),
                     None => is_about_ensemble.then(|| not_before(now, ENSEMBLE_SAMPLES_DURATION)),
@@ -169,11 +145,7 @@ impl Incidents {
                 let open = OpenIncident {
                     gone_since,
                     is_handled: false,
-                    relearning: time_to_detect.map(|time_to_detect| Relearning {
-                        restarted: now.time,
-                        time_to_detect,
-                        deadline: None,
-                    }),
+                    relearning: Relearning::after_restart(&record, thresholds, now.time),
                 };
                 incidents.open.insert(record.id, open);
             }
@@ -208,19 +180,19 @@ impl Incidents {
         });
 
         for (id, open) in &mut self.open {
-            let gone_since = &mut open.gone_since;
-
-            // The grace period after a restart begins with the first live data.
-            if let Some(relearning) = &mut open.relearning {
-                relearning
-                    .deadline
-                    .get_or_insert(now.instant + relearning.time_to_detect);
-            }
-
-            let finding = self.records.get(id).map(|record| &record.finding);
-            let Some(finding) = finding.filter(|finding| !finding.is_about_ensemble()) else {
+            let record = self.records.get(id);
+            let Some(record) = record.filter(|record| !record.finding.is_about_ensemble()) else {
                 continue;
             };
+            let finding = &record.finding;
+            let gone_since = &mut open.gone_since;
+
+            if gone_since.is_none() && open.relearning.is_none() {
+                open.relearning = Relearning::after_gap(record, &self.thresholds, now.time);
+            }
+            if let Some(relearning) = &mut open.relearning {
+                relearning.resume(lapse, now.instant);
+            }
 
             let needs_reports = matches!(
                 finding.profile().evidence,
@@ -259,29 +231,6 @@ impl Incidents {
         }
     }
 
-    /// After a restart of the console, keeps the incident of a queue without a consumer open for as
-    /// long as the queue does not move. The restart has reset the time for which the queue counts
-    /// as unconsumed. The queue's own time limit may be longer than the usual grace period, so the
-    /// incident would otherwise close before the fault is found again.
-    pub(super) fn follow_pauses(
-        &mut self,
-        is_stalled: impl Fn(&ZnodePath) -> bool,
-        now: ClockReading,
-    ) {
-        for (id, open) in &mut self.open {
-            if let Some(Relearning {
-                deadline: Some(deadline),
-                ..
-            }) = &mut open.relearning
-                && let Some(record) = self.records.get(id)
-                && record.finding.code() == FindingCode::NoConsumer
-                && record.subjects().any(&is_stalled)
-            {
-                *deadline = (*deadline).max(now.instant + Duration::from_secs(1));
-            }
-        }
-    }
-
     /// Opens, updates and closes incidents from the causes of one sample.
     ///
     /// Each serious cause updates its own incident, takes over the incident of one of its symptoms,
@@ -289,12 +238,14 @@ impl Incidents {
     /// incidents still have a cause.
     ///
     /// If `is_live` is false, `causes` has only the ensemble's causes, and all other incidents stay
-    /// as they are. An incident for which `is_out_of_sight` returns true closes as unwatched
+    /// as they are. An incident without a cause stays open while `persists` returns true for one of
+    /// its findings. An incident for which `is_out_of_sight` returns true closes as unwatched
     /// instead of resolved.
     pub(super) fn update(
         &mut self,
         causes: &[Cause],
         is_live: bool,
+        persists: impl Fn(&Finding) -> bool,
         is_out_of_sight: impl Fn(&IncidentRecord) -> bool,
         now: ClockReading,
     ) {
@@ -343,6 +294,12 @@ impl Incidents {
             gone < MIN_DURATION || pending.is_stall && gone < self.stall_gap
         });
         self.pending.extend(earlier);
+
+        self.add_persisting(&mut present, is_live, |record| {
+            let mut findings = record.own_findings();
+            findings.any(|finding| finding.severity >= Severity::Warn && persists(finding))
+                && !is_out_of_sight(record)
+        });
         self.mark_seen(&present, now.time);
 
         // While the whole ensemble is down, its other problems cannot be seen, so keep their
@@ -358,6 +315,30 @@ impl Incidents {
         }
 
         self.close_old(&present, is_live, is_out_of_sight, now);
+    }
+
+    /// Adds the incidents without a cause to `present` if their fault persists, and notes that in
+    /// their records.
+    fn add_persisting(
+        &mut self,
+        present: &mut HashSet<u64>,
+        is_live: bool,
+        persists: impl Fn(&IncidentRecord) -> bool,
+    ) {
+        for id in self.open.keys() {
+            let record = self.records.get_mut(id);
+            let Some(record) = record.filter(|it| is_live || it.finding.is_about_ensemble()) else {
+                continue;
+            };
+
+            let is_persisting = !present.contains(id) && persists(record);
+            if is_persisting {
+                present.insert(*id);
+            }
+            if is_persisting != record.is_persisting {
+                Arc::make_mut(record).is_persisting = is_persisting;
+            }
+        }
     }
 
     /// Closes the incidents whose cause has disappeared because the settings of their lock or queue
@@ -391,8 +372,10 @@ impl Incidents {
                 open.relearning.is_none() && open.gone_since.is_some_and(|gone| gone.time < now);
             let has_recovered =
                 was_gone || record.holder().is_some_and(|holder| holder.end.is_some());
+            let has_cause = record.seen_at == Some(now) && !record.is_persisting;
             let is_ended = record.rules.is_some()
-                && record.seen_at != Some(now)
+                && !has_cause
+                && !record.outlasts_finding()
                 && !has_recovered
                 && (has_kind || !is_out_of_sight(record));
 
@@ -447,12 +430,46 @@ impl Incidents {
         }
 
         let age = pending.earlier + now.instant.duration_since(pending.appeared);
-        if age >= min_duration(&cause.finding) && self.open.len() < MAX_OPEN {
+        if age >= min_duration(&cause.finding) && self.make_room(now.time) {
             return Some(self.open(cause, pending.since, now.time));
         }
 
         self.pending.insert(cause.key(), pending);
         None
+    }
+
+    /// Returns whether another incident may open. Incidents that only wait for a dismissal must not
+    /// crowd out new ones, so at the limit the oldest of them closes as unwatched.
+    fn make_room(&mut self, now: Timestamp) -> bool {
+        if self.open.len() < MAX_OPEN {
+            return true;
+        }
+
+        let oldest = self.open_records().find(|record| record.is_persisting);
+        let oldest = oldest.map(|record| record.id);
+        let Some(record) = oldest.and_then(|id| self.close(id, now)) else {
+            return false;
+        };
+        record.is_unwatched = true;
+        true
+    }
+
+    /// Ends an incident without a recovery. Does nothing unless it is open.
+    pub(super) fn dismiss(&mut self, id: u64, now: Timestamp) {
+        if let Some(record) = self.close(id, now) {
+            record.is_dismissed = true;
+        }
+    }
+
+    /// Closes an incident at once, and returns its record. Returns `None` unless it was open.
+    fn close(&mut self, id: u64, now: Timestamp) -> Option<&mut IncidentRecord> {
+        self.open.remove(&id)?;
+        self.unsaved.insert(id);
+        self.version += 1;
+
+        let record = Arc::make_mut(self.records.get_mut(&id)?);
+        record.close(now);
+        Some(record)
     }
 
     /// Returns whether a problem is present, but has not become an incident yet.
@@ -473,7 +490,7 @@ impl Incidents {
         }
     }
 
-    /// Sets `seen_at` of the incidents whose cause is present. To limit writes, this marks an
+    /// Sets `seen_at` of the incidents whose fault is present. To limit writes, this marks an
     /// incident as unsaved only when the time has crossed a multiple of [`SAVE_INTERVAL_MS`].
     fn mark_seen(&mut self, present: &HashSet<u64>, now: Timestamp) {
         let interval = |time: Timestamp| time.0 / SAVE_INTERVAL_MS;
@@ -498,10 +515,10 @@ impl Incidents {
         self.open.keys().filter_map(|id| self.records.get(id))
     }
 
-    /// Returns the end of the mute that an incident for this cause inherits. A mute carries over to
+    /// Returns the incident whose mute an incident for this cause inherits. A mute carries over to
     /// later incidents of the same problem, and from a deadlock to a lock that stays stuck after
     /// it.
-    fn inherited_mute(&self, cause: &Cause, now: Timestamp) -> Option<Timestamp> {
+    fn predecessor(&self, cause: &Cause) -> Option<Arc<IncidentRecord>> {
         let key = cause.key();
         let newest = self.records.values().rfind(|record| {
             if record.key() == key {
@@ -510,8 +527,8 @@ impl Incidents {
 
             let mut locks = record.finding.deadlocked_locks().into_iter();
             record.until.is_none() && locks.any(|lock| ProblemKey::of_lock(lock) == key)
-        })?;
-        newest.remaining_mute(now)
+        });
+        newest.cloned()
     }
 
     /// Updates an open incident with its cause from the current sample.
@@ -544,12 +561,14 @@ impl Incidents {
 
     /// Turns the open incident of a symptom into the incident of its cause.
     fn reassign(&mut self, id: u64, cause: &Cause, now: Timestamp) {
-        let muted_until = self.inherited_mute(cause, now);
+        let predecessor = self.predecessor(cause);
         let Some(record) = self.records.get_mut(&id).map(Arc::make_mut) else {
             return;
         };
 
-        record.muted_until = record.muted_until.max(muted_until);
+        if let Some(earlier) = predecessor {
+            record.inherit_mute(&earlier, now);
+        }
         record.replace_finding(&cause.finding);
         record.worst_phase = None;
         record.observe(cause);
@@ -560,7 +579,9 @@ impl Incidents {
         let newest = self.records.keys().next_back();
         let id = newest.map_or(1, |newest| newest + 1);
         let mut record = IncidentRecord::new(id, cause, since);
-        record.muted_until = self.inherited_mute(cause, now);
+        if let Some(earlier) = self.predecessor(cause) {
+            record.inherit_mute(&earlier, now);
+        }
         record.has_recurred = self.follows_stall(cause);
 
         self.records.insert(id, Arc::new(record));
@@ -587,7 +608,7 @@ impl Incidents {
     }
 
     /// Closes the open incidents whose cause has been gone for long enough. `present` has the
-    /// incidents whose cause still exists.
+    /// incidents whose cause or fault still exists.
     ///
     /// Each incident waits for its minimum duration, and the incident of a stall also waits for a
     /// possible next stall. The recorded end is the time at which the cause disappeared, not the
@@ -686,14 +707,16 @@ impl Incidents {
     /// Mutes an incident and all later incidents of the same problem. The later ones are included
     /// because the alert of a flapping problem has the id of its first incident.
     pub(super) fn mute(&mut self, id: u64, until: Option<Timestamp>) {
-        let key = self.records.get(&id).map(|record| record.key());
-        let same = self
-            .records
-            .range_mut(id..)
-            .filter(|(_, record)| Some(record.key()) == key);
+        let Some(muted) = self.records.get(&id) else {
+            return;
+        };
+        let (key, scope) = (muted.key(), until.map(|_| muted.scope()));
 
-        for (id, record) in same {
-            Arc::make_mut(record).muted_until = until;
+        let later = self.records.range_mut(id..);
+        for (id, record) in later.filter(|(_, record)| record.key() == key) {
+            let record = Arc::make_mut(record);
+            record.muted_until = until;
+            record.mute_scope = scope;
             self.unsaved.insert(*id);
             self.version += 1;
         }
@@ -941,36 +964,6 @@ fn not_before(now: ClockReading, delay: Duration) -> ClockReading {
     }
 }
 
-/// Returns how long a restarted console may need to detect an incident's findings again. Returns
-/// `None` if none of them is based on changes that must be observed over time.
-fn time_to_detect(record: &IncidentRecord, thresholds: &Thresholds) -> Option<Duration> {
-    let times = record.findings().filter_map(|finding| {
-        if let Evidence::Changes(threshold) = finding.profile().evidence {
-            return Some(thresholds.time_to_detect(threshold));
-        }
-
-        let hold = finding.long_hold()?;
-        if hold.has_timeouts || hold.demand == Demand::Attempts {
-            // This hold was found from other clients' failed attempts to get the lock. If those are
-            // rare, detection takes longer than any threshold. So allow twice as long as the first
-            // detection took, which includes the wait for the first attempt.
-            let first_time = Duration::from_millis(hold.since.millis_until(record.since));
-            return Some(
-                thresholds
-                    .time_to_detect(Threshold::Held)
-                    .max(first_time.saturating_mul(2)),
-            );
-        }
-
-        // After a restart, the model no longer knows when the hold began, and assumes that the
-        // holder first waited in line. So the hold may become overdue later, by about one usual
-        // hold for each waiter.
-        Some(Duration::from_millis(hold.usual_ms?.into()).saturating_mul(hold.waiter_count))
-    });
-
-    times.max()
-}
-
 #[cfg(test)]
 mod tests {
     use zooscope_protocol::fact::{Client, NameSources, Statement};
@@ -990,6 +983,8 @@ mod tests {
         start: Instant,
         second: u64,
         is_live: bool,
+        /// The model's answer for each finding that it does not report.
+        fault_persists: bool,
     }
 
     impl Simulation {
@@ -1000,6 +995,7 @@ mod tests {
                 start: Instant::now(),
                 second: 0,
                 is_live: true,
+                fault_persists: false,
             }
         }
 
@@ -1035,7 +1031,9 @@ mod tests {
                     }];
                 }
                 let before = self.alert_states();
-                self.incidents.update(&causes, self.is_live, |_| false, now);
+                let persists = |_: &Finding| self.fault_persists;
+                self.incidents
+                    .update(&causes, self.is_live, persists, |_| false, now);
                 self.alerts.update(&self.incidents, None, now.time);
 
                 for (_, sign, severity) in self.alert_states().difference(&before) {
@@ -1547,6 +1545,37 @@ mod tests {
 
         run.incidents.follow_holds(|_| false, run.now().time);
         assert_eq!(run.run(11, &[]).len(), 1);
+    }
+
+    #[test]
+    fn persisting_incidents_make_room_for_a_new_one() {
+        let vacancy = |number| {
+            let election = ZnodePath::parse(&format!("/elections/{number}")).unwrap();
+            let about = FindingScope::Lock(election);
+            finding(FindingCode::LeaderExpired, Severity::Warn, about)
+        };
+        let mut run = Simulation::new();
+        run.fault_persists = true;
+        run.run(11, &Vec::from_iter((0..MAX_OPEN).map(vacancy)));
+
+        let alerts = run.run(20, &[lock(Severity::Critical)]);
+        assert_eq!(alerts, ["21-Warn", "21+Critical"]);
+        assert!(run.incidents.get(1).unwrap().is_unwatched);
+    }
+
+    #[test]
+    fn mute_without_a_scope_covers_only_the_saved_problem() {
+        let mut run = Simulation::new();
+        run.run(11, &[lock(Severity::Warn)]);
+        run.restart(vec![IncidentRecord {
+            muted_until: Some(Timestamp(600_000)),
+            ..run.newest()
+        }]);
+        assert_eq!(run.run(5, &[lock(Severity::Critical)]), [""; 0]);
+
+        let about = lock(Severity::Warn).about;
+        let other = finding(FindingCode::NeverWakes, Severity::Critical, about);
+        assert_eq!(run.run(5, &[other]), ["16+Critical"]);
     }
 
     #[test]

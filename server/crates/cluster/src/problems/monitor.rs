@@ -321,12 +321,6 @@ impl Monitor {
                 Mirror::contains(revision, &blocker.client.znode, blocker.czxid)
             };
             incidents.follow_holds(is_held, now.time);
-            incidents.follow_pauses(
-                |queue| {
-                    views::queue(revision, queue).is_some_and(|queue| queue.stalled_since.is_some())
-                },
-                now,
-            );
             incidents.keep_open(|finding| is_paused(finding, revision), now);
         }
         incidents.record_expiries(&expired);
@@ -335,7 +329,11 @@ impl Monitor {
             has_no_evidence(&self.ensemble.current(), &record.finding)
                 || revision.is_some_and(|revision| is_out_of_sight(record, revision))
         };
-        incidents.update(&causes, revision.is_some(), is_unwatched, now);
+        let persists = |finding: &Finding| match finding.is_about_ensemble() {
+            true => self.ensemble.awaits_evidence(finding),
+            false => revision.is_some_and(|revision| revision.fault_persists(finding)),
+        };
+        incidents.update(&causes, revision.is_some(), persists, is_unwatched, now);
         if let Some(revision) = revision {
             incidents.follow_settings(revision.declarations(), is_unwatched, now.time);
             incidents.follow_lessons(revision, now.time);
@@ -446,6 +444,21 @@ impl Monitor {
         self.incidents.lock().mute(incident, until);
     }
 
+    /// Ends an open incident without a recovery, and saves that. This call blocks.
+    pub fn dismiss(&self, incident: u64) {
+        let record = self.incidents.lock().get(incident).cloned();
+        let Some(record) = record.filter(|record| record.until.is_none()) else {
+            return;
+        };
+
+        for finding in record.own_findings() {
+            self.mirror.dismiss(finding);
+        }
+        let now = self.mirror.clock().now();
+        self.incidents.lock().dismiss(incident, now);
+        self.save();
+    }
+
     /// Makes the model forget the durations that it learned from an ended incident, and saves the
     /// result. Does nothing if the incident is still open or has no such durations. This call
     /// blocks.
@@ -520,7 +533,7 @@ fn is_paused(finding: &Finding, revision: &Revision) -> bool {
     let lacks_report = match finding.profile().evidence {
         Evidence::Sessions => revision.session_report.are_sessions_paused(),
         Evidence::Watches => revision.session_report.are_watches_paused(),
-        Evidence::Tree | Evidence::Changes(_) | Evidence::Ensemble(_) => false,
+        Evidence::Tree | Evidence::Changes(_) | Evidence::Event | Evidence::Ensemble(_) => false,
     };
     lacks_report && needs_report(finding, revision)
 }

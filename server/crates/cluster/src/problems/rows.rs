@@ -8,8 +8,8 @@ use zooscope_protocol::finding::FindingRole;
 use zooscope_protocol::finding::holds::HoldDoubt;
 use zooscope_protocol::finding::summary::{Phrase, Summary};
 use zooscope_protocol::history::problem::{
-    Blocker, Cause, Caveats, ENDED_BY_SETTING, HoldEnd, ProblemClient, ProblemKey, ProblemList,
-    ProblemRow, ProblemState,
+    Blocker, Cause, Caveats, DISMISSED, ENDED_BY_SETTING, HoldEnd, ProblemClient, ProblemKey,
+    ProblemList, ProblemRow, ProblemState,
 };
 use zooscope_protocol::stream::view::ProblemFilter;
 use zooscope_protocol::text::duration::Elapsed;
@@ -271,6 +271,7 @@ fn rows(causes: Vec<Cause>, records: &[Arc<IncidentRecord>], moment: Moment) -> 
         let state = match newest.until {
             Some(_) if newest.is_unwatched => ProblemState::Unwatched,
             Some(_) if newest.is_ended_by_setting => ProblemState::EndedBySetting,
+            Some(_) if newest.is_dismissed => ProblemState::Dismissed,
             Some(_) => ProblemState::Resolved,
             // This open incident has become a symptom of another problem, whose row already shows
             // it.
@@ -279,6 +280,7 @@ fn rows(causes: Vec<Cause>, records: &[Arc<IncidentRecord>], moment: Moment) -> 
             // it. The recording lacks the ensemble's samples and the servers' watches, so some
             // causes cannot be computed again.
             None if moment.is_past => ProblemState::Open,
+            None if newest.outlasts_finding() => ProblemState::Open,
             None => ProblemState::Unconfirmed,
         };
         rows.push(row(recorded_cause(newest), state, &records, moment));
@@ -384,6 +386,7 @@ fn row(
         incident: newest.map(|record| record.id),
         has_returned: false,
         muted_until: newest.and_then(|record| record.remaining_mute(moment.time)),
+        can_dismiss: !moment.is_past && current.is_some_and(|record| record.can_dismiss()),
         acted_at: newest.and_then(|record| record.acted_at),
         lesson: current.and_then(|record| record.lesson),
     }
@@ -405,6 +408,10 @@ fn sentence(finding: &Finding, state: ProblemState, blockers: &[Blocker]) -> Str
         (ProblemState::Open, Some(blocker)) => format!("{} Earlier: {blocker}", finding.statement),
         (ProblemState::EndedBySetting, _) => format!(
             "{} {ENDED_BY_SETTING}",
+            finding.past_sentence_with(main_blocker(role, blockers))
+        ),
+        (ProblemState::Dismissed, _) => format!(
+            "{} {DISMISSED}",
             finding.past_sentence_with(main_blocker(role, blockers))
         ),
         _ => finding.past_sentence_with(main_blocker(role, blockers)),

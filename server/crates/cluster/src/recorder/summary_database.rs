@@ -43,6 +43,7 @@ pub(super) const SCHEMA: DatabaseSchema = DatabaseSchema {
         SETTINGS,
         EXAMPLES,
         TURNS,
+        DISMISSALS,
     ],
 };
 
@@ -223,6 +224,10 @@ CREATE TABLE client (id INTEGER PRIMARY KEY, key BLOB NOT NULL UNIQUE, used_at I
 ALTER TABLE coverage ADD COLUMN has_all_sums INTEGER NOT NULL DEFAULT 0;
 ALTER TABLE coverage ADD COLUMN bytes INTEGER NOT NULL DEFAULT 0;
 ";
+
+/// This step changes no table. In this version, incidents gained the optional fields `is_dismissed`
+/// and `mute_scope`.
+const DISMISSALS: &str = "";
 
 /// The size in pages at which SQLite checkpoints its write-ahead log. With the default of 1,000
 /// pages, the log would be larger than the database itself in its first days.

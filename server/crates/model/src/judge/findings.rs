@@ -31,6 +31,7 @@ mod sizes;
 mod two_holders;
 mod watches;
 
+pub(super) use applications::symptom_code;
 pub(crate) use locks::contended_locks;
 pub(crate) use queues::{claim_limit, pause_limit, pause_stall};
 
@@ -196,7 +197,8 @@ fn directory_finding(state: &ClusterState, path: &ZnodePath, finding: &Finding) 
 /// later zxid than its own, so that client never learns that its session is gone (observed with
 /// 3.9.5).
 fn rollback(state: &ClusterState, found: &mut Vec<Finding>) {
-    let Some(Rollback { at, from, to }) = state.info.rollback else {
+    let is_open = |rollback: &Rollback| Some(rollback.at) != state.observations.dismissed_rollback;
+    let Some(Rollback { at, from, to }) = state.info.rollback.filter(is_open) else {
         return;
     };
 

@@ -35,8 +35,8 @@ mod tests;
 mod zookeeper;
 
 pub(crate) use applications::{
-    ApplicationRoots, Extent, KnownApplication, Mode, Symptom, SymptomKind, mapping_of, symptoms,
-    within,
+    ApplicationRoots, Extent, KnownApplication, Mode, Symptom, SymptomKind, lacks_leader,
+    mapping_of, symptoms, within,
 };
 pub use applications::{may_mark_secrets, secrets_marked_by};
 pub(crate) use declared::stated_while_empty;

@@ -8,7 +8,8 @@ use zooscope_protocol::fact::limit::Lesson;
 use zooscope_protocol::fact::wait_cause::WaitCause;
 use zooscope_protocol::tree::location::Location;
 use zooscope_protocol::{
-    ClusterInfo, ClusterStatus, RevisionId, SessionId, Timestamp, ZnodePath, Zxid,
+    ClusterInfo, ClusterStatus, Finding, FindingFact, RevisionId, SessionId, Timestamp, ZnodePath,
+    Zxid,
 };
 
 use super::Revision;
@@ -55,6 +56,9 @@ pub enum Input<'a> {
     /// such long holds, claims or pauses are normal. If the incident had raised a time limit, the
     /// later durations that only the raised limit allowed are forgotten too.
     Fault(&'a StallPeriod<'a>, Option<Lesson>),
+    /// An operator has dismissed the incident of this finding. If the finding is about a past
+    /// event, it is no longer reported.
+    Dismissal(&'a Finding),
     /// The complete list of released holders, the oldest first. The newest 1,000 are kept.
     ReleasedHolders(Vec<ReleasedHolder>),
     /// The locations of these sessions have changed. `None` removes a location.
@@ -182,6 +186,7 @@ impl Revision {
                     lessons.forget(&key, &stalls.period, &excused_ms);
                 }
             }
+            Input::Dismissal(finding) => self.dismiss(finding),
             Input::ReleasedHolders(mut holders) => {
                 holders.drain(..holders.len().saturating_sub(ReleasedHolder::MAX_KEPT));
                 self.state.released_holders = Arc::new(holders);
@@ -312,6 +317,20 @@ impl Revision {
         if !evidence.is_empty() {
             let changed = self.state.catalog.set_evidence(&old.tree, evidence);
             self.update_observations(old, &changed, &[], false);
+        }
+    }
+
+    fn dismiss(&mut self, finding: &Finding) {
+        let (observations, scene) = self.state.observations_in_scene();
+
+        match (finding.statement.fact(), finding.about.path()) {
+            (Some(FindingFact::LeaderExpired(_)), Some(election)) => {
+                observations.change_lock(election, &scene, |record| record.vacancy = None);
+            }
+            (Some(FindingFact::ZxidWentBack(rollback)), _) => {
+                observations.dismissed_rollback = Some(rollback.at);
+            }
+            _ => {}
         }
     }
 

@@ -213,6 +213,7 @@ impl<R: TreeRules> Restriction<'_, R> {
             first_live,
             are_watches_hidden,
             zxid_ages,
+            dismissed_rollback,
         } = observations;
         let Acquisitions {
             total: _,
@@ -260,6 +261,7 @@ impl<R: TreeRules> Restriction<'_, R> {
             first_live,
             are_watches_hidden,
             zxid_ages,
+            dismissed_rollback,
         }
     }
 

@@ -1,5 +1,5 @@
-//! Follows the elections that have lost their last candidate. Known applications have their own
-//! rules for a missing leader.
+//! Follows the elections that have lost their last candidate. A known application has its own rules
+//! for a missing leader while it runs, so its vacancy counts only if no process of it is left.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -8,24 +8,54 @@ use zooscope_protocol::{ZnodePath, Zxid};
 
 use super::Revision;
 use crate::learn::{LockRecord, Presence, Vacancy};
-use crate::tree::Znode;
 
 impl Revision {
     /// Notes that these znodes were deleted because their sessions expired. Each comes with its
     /// czxid.
     pub(super) fn explain_vacancies(&mut self, znodes: &[(ZnodePath, Zxid)]) {
-        let (observations, scene) = self.state.observations_in_scene();
-
         for (znode, czxid) in znodes {
             // Some elections are a single znode.
             for election in znode.parent().iter().chain([znode]) {
+                let record = self.observations.locks.records().get(election);
+                let vacancy = record.and_then(|record| record.vacancy.as_ref());
+                let is_leader = vacancy.is_some_and(|it| (&it.znode, it.czxid) == (znode, *czxid));
+                if !is_leader || !self.is_reportable(election) {
+                    continue;
+                }
+
+                let (observations, scene) = self.state.observations_in_scene();
                 observations.change_lock(election, &scene, |record| {
                     if let Some(vacancy) = &mut record.vacancy {
-                        vacancy.has_expired |= (&vacancy.znode, vacancy.czxid) == (znode, *czxid);
+                        vacancy.has_expired = true;
                     }
                 });
             }
         }
+    }
+
+    /// Whether an expiry at a vacant election is a problem of its own. A crash empties all
+    /// elections of an application at once, so only the one nearest to its root stands for the
+    /// crash.
+    fn is_reportable(&self, election: &ZnodePath) -> bool {
+        let records = &self.observations.locks;
+        let recipe = records
+            .records()
+            .get(election)
+            .map(|it| &it.detected.recipe);
+        if recipe.is_some_and(|recipe| recipe.application.is_none()) {
+            return true;
+        }
+        let Some((root, _)) = self.catalog.applications.root_of(election) else {
+            return false;
+        };
+
+        let vacant = records.checked().filter(|(path, record)| {
+            record.vacancy.is_some()
+                && record.detected.recipe.application.is_some()
+                && path.is_within(&root)
+        });
+        let main = vacant.map(|(path, _)| path).min_by_key(|path| path.depth());
+        main == Some(election) && self.is_application_stopped(election)
     }
 
     pub(super) fn update_vacancies(
@@ -65,10 +95,11 @@ impl Revision {
 
     fn new_vacancy(&self, old: &Self, path: &ZnodePath) -> Option<Vacancy> {
         let lock = old.catalog.locks.get(path)?;
-        if lock.recipe.application.is_some()
-            || !old.is_election(path, lock)
-            || self.may_have_candidate(path)
-        {
+        // For some applications, an expiry is the usual end of a session, and shows no crash.
+        let owner = || old.catalog.applications.owner(path);
+        let shows_crashes =
+            lock.recipe.application.is_none() || owner().is_some_and(|it| it.closes_sessions);
+        if !shows_crashes || !old.is_election(path, lock) || self.may_have_candidate(path) {
             return None;
         }
 
@@ -80,22 +111,5 @@ impl Revision {
             since: self.at,
             has_expired: false,
         })
-    }
-
-    /// Whether an election may have a candidate again. This also looks at the znodes, because the
-    /// first returning candidate may not be enough to recognise the election.
-    fn may_have_candidate(&self, election: &ZnodePath) -> bool {
-        const MAX_SCANNED: usize = 64;
-
-        let may_be_candidate = |znode: &Znode| znode.is_ephemeral() || !znode.shows_children();
-        let has_leader = self
-            .lock(election)
-            .is_some_and(|lock| lock.counts.held_by > 0);
-
-        has_leader
-            || self.tree.get(election).is_some_and(|znode| {
-                let mut children = znode.children().take(MAX_SCANNED);
-                may_be_candidate(znode) || children.any(|(_, child)| may_be_candidate(child))
-            })
     }
 }

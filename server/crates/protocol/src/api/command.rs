@@ -120,6 +120,10 @@ commands! {
     MuteIncident { id: u64 }:
         Post("/clusters/{cluster}/incidents/{id}/mute"), MuteRequest => Incident;
 
+    /// Ends an incident that may never end by itself, for example because its application is gone
+    /// for good. Its alert ends as dismissed, not as resolved.
+    DismissIncident { id: u64 }: Post("/clusters/{cluster}/incidents/{id}/dismiss"), () => Incident;
+
     /// Marks an incident as a real fault. The console then does not treat its long durations as
     /// normal, and raises no time limit because of them.
     MarkAsFault { id: u64 }: Post("/clusters/{cluster}/incidents/{id}/fault"), () => Incident;

@@ -769,7 +769,7 @@ impl ZxidWentBack {
 }
 
 impl FindingType for ZxidWentBack {
-    const PROFILE: Profile = Profile::new(FindingRole::Fault, Evidence::Tree);
+    const PROFILE: Profile = Profile::new(FindingRole::Fault, Evidence::Event);
     const NAMES: Names = Names {
         singular: "ZooKeeper rollback",
         plural: "ZooKeeper rollbacks",
@@ -781,7 +781,7 @@ impl FindingType for ZxidWentBack {
         and finished items may be back in their queues.";
     const FIX: &str = "\
         Restart all clients that were connected before the rollback, and check the queues for \
-        duplicate work. The problem resolves after an hour.";
+        duplicate work. Then dismiss the incident, because ZooKeeper does not show that this is done.";
 
     fn sentence(&self) -> String {
         let (states, at) = (self.states(), self.at);

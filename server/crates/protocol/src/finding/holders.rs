@@ -610,10 +610,7 @@ fact!(
 );
 
 impl FindingType for LeaderExpired {
-    const PROFILE: Profile = Profile::new(
-        FindingRole::ExplainsStall,
-        Evidence::Changes(Threshold::Outage),
-    );
+    const PROFILE: Profile = Profile::new(FindingRole::ExplainsStall, Evidence::Event);
     const NAMES: Names = Names {
         singular: "election without a leader",
         plural: "elections without a leader",
@@ -621,12 +618,12 @@ impl FindingType for LeaderExpired {
     };
     const MEANING: &str = "\
         The session of an election's last candidate expired at least 30 seconds ago (by default), \
-        and no candidate has joined since. This is reported for at most an hour, because the \
-        application may be gone for good. To change the delay, set the first value of \
+        and no candidate has joined since. To change the delay, set the first value of \
         `thresholds.outage_s`.";
     const FIX: &str = "\
         Check the candidates' processes. Restart them even if they are running, because some \
-        clients reconnect but never join the election again.";
+        clients reconnect but never join the election again. If the application is gone for \
+        good, dismiss the incident.";
 
     fn sentence(&self) -> String {
         let since = self.since;

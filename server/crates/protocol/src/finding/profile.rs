@@ -74,6 +74,9 @@ pub enum Evidence {
     /// The changes of the znodes since the console started. They must be observed for as long as
     /// the threshold says.
     Changes(Threshold),
+    /// A single event that the console has seen, and that nothing shows again later. The model
+    /// reports it for an hour. Its incident remembers it for longer, also across a restart.
+    Event,
     /// The servers' lists of sessions and connections.
     Sessions,
     /// The servers' lists of watches.

@@ -200,20 +200,27 @@ pub struct DismissRequest {
 #[strum(serialize_all = "snake_case")]
 pub enum ProblemState {
     Open,
-    /// The problem is not detected now, but may not be over. Either it has only just ended, or the
-    /// lock's next hold may turn out to be too long as well, or the console has just started.
+    /// The problem is not detected now, but nothing has shown yet that it is over. For example, the
+    /// lock's next hold may be too long as well, the console has just started, or the application
+    /// has stopped without recovering.
     Unconfirmed,
     /// The console can no longer observe the problem, so it may still exist.
     Unwatched,
     /// A setting ended the problem, by declaring the behaviour normal or the path to be of another
     /// kind. The console has not seen a recovery.
     EndedBySetting,
+    /// An operator dismissed the problem. The console has not seen a recovery.
+    Dismissed,
     Resolved,
 }
 
 /// Explains [`ProblemState::EndedBySetting`].
 pub const ENDED_BY_SETTING: &str =
     "A changed setting ended this problem. That does not mean that it has recovered.";
+
+/// Explains [`ProblemState::Dismissed`].
+pub const DISMISSED: &str =
+    "An operator dismissed this problem. That does not mean that it has recovered.";
 
 /// A cause with all its incidents.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -285,6 +292,8 @@ pub struct ProblemRow {
     pub has_returned: bool,
     /// The time until which the problem's alerts are muted.
     pub muted_until: Option<Timestamp>,
+    /// Whether an operator can dismiss the newest incident, because it may never end by itself.
+    pub can_dismiss: bool,
     /// When a user last acted on the znodes of its newest incident.
     pub acted_at: Option<Timestamp>,
     /// Set if the console has concluded from the newest incident that such long durations are
@@ -400,6 +409,7 @@ pub enum StepKind {
     HolderExpired,
     Unwatched,
     EndedBySetting,
+    Dismissed,
     Resolved,
 }
 
@@ -613,8 +623,8 @@ impl ProblemRow {
     pub fn order(&self, other: &Self) -> Ordering {
         let rank = |row: &Self| {
             (
-                // `min` gives resolved problems the same rank as those that a setting ended, so
-                // both are sorted together by their end.
+                // `min` gives resolved problems the same rank as those that a user ended, so
+                // they are sorted together by their end.
                 row.state.min(ProblemState::EndedBySetting),
                 Reverse(row.until),
                 Reverse(row.harm),
@@ -659,7 +669,7 @@ impl ProblemRow {
         let is_end_seen = self.ended_after.is_none()
             && !matches!(
                 self.state,
-                ProblemState::Unwatched | ProblemState::EndedBySetting
+                ProblemState::Unwatched | ProblemState::EndedBySetting | ProblemState::Dismissed
             );
         // If the end was not seen, the problem may have lasted longer than measured. An exact
         // duration then becomes a lower bound, and an upper bound becomes a mere approximation.

@@ -109,6 +109,9 @@ impl Wording for AuditDetail {
                     problem_name(finding)
                 )
             }
+            Self::IncidentDismissed { incident, finding } => {
+                format!("dismiss incident {incident} ({})", problem_name(finding))
+            }
             Self::Dismissed { lock } => format!(
                 "dismiss the problem about the previous holders of {}",
                 lock.text()

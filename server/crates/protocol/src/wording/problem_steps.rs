@@ -31,6 +31,7 @@ impl ProblemRow {
                 ProblemState::EndedBySetting => {
                     step(at, StepKind::EndedBySetting, "Ended by a setting")
                 }
+                ProblemState::Dismissed => step(at, StepKind::Dismissed, "Dismissed"),
                 _ => ProblemStep {
                     after: self.ended_after,
                     note: self

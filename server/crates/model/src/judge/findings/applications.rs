@@ -1,7 +1,7 @@
 //! Reports lasting faults of known applications: a missing or wrong leader, work that has stopped,
 //! and registrations without a session.
 
-use zooscope_protocol::fact::{Client, Excerpt, RecipeText, Verbatim};
+use zooscope_protocol::fact::{Client, Excerpt, Fact as _, RecipeText, Verbatim};
 use zooscope_protocol::finding::application_members::{
     FailedMember, FailedTakeover, InactiveMember, NoLeader, NoProvider, PartWithoutLeader,
     PersistentRegistration, PublishedLeaderDiffers, SecondLeader,
@@ -9,7 +9,9 @@ use zooscope_protocol::finding::application_members::{
 use zooscope_protocol::finding::application_work::{
     Backlog, BlockedQueue, DeadMemberHasWork, JobBlocked,
 };
-use zooscope_protocol::{Finding, FindingFact, FindingScope, Severity, Timestamp, ZnodePath};
+use zooscope_protocol::{
+    Finding, FindingCode, FindingFact, FindingScope, Severity, Timestamp, ZnodePath,
+};
 
 use super::Check;
 use crate::learn::ObservedSymptom;
@@ -46,6 +48,11 @@ fn lasting_symptoms(state: &ClusterState, found: &mut Vec<Finding>) {
             evidence,
         ));
     }
+}
+
+/// Returns the code of the finding that a symptom becomes if it lasts.
+pub(crate) fn symptom_code(state: &ClusterState, observed: &ObservedSymptom) -> FindingCode {
+    fact(state, &observed.symptom, observed.first_seen).code()
 }
 
 /// Returns the severity of a symptom, or `None` while it is still young enough to be normal.

@@ -91,8 +91,8 @@ pub(crate) struct Vacancy {
 
 impl Vacancy {
     /// Whether the vacancy should be forgotten. It is reported for an hour if the leader's session
-    /// has expired. Without evidence of an expiry, the leader has probably left on purpose, and the
-    /// vacancy is dropped after three minutes.
+    /// has expired, and after that only its incident remembers it. Without evidence of an expiry,
+    /// the leader has probably left on purpose, and the vacancy is dropped after three minutes.
     fn is_outdated(&self, now: Timestamp) -> bool {
         const MAX_REPORTED_MS: u64 = 3_600_000;
         const MAX_UNEXPLAINED_MS: u64 = 180_000;
@@ -171,9 +171,7 @@ impl LockRecord {
         }
 
         // If all candidates expire together, the last one leads only for a moment.
-        let is_leader =
-            self.detected.recipe.application.is_none() && self.status.kind == LockKind::Election;
-        if is_leader || self.has_waiters() {
+        if self.status.kind == LockKind::Election || self.has_waiters() {
             return Some(ALWAYS);
         }
 

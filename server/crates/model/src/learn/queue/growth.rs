@@ -63,7 +63,7 @@ impl QueueGrowth {
 
     /// The first and the highest low, once the lows have risen twice. A single burst raises them
     /// once.
-    pub(super) fn rising(&self) -> Option<(Sample, Sample)> {
+    pub(crate) fn rising(&self) -> Option<(Sample, Sample)> {
         let rise = self.rise?;
         (rise.steps >= 2 && !rise.has_paused).then_some((rise.first, rise.highest))
     }

@@ -76,6 +76,10 @@ impl EphemeralIndex {
         })
     }
 
+    pub(crate) fn paths(&self) -> impl Iterator<Item = &ZnodePath> {
+        self.znodes.iter().map(|(.., path)| path)
+    }
+
     pub(crate) fn total(&self) -> usize {
         self.znodes.len()
     }

@@ -44,7 +44,7 @@ mod zuul;
 pub(crate) use dubbo::mapping_of;
 pub(crate) use roots::{ApplicationRoots, within};
 pub use roots::{may_mark_secrets, secrets_marked_by};
-pub(crate) use symptoms::{Symptom, SymptomKind, symptoms};
+pub(crate) use symptoms::{Symptom, SymptomKind, lacks_leader, symptoms};
 
 use symptoms::ApplicationRoot;
 
@@ -120,6 +120,9 @@ pub(crate) struct KnownApplication {
     pub(super) publications: &'static [Publication],
     /// The directories in which each running member has an ephemeral znode.
     registries: &'static [&'static str],
+    /// Whether a recording has shown that its processes close their sessions when they are stopped.
+    /// Only then does an expiry tell a crash from a stop.
+    pub(crate) closes_sessions: bool,
     /// The unusual modes of the application, in which `fix` is wrong. The first mode that applies
     /// is used.
     pub(super) modes: &'static [Mode],
@@ -234,6 +237,7 @@ impl KnownApplication {
         unchecked_leader: None,
         publications: &[],
         registries: &[],
+        closes_sessions: false,
         modes: &[],
         checks: &[],
         faults: &[],

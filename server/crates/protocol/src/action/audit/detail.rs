@@ -103,6 +103,11 @@ fact!(
             incident: u64,
             finding: Verbatim,
         },
+        /// An operator ended an incident whose recovery the console has not seen.
+        IncidentDismissed {
+            incident: u64,
+            finding: Verbatim,
+        },
         /// An operator dismissed the problem about the previous holders of a lock.
         Dismissed {
             lock: FactPath,

@@ -106,6 +106,10 @@ fn settings() -> Vec<AuditDetail> {
             incident: 7,
             finding: text("held_long"),
         },
+        IncidentDismissed {
+            incident: 7,
+            finding: text("leader_expired"),
+        },
         Dismissed {
             lock: path("locks/pay"),
         },

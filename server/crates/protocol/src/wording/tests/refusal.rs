@@ -83,6 +83,7 @@ fn request_refusals() {
             max_minutes: 10_080,
         },
         NothingToForget,
+        NotDismissible,
         InvalidReason,
         InvalidPasswordId,
         DeadLetterDirectoryGiven,

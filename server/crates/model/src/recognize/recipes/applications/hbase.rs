@@ -63,6 +63,7 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
     registries: &["rs"],
     checks: &[replication_backlogs],
     faults: &[&REPLICATION_BACKLOG],
+    closes_sessions: true,
     ..KnownApplication::DEFAULT
 };
 

@@ -87,6 +87,7 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
         &migration::SILENT_CONTROLLER,
         &migration::SECOND_CONTROLLER,
     ],
+    closes_sessions: true,
     ..KnownApplication::DEFAULT
 };
 

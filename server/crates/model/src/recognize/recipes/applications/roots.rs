@@ -374,6 +374,17 @@ impl ApplicationRoots {
             .map(|(application, _)| application)
     }
 
+    /// Returns the nearest root whose application owns a path, or is rooted at it.
+    pub(crate) fn root_of(
+        &self,
+        path: &ZnodePath,
+    ) -> Option<(ZnodePath, &'static KnownApplication)> {
+        let mut roots = self.enclosing_roots(path);
+        let found = roots
+            .find(|(root, below, application)| below.is_empty() || application.owns(root, below));
+        found.map(|(root, _, application)| (root, application))
+    }
+
     /// Returns the registration znodes of an application's members, if only the application's
     /// leader consumes this queue. The list is empty while the application is stopped. Returns
     /// `None` for other queues, and if the console cannot list the members.

@@ -110,6 +110,7 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
     registries: &["live_nodes"],
     checks: &[shards_without_candidates],
     faults: &[&SHARDS_WITHOUT_REPLICAS],
+    closes_sessions: true,
     ..KnownApplication::DEFAULT
 };
 

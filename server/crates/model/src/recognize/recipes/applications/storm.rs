@@ -51,6 +51,7 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
         ..Leadership::DEFAULT
     }],
     registries: &["supervisors"],
+    closes_sessions: true,
     ..KnownApplication::DEFAULT
 };
 

@@ -201,6 +201,35 @@ pub(crate) fn symptoms(
     found
 }
 
+/// Whether a group of an application exists and has no leader, even if none of its members is
+/// alive.
+pub(crate) fn lacks_leader(
+    tree: &Tree,
+    applications: &ApplicationRoots,
+    group: &ZnodePath,
+    at: Timestamp,
+) -> bool {
+    let root = applications.root_of(group);
+    let Some(((path, application), _)) = root.zip(tree.get(group)) else {
+        return false;
+    };
+    let Some(znode) = tree.get(&path) else {
+        return false;
+    };
+    let root = ApplicationRoot {
+        tree,
+        path: &path,
+        znode,
+        at,
+        application,
+    };
+
+    application.leaderships.iter().any(|leadership| {
+        root.paths(&[leadership.groups]).contains(group)
+            && root.absent_leaders(leadership, group).is_some()
+    })
+}
+
 impl<'a> ApplicationRoot<'a> {
     pub(super) fn find(&self, pattern: &str) -> Vec<(ZnodePath, &'a Znode)> {
         pattern::find(self.path, self.znode, pattern)
@@ -297,14 +326,9 @@ impl<'a> ApplicationRoot<'a> {
         }
 
         for (group, znode) in self.find(groups) {
-            let leaders = leadership.leader.iter();
-            let leaders: Vec<String> = leaders
-                .map(|leader| self.fill_in(leader, groups, &group))
-                .collect();
-            let is_absent = |leader: &String| pattern::is_absent(self.znode, leader);
-            if !leaders.iter().all(is_absent) || (leadership.is_suspended)(self) {
+            let Some(leaders) = self.absent_leaders(leadership, &group) else {
                 continue;
-            }
+            };
 
             let patterns = leadership.members.iter();
             let mut members = patterns.flat_map(|members| pattern::find(&group, znode, members));
@@ -329,6 +353,18 @@ impl<'a> ApplicationRoot<'a> {
                 });
             }
         }
+    }
+
+    /// Returns the patterns of the znodes that would show the leader of a group, if none of them
+    /// exists and the election is not suspended.
+    fn absent_leaders(&self, leadership: &Leadership, group: &ZnodePath) -> Option<Vec<String>> {
+        let leaders = leadership.leader.iter();
+        let leaders: Vec<String> = leaders
+            .map(|leader| self.fill_in(leader, leadership.groups, group))
+            .collect();
+
+        let is_absent = |leader: &String| pattern::is_absent(self.znode, leader);
+        (leaders.iter().all(is_absent) && !(leadership.is_suspended)(self)).then_some(leaders)
     }
 
     /// Reports each election whose published leader is not its first candidate.

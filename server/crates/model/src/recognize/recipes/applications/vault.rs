@@ -29,6 +29,7 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
         check: "the server with `vault status`",
     },
     recipes: &[("core/_lock", &VAULT_ELECTION)],
+    closes_sessions: true,
     ..KnownApplication::DEFAULT
 };
 

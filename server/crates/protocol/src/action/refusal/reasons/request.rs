@@ -51,6 +51,12 @@ reasons! {
         )]
         NothingToForget,
 
+        #[refusal(
+            BadRequest,
+            "this incident has ended, or will end when its problem is fixed; to silence it meanwhile, mute it"
+        )]
+        NotDismissible,
+
         #[refusal(NoReason, "the reason must be 3 to 500 characters long")]
         InvalidReason,
 
