@@ -156,31 +156,48 @@ pub(crate) fn audit_export_link(request: &AuditRequest) -> String {
     api_url(&request.export_url())
 }
 
-/// A file that was fetched into memory, because its request is too long for an ordinary download
-/// link.
-pub(crate) struct DownloadedFile {
+/// A file whose download has started.
+pub(crate) struct StartedDownload {
     pub(crate) name: String,
-    pub(crate) content: web_sys::Blob,
+    response: web_sys::Response,
+}
+
+impl StartedDownload {
+    fn new(response: web_sys::Response) -> Result<Self> {
+        let disposition = response.headers().get("content-disposition")?;
+        let disposition = disposition.unwrap_or_default();
+
+        // The header has the form `attachment; filename="NAME"`.
+        let name = disposition.split('"').nth(1).unwrap_or("export.jsonl.gz");
+        let name = name.to_owned();
+        Ok(Self { name, response })
+    }
+
+    /// Receives the file. Fails if the server aborts the transfer.
+    pub(crate) async fn content(&self) -> Result<web_sys::Blob> {
+        Ok(JsFuture::from(self.response.blob()?)
+            .await?
+            .unchecked_into())
+    }
+}
+
+pub(crate) async fn download(
+    cluster: &str,
+    request: &impl Request<Answer = Download>,
+) -> Result<StartedDownload> {
+    let url = request.url(cluster);
+    StartedDownload::new(successful_response(Method::Get, &url, None, "*/*").await?)
 }
 
 pub(crate) async fn export_selection(
     cluster: &str,
     body: &SelectionExport,
-) -> Result<DownloadedFile> {
+) -> Result<StartedDownload> {
     let url = command::ExportSelection {}.url(cluster);
     let body = to_json(body)?.map(Body::json);
     let response = successful_response(command::ExportSelection::METHOD, &url, body, "*/*").await?;
 
-    let disposition = response
-        .headers()
-        .get("content-disposition")?
-        .unwrap_or_default();
-    // The header has the form `attachment; filename="NAME"`.
-    let name = disposition.split('"').nth(1).unwrap_or("export.jsonl.gz");
-    Ok(DownloadedFile {
-        name: name.to_owned(),
-        content: JsFuture::from(response.blob()?).await?.unchecked_into(),
-    })
+    StartedDownload::new(response)
 }
 
 pub(crate) async fn clusters() -> Result<Vec<ClusterInfo>> {

@@ -3,6 +3,7 @@
 mod clock;
 mod cluster;
 mod drafts;
+mod exports;
 mod fetch;
 mod first_start;
 mod job_toasts;
@@ -22,6 +23,7 @@ pub(crate) mod views;
 pub(crate) use self::clock::*;
 pub(crate) use self::cluster::*;
 pub(crate) use self::drafts::*;
+pub(crate) use self::exports::*;
 pub(crate) use self::fetch::*;
 pub(crate) use self::first_start::*;
 pub(crate) use self::job_toasts::*;

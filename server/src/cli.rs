@@ -46,7 +46,7 @@ use zooscope_replay::{FindError, LoadError};
 
 use self::actions::ActionFlags;
 use self::client::{Client, ConnectionFlags, hide_direct_flags};
-use self::completeness::CompletenessFlag;
+use self::completeness::{CompletenessFlag, OrderFlag};
 use self::edits::{CreateFlags, RemoveFlags, SetFlags};
 use self::ensemble::EnsembleFlags;
 pub(crate) use self::files::warn_of_shortages;
@@ -180,6 +180,8 @@ pub(crate) enum Command {
         job: Option<String>,
         #[command(flatten)]
         completeness: CompletenessFlag,
+        #[command(flatten)]
+        order: OrderFlag,
         #[command(flatten)]
         flags: ActionFlags,
     },
@@ -426,8 +428,9 @@ pub(crate) async fn run(command: Command) -> Result<(), Failure> {
             audit_id,
             job,
             completeness,
+            order,
             flags,
-        } => return actions::undo(audit_id, job, completeness, &flags).await,
+        } => return actions::undo(audit_id, job, completeness, order, &flags).await,
     };
     let (flags, lookback) = match &view {
         ViewCommand::Locks { flags, .. }

@@ -192,6 +192,7 @@ fn znode_routes() -> Routes {
         .returns_media(StatusCode::OK, &["application/octet-stream"])
         .returns_media(StatusCode::NOT_MODIFIED, &[])
         .read::<request::ChildrenRequest>("List the children of a znode")
+        .read::<request::ExportSummaryRequest>("Summarize the export of a subtree")
         .read::<request::CompareZnodeRequest>("Get both sides of a compared znode")
         .read::<request::SearchRequest>("Search znodes")
 }

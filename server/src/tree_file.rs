@@ -7,13 +7,14 @@
 mod format;
 mod reader;
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
 use tokio::sync::OwnedSemaphorePermit;
 use zooscope_changes::LockMembers;
 use zooscope_model::{Tree, Znode};
 use zooscope_protocol::cluster::files::Certainty;
+use zooscope_protocol::tree::export::OmittedZnodes;
 use zooscope_protocol::{AclEntry, Timestamp, ZnodePath, Zxid};
 
 pub use format::{CountedPaths, FileWriter, Header, Omission, Trailer, ZnodeLine};
@@ -41,6 +42,9 @@ pub struct TreeFile {
     /// The members of locks that were found in a file of another tool, if there are any. They are
     /// ephemeral in `tree`.
     pub lock_members: Option<LockMembers>,
+    pub omitted: OmittedZnodes,
+    /// The paths of the hidden and backup files in an uploaded folder. They are not in `tree`.
+    pub skipped: HashSet<ZnodePath>,
     /// The data that is too long for the tree, by `czxid`.
     long_data: HashMap<Zxid, Arc<[u8]>>,
     /// One entry for each znode, in the order of the file. The `czxid` of a znode in `tree` is its

@@ -94,6 +94,7 @@ impl Uploads {
                 .get(&file.top)
                 .map_or(0, |top| top.descendants() + 1),
             has_acls: file.has_acls,
+            omitted: file.omitted.clone(),
         };
         let stored = StoredFile {
             file: Arc::new(file),

@@ -88,9 +88,7 @@ async fn password_gives_access_until_acl_is_restored() {
         RefusalCode::NotAllowed
     );
 
-    let restore = Action::Restore(Restore {
-        audit_id: executed.audit_id.clone(),
-    });
+    let restore = Action::Restore(Restore::new(executed.audit_id.clone()));
     console.execute_action(&restore).await;
     assert_eq!(create(&client, "b").await, Ok(()));
     assert_eq!(
@@ -286,7 +284,7 @@ async fn acls_of_subtree_are_replaced_and_restored() {
     )
     .await;
 
-    let select = Selection::Job(SelectedJob { job: plan.digest });
+    let select = Selection::Job(SelectedJob::new(plan.digest));
     let restored = run_job(
         console,
         &JobRequest {

@@ -96,7 +96,7 @@ async fn incomplete_result_has_its_own_exit_code() {
         expect(console, &accepted, 0, &format!("Incomplete: {last_line}")).await;
     }
     let download = console
-        .request("GET", "/clusters/test/export?path=/x")
+        .request("GET", "/clusters/test/export?path=/x&allow_incomplete=true")
         .send()
         .await
         .unwrap();

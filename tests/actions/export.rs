@@ -264,7 +264,7 @@ async fn export_has_no_hidden_or_masked_data() {
 
     let [vic, bob] = fixture.console.sign_in_each(["vic", "bob"]).await;
     wait_for_children(&bob, "/app", 4).await;
-    let lines = export(&vic, "path=/app").await;
+    let lines = export(&vic, "path=/app&allow_incomplete=true").await;
     let text = lines.join("\n");
     assert!(
         ["canary", "hidden", "aGFzaC1"]

@@ -224,9 +224,7 @@ async fn deleted_item_is_restored_once() {
             .any(|clause| clause.code() == EffectCode::CanBeRestored)
     );
 
-    let restore = Action::Restore(Restore {
-        audit_id: executed.audit_id.clone(),
-    });
+    let restore = Action::Restore(Restore::new(executed.audit_id.clone()));
     assert!(
         client
             .check_stat(item.path.as_str())
@@ -254,9 +252,7 @@ async fn deleted_item_is_restored_once() {
         "even after it was taken"
     );
 
-    let nothing = Action::Restore(Restore {
-        audit_id: restored.audit_id,
-    });
+    let nothing = Action::Restore(Restore::new(restored.audit_id));
     assert_eq!(
         refusal_code(console, &nothing).await,
         RefusalCode::NothingToRestore,

@@ -124,9 +124,7 @@ async fn restore_plan_has_no_hash_of_masked_data() {
 
     let delete = Action::Delete(bob.wait_for_target("/app/secret/pin").await);
     let (_, deleted) = ann.execute_action(&delete).await;
-    let restore = Action::Restore(Restore {
-        audit_id: deleted.audit_id,
-    });
+    let restore = Action::Restore(Restore::new(deleted.audit_id));
     assert!(reveals_pin(&plan_text(&bob, &restore).await));
 
     let plan = plan_text(&ann, &restore).await;
@@ -202,9 +200,7 @@ async fn acl_of_masked_znode_cannot_be_changed() {
     assert_eq!(job_code(&set_acls).await, forbidden);
 
     let (_, changed) = bob.execute_action(&set_acl(secret)).await;
-    let undo = Action::Restore(Restore {
-        audit_id: changed.audit_id,
-    });
+    let undo = Action::Restore(Restore::new(changed.audit_id));
     assert_eq!(code(&undo).await, forbidden);
 
     let job = bob.plan_job(&set_acls).await.unwrap();

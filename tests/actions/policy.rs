@@ -520,9 +520,7 @@ async fn restore_can_require_approval() {
 
     // The policy of the deleted paths allows the restore, although the action `restore` itself
     // names no path.
-    let restore = Action::Restore(Restore {
-        audit_id: deleted.audit_id,
-    });
+    let restore = Action::Restore(Restore::new(deleted.audit_id));
     let plan = ann.plan(&restore).await.unwrap();
     let body = confirmation(&plan.confirm.expected, "back");
     let request = ann.request_approval(&plan.digest, &body).await.operation;
@@ -627,7 +625,7 @@ async fn only_final_actions_need_a_typed_name() {
         }
 
         let audit_id = bob.execute(&plan.digest, &bare).await.unwrap().audit_id;
-        let undo = plan_with_requirements(&bob, &Action::Restore(Restore { audit_id })).await;
+        let undo = plan_with_requirements(&bob, &Action::Restore(Restore::new(audit_id))).await;
         assert!(undo.requirements.one_click);
     }
 }

@@ -35,7 +35,7 @@ async fn export(user: &ApiClient, trees: &[&str]) -> Vec<u8> {
     let request = user.request("POST", "/clusters/test/export");
     let request = request
         .headers(user.frontend_headers())
-        .json(&json!({"trees": trees}));
+        .json(&json!({"trees": trees, "allow_incomplete": true}));
     let response = request.send().await.unwrap().error_for_status().unwrap();
     response.bytes().await.unwrap().to_vec()
 }

@@ -103,6 +103,6 @@ async fn only_an_admin_deletes_the_planned_unreadable_leaf() {
     let entry = admin.get(&format!("/audit/{audit_id}")).await.text;
     assert!(entry.contains("no data was kept"), "{entry}");
 
-    let undo = admin.plan(&Action::Restore(Restore { audit_id })).await;
+    let undo = admin.plan(&Action::Restore(Restore::new(audit_id))).await;
     assert_eq!(undo.unwrap_err().code, RefusalCode::NothingToRestore);
 }

@@ -32,9 +32,7 @@ fn create(path: &str, mode: CreateMode) -> Action {
 }
 
 fn restore(executed: &ExecutionResult) -> Action {
-    Action::Restore(Restore {
-        audit_id: executed.audit_id.clone(),
-    })
+    Action::Restore(Restore::new(executed.audit_id.clone()))
 }
 
 /// Executes a plan. Another client makes a change right before the transaction.

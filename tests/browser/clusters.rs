@@ -123,7 +123,7 @@ async fn leave_out_shop(browser: &Browser, console: &Console) {
 
     browser.click("export").await;
     browser
-        .wait_for_text("[data-testid=export-left-out]", "not a complete backup")
+        .wait_for_text("[data-testid=omitted]", "not a complete backup")
         .await;
 
     browser

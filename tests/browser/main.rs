@@ -29,6 +29,7 @@ mod files;
 mod first_look;
 mod helpers;
 mod history;
+mod incomplete_exports;
 mod invitations;
 mod items;
 mod job;

@@ -12,7 +12,7 @@ use crate::helpers::{open_screen, row_selector, run_job, undo_job};
 const COUNT: &str = "[data-testid=selection-count]";
 
 /// Keeps the text of the next download in `window.downloaded`.
-const CATCH_DOWNLOAD: &str = "HTMLAnchorElement.prototype.click = function () { window.fileName = this.download; };
+pub(crate) const CATCH_DOWNLOAD: &str = "HTMLAnchorElement.prototype.click = function () { window.fileName = this.download; };
     URL.createObjectURL = (blob) => {
         const text = new Response(blob.stream().pipeThrough(new DecompressionStream('gzip'))).text();
         text.then((text) => { window.downloaded = text.trim().split('\\n').slice(1, -1).map((line) => JSON.parse(line).path); });

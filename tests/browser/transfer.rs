@@ -179,6 +179,10 @@ async fn folder_is_imported() {
     let folder = directory.path().join("conf");
     std::fs::create_dir_all(folder.join("lang")).unwrap();
     std::fs::write(folder.join("lang/stopwords.txt"), b"a\xff").unwrap();
+    std::fs::create_dir_all(folder.join(".git")).unwrap();
+    for name in [".git/config", ".git/HEAD", "lang/stopwords.txt~"] {
+        std::fs::write(folder.join(name), b"").unwrap();
+    }
 
     open_screen(&browser, &fixture.console, "tree?path=/folders").await;
     browser.click_selector(MENU_BUTTON).await;
@@ -187,9 +191,15 @@ async fn folder_is_imported() {
         .find("[data-testid=upload-folder][webkitdirectory]")
         .await;
     field.send_keys(folder.to_str().unwrap()).await.unwrap();
+    let state = "[data-testid=upload-state]";
+    let skipped = "Skipped as hidden or backup files: .git, lang/stopwords.txt~.";
     browser
-        .wait_for_text("[data-testid=upload-state]", "3 znodes of /conf")
+        .wait_for_texts(state, &["3 znodes of /conf", skipped])
         .await;
+    check_appearance(&browser, "import-folder").await;
+
+    browser.click("upload-all-files").await;
+    browser.wait_for_text(state, "7 znodes of /conf").await;
 
     browser.click("transfer-review").await;
     run_job(&browser).await;
@@ -257,6 +267,35 @@ async fn subtree_moves_to_another_cluster() {
 }
 
 #[tokio::test]
+async fn move_merges_items_only_after_a_choice() {
+    let fixture = &Fixture::start().await;
+    let browser = Browser::start().await;
+    let client = fixture.client().await;
+    for path in ["/to/job-0000000000", "/from/job-0000000000"] {
+        zookeeper::put(&client, path, b"item").await;
+    }
+    fixture.console.wait_for_znode("/from/job-0000000000").await;
+
+    open_screen(&browser, &fixture.console, "tree?path=/from").await;
+    browser.click_selector(MENU_BUTTON).await;
+    browser.click("znode-move").await;
+    browser.fill("transfer-to", "/to").await;
+    browser.click("transfer-review").await;
+    browser
+        .wait_for_text(PLAN_DIALOG, "1 item would be lost")
+        .await;
+    // The browser logs the refusal.
+    browser.clear_console_errors().await;
+    check_appearance(&browser, "move-would-merge").await;
+
+    browser.click("plan-accept-loss").await;
+    browser.wait_for_text(PLAN_DIALOG, "Items are merged").await;
+    run_job(&browser).await;
+    assert_eq!(client.check_stat("/from").await, Ok(None));
+    browser.close().await;
+}
+
+#[tokio::test]
 async fn page_follows_a_renamed_znode() {
     let fixture = FIXTURE.get().await;
     let browser = Browser::start().await;
@@ -281,7 +320,7 @@ async fn choose(browser: &Browser, id: &str, value: &str) {
         .await;
 }
 
-async fn upload(browser: &Browser, file: &Path) {
+pub(crate) async fn upload(browser: &Browser, file: &Path) {
     let field = browser.find("[data-testid=upload-file]:enabled").await;
     field.send_keys(file.to_str().unwrap()).await.unwrap();
 }

@@ -311,7 +311,7 @@ async fn restore_deletion(console: &Console, entries: &[AuditEntry], queue: &str
         .clone();
 
     console
-        .execute_action(&Action::Restore(Restore { audit_id }))
+        .execute_action(&Action::Restore(Restore::new(audit_id)))
         .await;
 }
 

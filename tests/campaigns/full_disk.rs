@@ -36,9 +36,7 @@ async fn delete_on_a_full_disk_can_be_undone_later() {
         .wait_for_log("an outcome is not in the audit log yet", 1)
         .await;
 
-    let restore = Action::Restore(Restore {
-        audit_id: deleted.audit_id,
-    });
+    let restore = Action::Restore(Restore::new(deleted.audit_id));
     let refusal = console.plan(&restore).await.unwrap_err();
     assert_eq!(refusal.code, RefusalCode::NoAudit);
 

@@ -114,6 +114,8 @@ impl Campaign {
             "from": {"cluster": from.0.cluster, "path": relative(from)},
             "to": relative(to),
             "different": "replace",
+            // A move that was killed may have copied items that it has not deleted.
+            "merge_items": true,
         });
 
         let url = format!("/clusters/{}/plans", to.0.cluster);

@@ -100,7 +100,7 @@ impl BusyQueue {
         .await;
 
         let audit_id = executed.audit_id;
-        (plan, Action::Restore(Restore { audit_id }))
+        (plan, Action::Restore(Restore::new(audit_id)))
     }
 
     /// Adds the item `z` behind all others.

@@ -21,9 +21,7 @@ pub fn job_deletion(tree: Target) -> JobRequest {
 
 /// Restores everything that a job has deleted.
 pub async fn restore_job(console: &Console, job: &str) {
-    let select = Selection::Job(SelectedJob {
-        job: job.to_owned(),
-    });
+    let select = Selection::Job(SelectedJob::new(job.to_owned()));
     let plan = console
         .plan_job(&JobRequest {
             action: JobAction::Restore {},

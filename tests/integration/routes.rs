@@ -69,6 +69,7 @@ const VIEWER_GET_ROUTES: &[&str] = &[
     "/api/v1/clusters/{cluster}/node/values",
     "/api/v1/clusters/{cluster}/children",
     "/api/v1/clusters/{cluster}/export",
+    "/api/v1/clusters/{cluster}/export/summary",
     "/api/v1/clusters/{cluster}/compare",
     "/api/v1/clusters/{cluster}/compare/znode",
     "/api/v1/clusters/{cluster}/search",
@@ -257,6 +258,7 @@ pub(crate) fn example_url(path: &str) -> String {
     let query = match path.rsplit('/').next() {
         Some("at") if path.contains("sessions") => "?session=0x1",
         Some("at") if path.contains("problems") => "?key=no-such-key",
+        Some("summary") if path.contains("export") => "?path=/",
         Some("export") if path.contains("audit") => "?format=json",
         Some("at" | "items" | "node" | "data" | "children" | "export" | "may") => "?path=/",
         _ => "",

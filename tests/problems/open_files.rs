@@ -219,7 +219,7 @@ async fn files_follow_the_rules_of_the_configuration() {
 
     let query = format!("path=/shop&zxid={BEFORE_DELETE}");
     let complete = export(&bob, &query).await;
-    let redacted = export(&vic, &query).await;
+    let redacted = export(&vic, &format!("{query}&allow_incomplete=true")).await;
     for secret in ["heartbeat", "01234567890123456789", PASSWORD_HASH] {
         assert!(complete.contains(secret), "{secret}");
         assert!(!redacted.contains(secret), "{secret}");

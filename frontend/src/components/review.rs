@@ -301,6 +301,9 @@ fn stage_banner(dialog: Dialog, replacement: Callback<(), Option<Review>>) -> Op
             if let Some(banner) = expired_request(dialog, error) {
                 return Some(banner);
             }
+            if let Some(banner) = acceptable_loss(dialog, error) {
+                return Some(banner);
+            }
 
             problem_banner(
                 Level::Warn,
@@ -340,6 +343,28 @@ fn stage_banner(dialog: Dialog, replacement: Callback<(), Option<Review>>) -> Op
             )
         }
     })
+}
+
+/// Renders the banner for a plan that would merge or reorder items, with the button that accepts
+/// this. Returns `None` for any other refusal.
+fn acceptable_loss(dialog: Dialog, error: &ApiError) -> Option<AnyView> {
+    let code = error.code()?;
+    let accepting = dialog.review.get_value().accepting(code)?;
+    let (title, label) = match code {
+        RefusalCode::WouldMerge => ("Items would be lost", "Merge items…"),
+        _ => ("Items would be reordered", "Accept new order…"),
+    };
+
+    let accept = button("plan-accept-loss", label, move || {
+        dialog.replace(Some(accepting.clone()));
+    });
+    let body = &error.message();
+    Some(problem_banner(
+        Level::Warn,
+        "plan-refused",
+        BannerText { title, body },
+        accept,
+    ))
 }
 
 /// Renders the banner for a job whose request for approval the console no longer has. Returns

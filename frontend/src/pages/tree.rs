@@ -5,6 +5,7 @@ mod create;
 mod cursor;
 mod directories;
 mod facts;
+mod file_field;
 mod head;
 mod menu;
 mod node;

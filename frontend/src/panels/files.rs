@@ -19,7 +19,7 @@ use crate::components::{
 };
 use crate::format::{format_size, truncated_text};
 use crate::router::{MOMENT, Page, Router};
-use crate::state::{Load, use_request};
+use crate::state::{Export, ExportSource, Load, use_request};
 
 const PAGE_SIZE: u32 = 50;
 
@@ -51,10 +51,17 @@ fn export_link(label: &'static str, path: ZnodePath, zxid: Zxid) -> AnyView {
         acl: Some(true),
         at: None,
         zxid: Some(zxid),
+        allow_incomplete: None,
     };
-    let url = api::link(&expect_context::<Router>().cluster(), &request);
+    let cluster = expect_context::<Router>().cluster();
+    let url = api::link(&cluster, &request);
+    let export = Export {
+        toasts: expect_context(),
+        cluster,
+        source: ExportSource::Subtree(request),
+    };
 
-    view! { <a class="button small" href=url download="" data-testid="export-past">{label}</a> }
+    view! { <a class="button small" href=url download="" data-testid="export-past" on:click=move |click| export.follow_link(&click)>{label}</a> }
         .into_any()
 }
 

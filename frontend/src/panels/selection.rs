@@ -1,25 +1,21 @@
 //! The selected znodes of the tree or the search, and the actions on several znodes at once.
 
 use std::ops::Range;
-use std::time::Duration;
 
 use leptos::prelude::*;
-use wasm_bindgen::{JsCast, JsValue};
 use zooscope_protocol::action::job::{
     JobAction, JobRequest, LeftOverFilter, SelectedTrees, Selection,
 };
 use zooscope_protocol::api::request::SelectionExport;
 use zooscope_protocol::{Permission, ZnodePath};
 
-use crate::api::{self, DownloadedFile};
 use crate::browser::{closest_target, has_modifier, set_focus};
 use crate::components::{dynamic, guarded_button, menu_choice, when};
 use crate::format::{Level, format_number, visible_name};
 use crate::router::Router;
-use crate::state::{ClusterState, JobSource, Review, Reviews, Stream, Toasts};
-
-/// How long the data of a download is kept. The browser may read it after the click has returned.
-const DOWNLOAD_LIFETIME: Duration = Duration::from_secs(60);
+use crate::state::{
+    ClusterState, Export, ExportSource, JobSource, Review, Reviews, Stream, Toasts,
+};
 
 /// The rows of a list, from which a range is selected.
 pub(crate) trait SelectableRows {
@@ -204,11 +200,16 @@ impl ZnodeSelection {
             trees,
             acl: None,
             at: self.stream.clock.tree_moment.get_untracked(),
+            allow_incomplete: None,
         };
 
-        self.toasts.run_exclusive(self.is_exporting, async move {
-            Ok(save(&api::export_selection(&cluster, &request).await?)?)
-        });
+        let export = Export {
+            toasts: self.toasts,
+            cluster,
+            source: ExportSource::Selection(request),
+        };
+        self.toasts
+            .run_exclusive(self.is_exporting, export.download());
     }
 
     pub(crate) fn check_box(self, path: String, rows: impl SelectableRows + 'static) -> AnyView {
@@ -314,18 +315,4 @@ pub(crate) fn left_over_button(parent: ZnodePath) -> AnyView {
 fn deletion(cluster: String, scope: ZnodePath, select: Selection) -> Review {
     let action = JobAction::Delete {};
     Review::new_job(cluster, scope, JobRequest { action, select })
-}
-
-fn save(file: &DownloadedFile) -> Result<(), JsValue> {
-    let url = web_sys::Url::create_object_url_with_blob(&file.content)?;
-    let link: web_sys::HtmlAnchorElement = document().create_element("a")?.unchecked_into();
-    link.set_href(&url);
-    link.set_download(&file.name);
-    link.click();
-
-    set_timeout(
-        move || drop(web_sys::Url::revoke_object_url(&url)),
-        DOWNLOAD_LIFETIME,
-    );
-    Ok(())
 }

@@ -103,7 +103,7 @@ impl Review {
     pub(crate) fn undo_of_job(cluster: String, scope: ZnodePath, digest: String) -> Self {
         let request = JobRequest {
             action: JobAction::Restore {},
-            select: Selection::Job(SelectedJob { job: digest }),
+            select: Selection::Job(SelectedJob::new(digest)),
         };
 
         Self::new_job(cluster, scope, request)
@@ -169,6 +169,34 @@ impl Review {
             Self::Action(review) => review.action.kind(),
             Self::Job(review) => review.kind,
         }
+    }
+
+    /// Returns the review in which the user accepts the loss that was refused with `code`. Returns
+    /// `None` if the refusal cannot be overridden.
+    pub(crate) fn accepting(mut self, code: RefusalCode) -> Option<Self> {
+        let (merge_items, allow_reorder) = match &mut self {
+            Self::Action(review) => match &mut review.action {
+                Action::Import(transfer) | Action::Copy(transfer) | Action::Move(transfer) => {
+                    (Some(&mut transfer.merge_items), &mut transfer.allow_reorder)
+                }
+                Action::Restore(restore) => (None, &mut restore.allow_reorder),
+                _ => return None,
+            },
+            Self::Job(review) => match &mut review.source {
+                JobSource::New(JobRequest {
+                    select: Selection::Job(job),
+                    ..
+                }) => (None, &mut job.allow_reorder),
+                _ => return None,
+            },
+        };
+
+        match code {
+            RefusalCode::WouldMerge => *merge_items? = true,
+            RefusalCode::WouldReorder => *allow_reorder = true,
+            _ => return None,
+        }
+        Some(self)
     }
 
     pub(crate) fn is_forced_return(&self) -> bool {
@@ -555,7 +583,7 @@ impl Reviews {
         let (Action::DeadLetter(_), Some(path)) = (&done.action, result.created.clone()) else {
             let audit_id = result.audit_id.clone();
             return self.undo(Review::Action(ActionReview {
-                action: Action::Restore(Restore { audit_id }),
+                action: Action::Restore(Restore::new(audit_id)),
                 seen: None,
                 ..done
             }));

@@ -1,6 +1,7 @@
 //! Texts about comparisons, imports, copies and moves.
 
 use zooscope_protocol::tree::compare::{ShownData, TreeSource, Upload};
+use zooscope_protocol::tree::export::ExportSummary;
 
 use crate::format::{format_size, visible_name};
 use crate::text::many;
@@ -44,4 +45,38 @@ pub fn data_size(data: &ShownData) -> String {
     }
 }
 
-pub const EXPORT_LEFT_OUT: &str = "This is not a complete backup. A part of the subtree is left out, and the file only marks its place.";
+pub const EXPORT_INCOMPLETE: &str = "This is not a complete backup.";
+pub const UPLOAD_INCOMPLETE: &str = "This file is an incomplete export.";
+pub const DOWNLOAD_INCOMPLETE: &str = "Download incomplete file";
+pub const EXPORT_ABORTED: &str = "The export was aborted, and nothing was saved. Either a connection failed, or the file would lack \
+    data or an ACL. Only administrators get the password hashes in ACLs.";
+
+pub fn export_size(summary: &ExportSummary) -> String {
+    let znodes = many(summary.znodes, "znode", "znodes");
+    let size = format_size(summary.bytes);
+
+    match summary.has_acls {
+        true => format!("{znodes}, {size}, with their ACLs"),
+        false => format!("{znodes}, {size}, without their ACLs"),
+    }
+}
+
+pub fn incomplete_export_saved(name: &str) -> String {
+    format!("`{name}` is not a complete backup. Its last line lists the omissions.")
+}
+
+/// Names the first files and folders that the upload of a folder has skipped.
+pub fn skipped_files(names: &[String]) -> String {
+    const MAX_NAMED: usize = 10;
+
+    let named: Vec<_> = names
+        .iter()
+        .take(MAX_NAMED)
+        .map(|name| visible_name(name))
+        .collect();
+    let named = named.join(", ");
+    match names.len().saturating_sub(MAX_NAMED) {
+        0 => format!("Skipped as hidden or backup files: {named}."),
+        more => format!("Skipped as hidden or backup files: {named} and {more} more."),
+    }
+}

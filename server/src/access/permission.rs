@@ -97,7 +97,10 @@ fn action_paths(action: &Action) -> Vec<&ZnodePath> {
         | Action::Copy(_)
         | Action::Move(_)
         | Action::Evict(SessionTarget { session: _ })
-        | Action::Restore(Restore { audit_id: _ }) => Vec::new(),
+        | Action::Restore(Restore {
+            audit_id: _,
+            allow_reorder: _,
+        }) => Vec::new(),
         Action::Batch(Batch { actions }) => actions.iter().flat_map(action_paths).collect(),
     }
 }

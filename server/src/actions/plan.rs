@@ -23,7 +23,7 @@ use zooscope_changes::Payloads;
 use zooscope_cluster::Reread;
 use zooscope_model::{Revision, plan_following};
 use zooscope_protocol::action::job::{
-    JobAction, JobRequest, LeftOverFilter, SelectedJob, SelectedTree, SelectedTrees, Selection,
+    JobAction, JobRequest, LeftOverFilter, SelectedTree, SelectedTrees, Selection,
 };
 use zooscope_protocol::action::operation::Requirements;
 use zooscope_protocol::action::refusal::OperationRefusal;
@@ -222,9 +222,7 @@ async fn plan_by_selection(
         session: None,
     };
     let sample = match (&request.select, request.action.for_item(item)) {
-        (Selection::Job(SelectedJob { job }), None)
-            if request.action == (JobAction::Restore {}) =>
-        {
+        (Selection::Job(job), None) if request.action == (JobAction::Restore {}) => {
             return plan_job_undo(caller, job).await;
         }
         (Selection::Trees(SelectedTrees { trees }), Some(Action::Delete(_))) => {

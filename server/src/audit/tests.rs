@@ -384,9 +384,7 @@ async fn undos_are_found_with_their_outcomes() {
             undoes: Some(undone.to_owned()),
             ..release(id, "/l/x")
         };
-        let restore = Restore {
-            audit_id: undone.to_owned(),
-        };
+        let restore = Restore::new(undone.to_owned());
         let mut plan = plan("/l/x");
         plan.work.action = Action::Restore(restore);
 

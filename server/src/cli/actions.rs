@@ -22,7 +22,9 @@ use zooscope_protocol::text::escape::quote_for_shell;
 use zooscope_protocol::{Action, Node, Outcome, RefusalCode, SessionId, Step, Target, ZnodePath};
 
 use super::client::{Client, ConnectionFlags, from_json, hide_direct_flags};
-use super::completeness::{CompletenessFlag, Omissions, with_reference};
+use super::completeness::{
+    CompletenessFlag, Omissions, OrderFlag, with_accepting_flag, with_reference,
+};
 use super::jobs::{self, Interrupt};
 use super::lock_argument::LockArgument;
 use super::plans::describe;
@@ -138,15 +140,17 @@ pub(super) async fn undo(
     audit_id: Option<String>,
     job: Option<String>,
     completeness: CompletenessFlag,
+    OrderFlag { allow_reorder }: OrderFlag,
     flags: &ActionFlags,
 ) -> Result<(), Failure> {
     let request = match job {
         Some(job) => PlanRequest::Job(JobRequest {
             action: JobAction::Restore {},
-            select: Selection::Job(SelectedJob { job }),
+            select: Selection::Job(SelectedJob { job, allow_reorder }),
         }),
         None => PlanRequest::Action(Action::Restore(Restore {
             audit_id: audit_id.unwrap_or_default(),
+            allow_reorder,
         })),
     };
 
@@ -356,7 +360,7 @@ fn report_refusal(
     let different = match failure.fact.as_deref() {
         Some(&Reason::Tree(TreeRefusal::NothingToWrite { different, .. })) => different,
         _ if failure.refusal == Some(RefusalCode::SameData) => 0,
-        _ => return Err(failure),
+        _ => return Err(with_accepting_flag(failure)),
     };
 
     note!("{}", failure.message);

@@ -1,7 +1,9 @@
 //! Decides the last line and the exit code of a command that may leave znodes out. An incomplete
-//! result is a failure, so that `copy … && delete …` cannot lose znodes.
+//! result is a failure, so that `copy … && delete …` cannot lose znodes. Also has the flag with
+//! which a user accepts that items are reordered.
 
 use clap::Args;
+use zooscope_protocol::RefusalCode;
 use zooscope_protocol::action::{Effect, OperationPlan, Warning};
 
 use super::Failure;
@@ -12,6 +14,14 @@ pub(crate) struct CompletenessFlag {
     /// Exit with 0 even if znodes are left out.
     #[arg(long)]
     allow_incomplete: bool,
+}
+
+#[derive(Debug, Clone, Copy, Args)]
+pub(crate) struct OrderFlag {
+    /// Write items even if new ones will come before them, because a sequence counter stays too
+    /// low.
+    #[arg(long)]
+    pub(super) allow_reorder: bool,
 }
 
 /// The counts of the znodes that are left out of a result, by reason.
@@ -115,5 +125,19 @@ pub(super) fn with_reference(
             message: format!("{}. {reference}", failure.message),
             ..failure
         }),
+    }
+}
+
+/// Adds to a refusal the flag that overrides it, if there is one.
+pub(super) fn with_accepting_flag(failure: Failure) -> Failure {
+    let flag = match failure.refusal {
+        Some(RefusalCode::WouldMerge) => "--merge-items",
+        Some(RefusalCode::WouldReorder) => "--allow-reorder",
+        _ => return failure,
+    };
+
+    Failure {
+        message: format!("{}; {flag} accepts this", failure.message),
+        ..failure
     }
 }

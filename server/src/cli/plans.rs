@@ -62,11 +62,11 @@ fn purpose(request: &PlanRequest, plan: &OperationPlan) -> String {
     let source = plan.job().and_then(transfer_source).unwrap_or_default();
 
     match request {
-        PlanRequest::Action(Action::Restore(Restore { audit_id })) => {
+        PlanRequest::Action(Action::Restore(Restore { audit_id, .. })) => {
             format!("undo the action {audit_id}")
         }
         PlanRequest::Job(JobRequest {
-            select: Selection::Job(SelectedJob { job }),
+            select: Selection::Job(SelectedJob { job, .. }),
             ..
         }) => format!("undo the job {job:.SHORT_DIGEST_CHARS$}"),
         PlanRequest::Job(job) => format!("{} {scope}", job.action.kind()),

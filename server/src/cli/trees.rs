@@ -17,13 +17,15 @@ use zooscope_protocol::{Action, View, ZnodePath};
 use super::actions::{ActionFlags, connect_for_action, execute};
 use super::changes::znode_changes;
 use super::client::{Client, ConnectionFlags, from_json};
-use super::completeness::{CompletenessFlag, Omissions};
+use super::completeness::{CompletenessFlag, Omissions, OrderFlag};
 use super::files::FilesFlags;
+use super::folder::FolderFlag;
 use super::moment::Moment;
 use super::plans::{difference_line, summary};
 use super::source::Source;
 use super::terminal::{Stream, wrap};
 use super::{Failure, folder, one_line, print};
+use crate::compare::MAX_DEFAULT_ACLS;
 use crate::tree_file::{MAX_FILE_BYTES, Trailer};
 
 /// The limit on znodes whose changed lines are shown, because each of them costs a request.
@@ -63,6 +65,8 @@ pub(crate) struct DiffFlags {
     /// Use this export or folder as the source.
     #[arg(long, conflicts_with_all = ["source", "source_cluster"])]
     file: Option<PathBuf>,
+    #[command(flatten)]
+    folder: FolderFlag,
     /// Whether to compare ACLs. Default: up to 10,000 znodes.
     #[arg(long, value_name = "BOOL")]
     acl: Option<bool>,
@@ -86,6 +90,8 @@ pub(crate) struct ImportFlags {
     /// below the root.
     #[arg(value_parser = ZnodePath::parse_openable)]
     target: Option<ZnodePath>,
+    #[command(flatten)]
+    folder: FolderFlag,
     #[command(flatten)]
     transfer: TransferFlags,
 }
@@ -119,6 +125,12 @@ struct TransferFlags {
     /// Give new znodes the ACL of their parent, and keep existing ACLs.
     #[arg(long)]
     inherit_acls: bool,
+    /// Treat sequential znodes with the same name on both sides as one item, so that only one of
+    /// them remains.
+    #[arg(long)]
+    merge_items: bool,
+    #[command(flatten)]
+    order: OrderFlag,
     #[command(flatten)]
     completeness: CompletenessFlag,
     #[command(flatten)]
@@ -146,7 +158,7 @@ pub(super) async fn export(flags: &ExportFlags) -> Result<(), Failure> {
 
     for path in &trailer.left_out.paths {
         note!(
-            "  {}: its data or a password hash is masked or unreadable",
+            "  {}: its data or its ACL is masked or unreadable, and znodes below it may be missing",
             one_line(path.as_str())
         );
     }
@@ -155,6 +167,10 @@ pub(super) async fn export(flags: &ExportFlags) -> Result<(), Failure> {
             "  {}: the znodes below it are left out",
             one_line(path.as_str())
         );
+    }
+
+    if flags.acl.is_none() && trailer.znodes > MAX_DEFAULT_ACLS {
+        note!("The file has no ACLs, because the subtree is large. --acl true includes them.");
     }
 
     let omissions = Omissions {
@@ -199,6 +215,7 @@ async fn connect_live(
     Ok(client)
 }
 
+/// Downloads an export, even an incomplete one. Its last line says what it lacks.
 async fn read_export(
     client: &Client,
     path: &ZnodePath,
@@ -209,6 +226,7 @@ async fn read_export(
         acl,
         at: None,
         zxid: None,
+        allow_incomplete: Some(true),
     };
 
     let file = client.download(&request).await;
@@ -257,7 +275,7 @@ async fn open_sides(flags: &DiffFlags) -> Result<Sides, Failure> {
     let source_cluster = flags.source_cluster.as_deref();
     let target = connect(&flags.files, &flags.connection, source_cluster).await?;
     let upload = match &flags.file {
-        Some(file) => Some(upload(&target, file).await?.id),
+        Some(file) => Some(upload(&target, file, flags.folder).await?.id),
         None => None,
     };
 
@@ -444,7 +462,7 @@ async fn with_source<T>(
 
 pub(super) async fn import(flags: &ImportFlags) -> Result<(), Failure> {
     let client = connect_for_action(&flags.transfer.action, None).await?;
-    let Upload { id, path, .. } = upload(&client, &flags.file).await?;
+    let Upload { id, path, .. } = upload(&client, &flags.file, flags.folder).await?;
 
     let from = TreeSource::Upload { upload: id };
     let transfer = flags
@@ -485,12 +503,32 @@ pub(super) async fn copy(flags: &CopyFlags) -> Result<(), Failure> {
     .await
 }
 
-async fn upload(client: &Client, path: &Path) -> Result<Upload, Failure> {
-    if path.is_dir() {
-        let file = folder::read(path).map_err(|error| Failure::usage(format!("{error:#}")))?;
-        return from_json(&client.upload(file).await?);
-    }
+/// Uploads a file or a folder, and says what it lacks.
+async fn upload(client: &Client, path: &Path, flag: FolderFlag) -> Result<Upload, Failure> {
+    let file = match path.is_dir() {
+        true => folder::read(path, flag).map_err(|error| Failure::usage(format!("{error:#}")))?,
+        false => read_file(path).await?,
+    };
+    let upload: Upload = from_json(&client.upload(file).await?)?;
 
+    let omitted = &upload.omitted;
+    if !omitted.is_empty() {
+        note!("The file is an incomplete export:");
+    }
+    for znode in &omitted.first {
+        note!(
+            "  {} {}",
+            one_line(znode.path.as_str()),
+            znode.reason.predicate()
+        );
+    }
+    if omitted.unnamed() > 0 {
+        note!("  and {} more", omitted.unnamed());
+    }
+    Ok(upload)
+}
+
+async fn read_file(path: &Path) -> Result<Vec<u8>, Failure> {
     let name = path.display();
     if path
         .metadata()
@@ -502,8 +540,7 @@ async fn upload(client: &Client, path: &Path) -> Result<Upload, Failure> {
     }
 
     let file = tokio::fs::read(path).await;
-    let file = file.map_err(|error| Failure::usage(format!("cannot read {name}: {error}")))?;
-    from_json(&client.upload(file).await?)
+    file.map_err(|error| Failure::usage(format!("cannot read {name}: {error}")))
 }
 
 impl TransferFlags {
@@ -526,6 +563,8 @@ impl TransferFlags {
             } else {
                 AclSource::Source
             },
+            merge_items: self.merge_items,
+            allow_reorder: self.order.allow_reorder,
         }
     }
 }

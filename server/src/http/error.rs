@@ -86,6 +86,9 @@ fn status(code: RefusalCode) -> StatusCode {
         | RefusalCode::HolderWaits
         | RefusalCode::NotItem
         | RefusalCode::LeftOut
+        | RefusalCode::Incomplete
+        | RefusalCode::WouldMerge
+        | RefusalCode::WouldReorder
         | RefusalCode::NotAllowed
         | RefusalCode::NothingToRestore
         | RefusalCode::NotConfirmed

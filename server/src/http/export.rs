@@ -3,6 +3,11 @@
 //! The mirror first checks the subtrees against ZooKeeper, and all znodes then come from one
 //! revision. ACLs, and data that is too long for the mirror, are read from ZooKeeper while the file
 //! is sent.
+//!
+//! An incomplete file needs the caller's consent. Without it, an omission that the revision shows
+//! refuses the request, and one that is found later aborts the response.
+
+mod summary;
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -13,26 +18,32 @@ use axum::response::{IntoResponse, Response};
 use futures::{Stream, TryStreamExt as _, stream};
 use zooscope_cluster::zookeeper::Error;
 use zooscope_host::error_chain;
-use zooscope_model::views::{NextStoredQuery, StoredQuery, StoredZnode, TreeQuery};
-use zooscope_model::{Coverage, Znode};
+use zooscope_model::Coverage;
+use zooscope_model::views::{NextStoredQuery, StoredQuery, StoredZnode};
 use zooscope_protocol::action::audit::{AuditDetail, AuditKind};
 use zooscope_protocol::action::job::SelectedTrees;
-use zooscope_protocol::action::refusal::RequestRefusal;
+use zooscope_protocol::action::refusal::{FileRefusal, RequestRefusal};
 use zooscope_protocol::api::request::{ExportRequest, SelectionExport};
+use zooscope_protocol::tree::export::OmittedZnodes;
 use zooscope_protocol::{Refusal, ZnodePath};
 
+use self::summary::summarize;
 use super::HttpError;
 use super::download::file_headers;
 use super::extractors::{Body as JsonBody, MAX_LONG_BODY_BYTES, Query};
 use crate::access::visibility::VisibleRevision;
-use crate::app::{ClusterContext, VisibleCluster, missing_znode};
-use crate::compare::MAX_DEFAULT_ACLS;
-use crate::compare::check_complete;
+use crate::app::{ClusterContext, VisibleCluster};
 use crate::quota::SharedPermit;
 use crate::tree_file::{FileWriter, Header, Omission, ZnodeLine};
 
 /// A chunk of the file is sent as soon as its lines add up to this size.
 const CHUNK_BYTES: usize = 64 * 1024;
+
+#[derive(Clone, Copy)]
+struct ExportOptions {
+    acl: Option<bool>,
+    allow_incomplete: bool,
+}
 
 struct Export {
     cluster: VisibleCluster,
@@ -46,19 +57,24 @@ struct Export {
     top: ZnodePath,
     next: Option<StoredZnode>,
     with_acls: bool,
+    allow_incomplete: bool,
     file: FileWriter,
     _permit: SharedPermit,
 }
 
 /// Exports one subtree. If ZooKeeper stops answering, the response is aborted before the file's
-/// closing line, so a file that has this line is complete.
+/// closing line.
 pub(super) async fn export(
     context: ClusterContext,
     Query(query): Query<ExportRequest>,
 ) -> Result<Response, HttpError> {
     let permit = acquire_permit(&context)?;
     let cluster = context.visible().at(query.at, query.zxid).await?;
-    export_trees(&context, cluster, &[query.path], query.acl, permit).await
+    let options = ExportOptions {
+        acl: query.acl,
+        allow_incomplete: query.allow_incomplete == Some(true),
+    };
+    export_trees(&context, cluster, &[query.path], options, permit).await
 }
 
 /// Like [`export`], for several subtrees.
@@ -70,7 +86,11 @@ pub(super) async fn export_selection(
     let tops = SelectedTrees::tops(&request.trees)?;
 
     let cluster = context.visible().at(request.at, None).await?;
-    export_trees(&context, cluster, &tops, request.acl, permit).await
+    let options = ExportOptions {
+        acl: request.acl,
+        allow_incomplete: request.allow_incomplete == Some(true),
+    };
+    export_trees(&context, cluster, &tops, options, permit).await
 }
 
 /// Starts the export of the subtrees at `tops`. None of these paths may be below another.
@@ -78,32 +98,26 @@ async fn export_trees(
     context: &ClusterContext,
     cluster: VisibleCluster,
     tops: &[ZnodePath],
-    with_acls: Option<bool>,
+    options: ExportOptions,
     permit: SharedPermit,
 ) -> Result<Response, HttpError> {
     let revision = cluster.revision_for_export(tops).await?;
-    let tree = revision.get(&TreeQuery);
+    let summary = summarize(&revision, tops)?;
+    check_omissions(&summary.omitted, options.allow_incomplete)?;
 
-    let mut pending = VecDeque::new();
-    for path in tops {
-        check_complete(&tree, path)?;
-        let top = revision.get(&StoredQuery(path));
-        pending.push_back(top.ok_or_else(|| missing_znode(path))?);
-    }
-
+    let stored = tops.iter().map(|top| revision.get(&StoredQuery(top)));
+    let pending: VecDeque<_> = stored.flatten().collect();
     let znodes = pending.iter().map(|top| top.descendants + 1).sum();
     let header = Header {
         cluster: context.name().to_owned(),
         path: SelectedTrees::common_ancestor(tops),
         revision: Some(revision.id()),
         at: cluster.now(),
-        acl: with_acls.unwrap_or(znodes <= MAX_DEFAULT_ACLS),
+        acl: options.acl.unwrap_or(summary.has_acls),
         partial: tops.len() > 1,
         zxid: cluster.shown_zxid(),
         certainty: cluster.certainty(),
     };
-    let mut subtrees = tops.iter().filter_map(|top| tree.get(top));
-    let is_incomplete = subtrees.any(|top| top.is_partial() || lacks_data(top));
     let file = start_file(context, &header, znodes).await?;
 
     let export = Export {
@@ -114,12 +128,13 @@ async fn export_trees(
         top: header.path.clone(),
         next: None,
         with_acls: header.acl,
+        allow_incomplete: options.allow_incomplete,
         file,
         _permit: permit,
     };
 
     let body = Body::from_stream(chunks(export));
-    Ok(download(&header, is_incomplete, body))
+    Ok(download(&header, &summary.omitted, body))
 }
 
 /// Returns the paths that connect `ancestor` to the selected subtrees, including `ancestor` itself.
@@ -133,10 +148,19 @@ fn parents_within(ancestor: &ZnodePath, tops: &[ZnodePath]) -> BTreeSet<ZnodePat
         .collect()
 }
 
-/// Whether a persistent znode of a subtree is masked or unreadable.
-fn lacks_data(top: &Znode) -> bool {
-    let is_persistent = top.stat().owner().is_none();
-    is_persistent && !top.readable() || top.children().any(|(_, child)| lacks_data(child))
+/// Refuses an incomplete export, unless the caller has allowed it.
+pub(super) fn check_omissions(
+    omitted: &OmittedZnodes,
+    allow_incomplete: bool,
+) -> Result<(), FileRefusal> {
+    match omitted.first.first() {
+        Some(first) if !allow_incomplete => Err(FileRefusal::ExportIncomplete {
+            path: (&first.path).into(),
+            reason: first.reason,
+            more: omitted.count - 1,
+        }),
+        _ => Ok(()),
+    }
 }
 
 /// Admits an export, unless there are too many. Exports are limited because each keeps an old
@@ -169,13 +193,17 @@ pub(super) async fn start_file(
     FileWriter::new(header).map_err(|error| HttpError::log("cannot start an export", &error))
 }
 
-/// Builds the response for an export. If the export is incomplete, the file name says so, because a
-/// browser shows nothing else about a download.
-pub(super) fn download(header: &Header, is_incomplete: bool, body: Body) -> Response {
+/// Builds the response for an export. If the export is known to be incomplete, the file name says
+/// so.
+pub(super) fn download(header: &Header, omitted: &OmittedZnodes, body: Body) -> Response {
     let path = header.path.as_str().replace('/', "-");
     let mut time = header.at.to_string();
     time.retain(|c| c.is_ascii_alphanumeric());
-    let suffix = if is_incomplete { "-incomplete" } else { "" };
+    let suffix = if omitted.is_empty() {
+        ""
+    } else {
+        "-incomplete"
+    };
     let name = format!("{}{path}-{time}{suffix}.jsonl.gz", header.cluster);
 
     (file_headers("application/gzip", &name), body).into_response()
@@ -217,6 +245,13 @@ impl Export {
                 after: &znode.path,
             });
             let line = self.read_line(znode).await?;
+            if let Some(reason) = line.omission_reason(self.with_acls)
+                && !self.allow_incomplete
+            {
+                let (path, more) = (line.path.into(), 0);
+                let refusal = FileRefusal::ExportIncomplete { path, reason, more };
+                return Err(Refusal::from(refusal).into());
+            }
             size += self.file.write(&line)?;
         }
 

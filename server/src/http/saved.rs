@@ -1,6 +1,6 @@
 //! Downloads the znodes that an action or a job has saved in the audit log, as an export.
 
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 use std::io;
 
 use axum::response::Response;
@@ -8,10 +8,11 @@ use zooscope_changes::{SavedChange, ZnodeSnapshot};
 use zooscope_protocol::action::audit::AuditEntry;
 use zooscope_protocol::action::refusal::FileRefusal;
 use zooscope_protocol::api::request::SavedZnodesRequest;
+use zooscope_protocol::tree::export::OmittedZnodes;
 use zooscope_protocol::{Role, ZnodePath};
 
 use super::HttpError;
-use super::export::{acquire_permit, download, start_file};
+use super::export::{acquire_permit, check_omissions, download, start_file};
 use super::extractors::Query;
 use crate::access::Visibility;
 use crate::app::ClusterContext;
@@ -21,7 +22,7 @@ use crate::tree_file::{FileWriter, Header, Omission, ZnodeLine};
 /// The saved znodes, each as it was before the first transaction that changed it.
 #[derive(Default)]
 struct SavedTree {
-    lines: HashMap<ZnodePath, ZnodeLine>,
+    lines: BTreeMap<ZnodePath, ZnodeLine>,
 }
 
 pub(super) async fn saved(
@@ -32,6 +33,7 @@ pub(super) async fn saved(
         return Err(FileRefusal::DownloadNeedsAdmin.into());
     }
 
+    let allow_incomplete = query.allow_incomplete == Some(true);
     let transactions = transactions(&context, query).await?;
     let first = transactions.first().ok_or(FileRefusal::NothingToDownload)?;
     let _permit = acquire_permit(&context)?;
@@ -59,15 +61,15 @@ pub(super) async fn saved(
         zxid: None,
         certainty: None,
     };
-    let is_masked = |line: &ZnodeLine| line.omitted == Some(Omission::Masked);
-    let is_incomplete = tree.lines.values().any(is_masked);
+    let omitted = tree.omitted();
+    check_omissions(&omitted, allow_incomplete)?;
     let file = start_file(&context, &header, tree.lines.len() as u64).await?;
 
     let file = tokio::task::spawn_blocking(move || tree.write(file)).await;
     let file = file
         .unwrap_or_else(|error| Err(error.into()))
         .map_err(|error| HttpError::log("cannot export saved znodes", &error))?;
-    Ok(download(&header, is_incomplete, file.into()))
+    Ok(download(&header, &omitted, file.into()))
 }
 
 /// Returns one audit entry for each transaction that the action or job made in this cluster, the
@@ -144,6 +146,16 @@ impl SavedTree {
             }
         }
         Some(top)
+    }
+
+    fn omitted(&self) -> OmittedZnodes {
+        let mut omitted = OmittedZnodes::default();
+        for (path, line) in &self.lines {
+            if let Some(reason) = line.omission_reason(true) {
+                omitted.add(path, reason);
+            }
+        }
+        omitted
     }
 
     fn write(self, mut file: FileWriter) -> io::Result<Vec<u8>> {

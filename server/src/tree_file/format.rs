@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 use zooscope_protocol::action::SetData;
 use zooscope_protocol::cluster::files::Certainty;
+use zooscope_protocol::tree::export::OmissionReason;
 use zooscope_protocol::{AclEntry, Bytes, RevisionId, SessionId, Timestamp, ZnodePath, Zxid};
 
 pub(super) const FORMAT: &str = "zooscope.tree.1";
@@ -91,8 +92,8 @@ pub struct Trailer {
     /// The number of ephemeral znodes. The file lists them, but they are never imported.
     #[serde(default)]
     pub ephemerals: u64,
-    /// The persistent znodes that cannot be imported, because the file lacks their data or the
-    /// password hashes of their ACLs. Their descendants cannot be imported either, and may be
+    /// The persistent znodes that cannot be imported, because the file lacks their data, their ACLs
+    /// or password hashes. Their descendants cannot be imported either, and may be
     /// missing.
     #[serde(default)]
     pub left_out: CountedPaths,
@@ -113,6 +114,7 @@ pub struct CountedPaths {
 #[derive(Debug)]
 pub struct FileWriter {
     file: GzEncoder<Vec<u8>>,
+    has_acls: bool,
     znodes: u64,
     ephemerals: u64,
     left_out: CountedPaths,
@@ -136,12 +138,23 @@ impl ZnodeLine {
         }
     }
 
-    /// Returns whether the line lacks the znode's data or a password hash of its ACL. Long data
-    /// that is missing because the znode was deleted during the export does not count.
-    fn is_incomplete(&self) -> bool {
-        let mut acl = self.acl.iter().flatten();
-        matches!(self.omitted, Some(Omission::Masked | Omission::Unreadable))
-            || acl.any(AclEntry::lacks_password_hash)
+    /// Returns why this line makes its file incomplete. `has_acls` says whether the file has ACLs.
+    ///
+    /// An ephemeral znode never does, because it is not imported. Neither does a znode that lacks
+    /// its long data or its ACL because it was deleted during the export.
+    pub fn omission_reason(&self, has_acls: bool) -> Option<OmissionReason> {
+        let is_acl_incomplete = match &self.acl {
+            Some(acl) => acl.iter().any(AclEntry::lacks_password_hash),
+            None => has_acls && !self.changed && self.omitted.is_none(),
+        };
+
+        match self.omitted {
+            _ if self.session.is_some() => None,
+            Some(Omission::Masked) => Some(OmissionReason::Masked),
+            Some(Omission::Unreadable) => Some(OmissionReason::Unreadable),
+            _ if is_acl_incomplete => Some(OmissionReason::Acl),
+            _ => self.children_left_out.then_some(OmissionReason::LeftOut),
+        }
     }
 
     /// Sets the znode's data. `None` stands for null data.
@@ -205,6 +218,7 @@ impl FileWriter {
 
         Ok(Self {
             file,
+            has_acls: header.acl,
             znodes: 0,
             ephemerals: 0,
             left_out: CountedPaths::default(),
@@ -220,9 +234,10 @@ impl FileWriter {
         self.hash.update(&line);
 
         self.znodes += 1;
-        if znode.session.is_some() {
-            self.ephemerals += 1;
-        } else if znode.is_incomplete() {
+        self.ephemerals += u64::from(znode.session.is_some());
+
+        let reason = znode.omission_reason(self.has_acls);
+        if reason.is_some_and(|reason| reason != OmissionReason::LeftOut) {
             self.left_out.add(&znode.path);
         }
         if znode.children_left_out {

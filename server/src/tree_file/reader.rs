@@ -128,6 +128,9 @@ pub fn read(
         [Some(b'{'), ..] => {
             let mut lines = Lines::new(text);
             read_lines(&mut lines, &mut builder).map_err(|error| error.at(lines.number))?;
+            if builder.file.is_partial {
+                foreign::add_counters(&mut builder.file, TreeFile::is_placeholder);
+            }
             return Ok(builder.file);
         }
         [Some(b'['), ..] => zoonavigator::read(text, &mut builder)?,
@@ -137,7 +140,7 @@ pub fn read(
         _ => return Err(ReadError::from(FileDefect::UnknownFormat).at(1)),
     }
 
-    foreign::add_counters(&mut builder.file);
+    foreign::add_counters(&mut builder.file, |_, _| true);
     foreign::leave_out_lock_members(&mut builder.file);
     Ok(builder.file)
 }
@@ -273,6 +276,10 @@ impl FileBuilder<'_> {
         let is_top = self.file.entries.is_empty();
         let parent_bytes = self.check_position(&line.path, is_top)?;
         let number = Zxid(self.file.entries.len() as i64 + 1);
+        if let Some(reason) = line.omission_reason(self.file.has_acls) {
+            self.file.omitted.add(&line.path, reason);
+        }
+
         let data = take_data(&mut line)?;
         let is_placeholder = matches!(data, Data::Placeholder);
         let record = record(&line, data, number)?;

@@ -19,7 +19,7 @@ use crate::panels::access_list::access_list;
 use crate::panels::list::detail_head;
 use crate::panels::znode_data::data_view;
 use crate::router::{Page, Router};
-use crate::state::{ClusterState, CurrentUser, Review, Reviews, use_fetch};
+use crate::state::{ClusterState, CurrentUser, Export, ExportSource, Review, Reviews, use_fetch};
 use crate::{api, text};
 
 const REFRESH_INTERVAL: Duration = Duration::from_secs(2);
@@ -111,6 +111,7 @@ fn snapshot_section(action: &AuditAction, is_final: bool) -> AnyView {
         let request = SavedZnodesRequest {
             audit_id: Some(entry.audit_id.clone()),
             job: None,
+            allow_incomplete: None,
         };
         saved_link(&entry.cluster, &request, "saved-by-audit_id")
     });
@@ -124,9 +125,15 @@ fn snapshot_section(action: &AuditAction, is_final: bool) -> AnyView {
 fn saved_link(cluster: &str, request: &SavedZnodesRequest, testid: &'static str) -> AnyView {
     let user = expect_context::<CurrentUser>();
     let url = api::link(cluster, request);
+    let export = Export {
+        toasts: expect_context(),
+        cluster: cluster.to_owned(),
+        source: ExportSource::Saved(request.clone()),
+    };
 
     let link = move || {
-        view! { <a class="link" href=url.clone() download="" data-testid=testid>"Download saved znodes"</a> }
+        let export = export.clone();
+        view! { <a class="link" href=url.clone() download="" data-testid=testid on:click=move |click| export.follow_link(&click)>"Download saved znodes"</a> }
     };
     let is_admin = move || user.with(|user| user.role) == Some(Role::Admin);
     when(is_admin, link).into_any()
@@ -156,6 +163,7 @@ fn job_section(action: &AuditAction, is_final: bool) -> Option<AnyView> {
     let saved = SavedZnodesRequest {
         audit_id: None,
         job: Some(digest.clone()),
+        allow_incomplete: None,
     };
     let download =
         (!action.snapshots.is_empty()).then(|| saved_link(&entry.cluster, &saved, "saved-by-job"));
@@ -204,9 +212,7 @@ fn restore_button(action: &AuditAction) -> Option<impl IntoView + use<>> {
     let disabled_reason = undo_disabled_reason(entry, snapshot.path.clone());
 
     let press = move || {
-        let action = Action::Restore(Restore {
-            audit_id: audit_id.clone(),
-        });
+        let action = Action::Restore(Restore::new(audit_id.clone()));
         reviews.start(scope.clone(), action, None);
     };
 

@@ -16,9 +16,9 @@ use crate::components::{
     form_footer, guarded_button, section, skeleton,
 };
 use crate::format::visible_name;
+use crate::pages::tree::file_field::file_field;
 use crate::pages::tree::transfer::{
-    SelectOption, TransferDraft, cluster_options, file_field, parse_path, select_field,
-    transfer_dialog,
+    SelectOption, TransferDraft, cluster_options, parse_path, select_field, transfer_dialog,
 };
 use crate::router::{Page, Route, Router};
 use crate::state::{ClusterState, Fetch, Load, Reviews, use_request};

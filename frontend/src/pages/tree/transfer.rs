@@ -2,17 +2,16 @@
 //! Compare page.
 
 use leptos::prelude::*;
-use wasm_bindgen_futures::JsFuture;
 use zooscope_protocol::action::{AclSource, DifferentZnodes, SurplusZnodes, Transfer};
-use zooscope_protocol::tree::compare::{FolderUpload, TreeSource, Upload};
-use zooscope_protocol::{Action, ActionKind, Bytes, ZnodePath};
+use zooscope_protocol::tree::compare::{TreeSource, Upload};
+use zooscope_protocol::{Action, ActionKind, ZnodePath};
 
-use crate::api::ApiError;
-use crate::components::{InputLabels, PathField, Submission, dynamic, input_dialog, when};
+use super::file_field::file_field;
+use crate::components::{InputLabels, PathField, input_dialog};
 use crate::lists::join_path;
 use crate::router::{Page, Route, Router};
 use crate::state::{Reviews, Stream};
-use crate::{api, text};
+use crate::text;
 
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct TransferDraft {
@@ -52,6 +51,9 @@ impl TransferOptions {
                 true => AclSource::Source,
                 false => AclSource::Inherit,
             },
+            // The review offers these two if the plan is refused without them.
+            merge_items: false,
+            allow_reorder: false,
         }
     }
 
@@ -233,93 +235,4 @@ pub(super) fn select_field(
         </label>
     }
     .into_any()
-}
-
-/// Renders the field that uploads a file or a folder to the open cluster. `on_change` gets `None`
-/// at first, and the upload once the console has accepted it.
-pub(super) fn file_field(on_change: Callback<Option<Upload>>) -> AnyView {
-    let router = expect_context::<Router>();
-    let submission = Submission::default();
-    let summary = RwSignal::new(String::new());
-
-    let upload = move |event: web_sys::Event| {
-        let input = event_target::<web_sys::HtmlInputElement>(&event);
-        on_change.run(None);
-        submission.error.set(None);
-        summary.set(String::new());
-
-        let Some(files) = input.files().filter(|files| files.length() > 0) else {
-            return;
-        };
-        let is_folder = input.has_attribute("webkitdirectory");
-        let cluster = router.cluster();
-
-        submission.send(async move {
-            let content = match is_folder {
-                true => read_folder(&files).await?.into(),
-                false => files.get(0).into(),
-            };
-            let upload = api::upload(&cluster, content).await?;
-
-            // The form may be closed by now. `try_set` returns `None` if it has set the value,
-            // which means that the form is still open.
-            if summary.try_set(text::upload_summary(&upload)).is_none() {
-                submission.is_running.set(false);
-                on_change.run(Some(upload));
-            }
-            Ok(())
-        });
-    };
-
-    let folder_input = NodeRef::<leptos::html::Input>::new();
-    folder_input.on_load(|input| input.set_attribute("webkitdirectory", "").unwrap_or(()));
-
-    view! {
-        <div class="file-field">
-            <label>
-                <span>"Export of Zooscope, ZooNavigator, zkui or zk-shell"</span>
-                <input type="file" data-testid="upload-file" prop:disabled=move || submission.is_running.get() on:change=upload/>
-            </label>
-            <label>
-                <span>"Or a folder of plain files"</span>
-                <input type="file" data-testid="upload-folder" prop:disabled=move || submission.is_running.get() on:change=upload node_ref=folder_input/>
-            </label>
-            <div class="soft" role="status" data-testid="upload-state">
-                {when(move || submission.is_running.get(), || "Uploading and checking…")}
-                {dynamic(move || summary.get())}
-                {submission.error_view()}
-            </div>
-        </div>
-    }
-    .into_any()
-}
-
-/// Reads a folder for an upload. Each file becomes a znode, below a znode that is named after the
-/// folder. Browsers leave out empty folders.
-async fn read_folder(files: &web_sys::FileList) -> Result<String, ApiError> {
-    let mut folder = FolderUpload::default();
-    for file in (0..files.length()).filter_map(|index| files.get(index)) {
-        let name = js_sys::Reflect::get(&file, &"webkitRelativePath".into()).ok();
-        let name = name.and_then(|name| name.as_string()).unwrap_or_default();
-
-        let Ok(path) = ZnodePath::parse(&format!("/{name}")) else {
-            let message = format!("The file {name} has no valid name for a znode.");
-            return Err(ApiError::UnknownRefusal(message));
-        };
-        let Ok(buffer) = JsFuture::from(file.array_buffer()).await else {
-            let message = format!("The file {name} cannot be read.");
-            return Err(ApiError::UnknownRefusal(message));
-        };
-
-        // The browser lists only files, so the znode of the folder itself is taken from the first
-        // segment of each path.
-        let top = path
-            .segments()
-            .next()
-            .and_then(|top| ZnodePath::root().child(top).ok());
-        folder.add(top.unwrap_or_default(), None);
-        folder.add(path, Some(Bytes(js_sys::Uint8Array::new(&buffer).to_vec())));
-    }
-
-    Ok(serde_json::to_string(&folder).unwrap_or_default())
 }

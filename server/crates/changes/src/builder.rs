@@ -2,6 +2,7 @@
 //! counters of their directories.
 
 use std::collections::{HashMap, HashSet};
+use std::ops::Range;
 use std::sync::OnceLock;
 
 use zooscope_model::{
@@ -16,7 +17,7 @@ use zooscope_protocol::{Refusal, ZnodePath};
 
 use crate::acl::{Acl, CREATE, DELETE, is_complete};
 use crate::change::{Change, ChangeKind, Data, is_numbered};
-use crate::counters::{Counters, Shortfall};
+use crate::counters::{Counters, Reordered, Shortfall, counter_after, sequence_number};
 use crate::draft::Decision;
 use crate::probe::{Answer, Probe};
 use crate::side::Side;
@@ -283,10 +284,22 @@ impl<'a, P: Probe> TreeBuilder<'a, P> {
         }
     }
 
+    /// Records that the next item of an existing queue must be numbered after the new znode at
+    /// `path`. Call it if that znode got its number from another directory.
+    pub(crate) fn want_counter_after(&mut self, path: &ZnodePath) {
+        let parent = path.parent().unwrap_or_default();
+        let directory = self.directories.get(&parent);
+
+        if self.creates(path) && directory.is_some_and(|directory| directory.is_consumed) {
+            self.want_counter(&parent, counter_after(path.name()));
+        }
+    }
+
     /// Decides which counters are raised. Call it after all znodes are planned.
     pub(crate) async fn counters(&mut self) -> Result<Counters, Refusal> {
         let mut shortfalls = Vec::new();
         let mut untouched = HashSet::new();
+        let mut missing_ranges = HashMap::new();
 
         for (path, wanted) in std::mem::take(&mut self.wanted_counters) {
             // Each child that the plan creates raises the counter by one anyway, so only the rest
@@ -314,6 +327,7 @@ impl<'a, P: Probe> TreeBuilder<'a, P> {
             if new == 0 && !self.creates(&path) {
                 untouched.insert(path.clone());
             }
+            missing_ranges.insert(path.clone(), wanted - missing..wanted);
             shortfalls.push(Shortfall {
                 path,
                 missing,
@@ -325,7 +339,26 @@ impl<'a, P: Probe> TreeBuilder<'a, P> {
         // its directory.
         let mut counters = Counters::choose(shortfalls);
         counters.too_low.retain(|path| !untouched.contains(path));
+
+        missing_ranges.retain(|path, _| !counters.raised.contains_key(path));
+        counters.reordered = self.first_reordered(&missing_ranges);
         Ok(counters)
+    }
+
+    /// Returns the first visible directory in which the plan creates a child with a number that the
+    /// directory will use again. `reused` has those numbers for each directory.
+    fn first_reordered(&self, reused: &HashMap<ZnodePath, Range<u32>>) -> Option<Reordered> {
+        let directories = self.created.keys().filter_map(|child| {
+            let number = sequence_number(child.name())?;
+            let (path, numbers) = reused.get_key_value(&child.parent()?)?;
+            (numbers.contains(&number) && self.side.access.can_see(path)).then_some((path, numbers))
+        });
+
+        let (path, numbers) = directories.min_by_key(|(path, _)| *path)?;
+        Some(Reordered {
+            path: path.clone(),
+            reused: numbers.clone(),
+        })
     }
 
     /// Returns how far the sequence counter of a directory is below `wanted`. Returns 0 if the

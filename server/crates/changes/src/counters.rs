@@ -6,9 +6,11 @@
 //! cannot be set, but creating and deleting a child raises it by one (`PrepRequestProcessor`).
 
 use std::collections::HashMap;
+use std::ops::Range;
 
-use zooscope_model::{ClusterState, recipe_directory};
+use zooscope_model::{ClusterState, Tree, recipe_directory};
 use zooscope_protocol::ZnodePath;
+use zooscope_protocol::action::refusal::TreeRefusal;
 use zooscope_protocol::action::{Effect, Warning};
 use zooscope_protocol::fact::protection::{DirectoryKind, RecipeDirectory};
 
@@ -19,6 +21,9 @@ use crate::to_u32;
 const MAX_PER_DIRECTORY: u32 = 100_000;
 const MAX_PER_JOB: u32 = 1_000_000;
 const MAX_NAMED: usize = 10;
+const SEQUENCE_DIGITS: usize = 10;
+/// A number of this size in a name is probably a timestamp, unless a counter shows otherwise.
+const MIN_TIMESTAMP: u32 = 1_000_000_000;
 
 /// A directory whose sequence counter would be too low after the job.
 #[derive(Debug)]
@@ -34,6 +39,17 @@ pub(crate) struct Counters {
     pub(crate) raised: HashMap<ZnodePath, u32>,
     /// The directories whose counters stay too low, sorted by path.
     pub(crate) too_low: Vec<ZnodePath>,
+    /// The first of these directories in which the job creates a child with a number that the
+    /// counter does not reach.
+    pub(crate) reordered: Option<Reordered>,
+}
+
+/// A directory in which new sequential children would sort before those that a job creates.
+#[derive(Debug)]
+pub(crate) struct Reordered {
+    pub(crate) path: ZnodePath,
+    /// The numbers that the original directory has used, and that the counter does not reach.
+    pub(crate) reused: Range<u32>,
 }
 
 impl Counters {
@@ -54,6 +70,22 @@ impl Counters {
 
         counters.too_low.sort();
         counters
+    }
+
+    /// Fails if new items would come before the ones that the job creates, unless the user allows
+    /// that.
+    pub(crate) fn check_order(&self, allow_reorder: bool) -> Result<(), TreeRefusal> {
+        match &self.reordered {
+            Some(Reordered { path, reused }) if !allow_reorder => {
+                Err(TreeRefusal::ItemsWouldReorder {
+                    directory: path.into(),
+                    next: reused.start,
+                    wanted: reused.end,
+                    max: MAX_PER_DIRECTORY,
+                })
+            }
+            _ => Ok(()),
+        }
     }
 
     pub(crate) fn effect(&self) -> Option<Effect> {
@@ -96,6 +128,30 @@ impl Counters {
             max: MAX_PER_DIRECTORY,
         })
     }
+}
+
+/// Returns the number in the last ten digits of a name, where ZooKeeper appends a sequence number.
+pub(crate) fn sequence_number(name: &str) -> Option<u32> {
+    let digits = name.get(name.len().checked_sub(SEQUENCE_DIGITS)?..)?;
+    let are_digits = digits.bytes().all(|byte| byte.is_ascii_digit());
+
+    digits.parse().ok().filter(|_| are_digits)
+}
+
+/// Returns the lowest sequence counter that a directory can have after it has numbered this name.
+/// Returns 0 if the name ends with no number, or with a probable timestamp.
+pub fn counter_after(name: &str) -> u32 {
+    let number = sequence_number(name).filter(|number| *number < MIN_TIMESTAMP);
+    number.map_or(0, |number| number + 1)
+}
+
+/// Returns whether ZooKeeper has probably numbered this znode. The name of such a znode does not
+/// identify it, because each directory uses the same numbers.
+pub(crate) fn is_sequential(tree: &Tree, path: &ZnodePath) -> bool {
+    let parent = path.parent().and_then(|parent| tree.get(&parent));
+    let counter = parent.map_or(0, |parent| parent.stat().children_created());
+
+    sequence_number(path.name()).is_some_and(|number| number < counter.max(MIN_TIMESTAMP))
 }
 
 #[cfg(test)]

@@ -22,6 +22,7 @@ pub use change::{
     Change, ChangeKind, Data, MAX_BATCH_CHANGES, MovedTo, Payloads, Saving, Source, Steps,
     acl_hash, batch_len, data_hash,
 };
+pub use counters::counter_after;
 pub use draft::TreeDraft;
 pub use job::{Part, TreeJob};
 pub use probe::{AclAnswer, Answer, DataAnswer, DirectoryRights, Probe};

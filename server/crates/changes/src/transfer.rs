@@ -5,6 +5,7 @@
 
 mod deletions;
 mod input;
+mod merges;
 
 use std::collections::{BTreeSet, HashSet};
 use std::sync::Arc;
@@ -29,9 +30,10 @@ pub use self::input::{
 };
 
 use self::deletions::{check_deletable, deletes_inside_lock, deletions};
+use self::merges::check_merges;
 use crate::acl::Acl;
 use crate::builder::{TreeBuilder, parent_acl_unknown};
-use crate::change::{Change, ChangeKind, Data, MovedTo, Saving, Source, data_length, is_numbered};
+use crate::change::{Change, ChangeKind, Data, MovedTo, Saving, Source, data_length};
 use crate::draft::{Decision, TreeDraft};
 use crate::job::Part;
 use crate::moves::interleave;
@@ -74,7 +76,7 @@ struct TransferPlanner<'a, P> {
 ///
 /// # Errors
 /// If nothing is left to write, if the probe fails, or if the transfer as a whole is not possible
-/// or not allowed.
+/// or not allowed. Also if items would be merged or reordered, unless the request allows that.
 pub async fn plan_transfer<'a, P: Probe>(
     input: TransferInput<'a>,
     source: TransferSource<'a, P>,
@@ -93,6 +95,9 @@ pub async fn plan_transfer<'a, P: Probe>(
     planner.describe_ephemerals(ephemerals);
 
     let moved = planner.plan_source_deletion().await?;
+    let merged = check_merges(input.request, input.compared, &planner.writes, &moved)?;
+    planner.draft.warn(merged);
+
     planner.describe_writes();
     planner.finish(moved).await
 }
@@ -397,6 +402,12 @@ impl<'a, P: Probe> TransferPlanner<'a, P> {
         znode.is_some_and(|(_, znode)| file.content.is_placeholder(znode))
     }
 
+    /// Returns whether the imported folder has a file for this znode, which was not uploaded.
+    fn is_skipped(&self, path: &ZnodePath) -> bool {
+        let in_file = self.source.file().zip(self.source_path(path));
+        in_file.is_some_and(|(file, path)| file.content.is_skipped(&path))
+    }
+
     /// Returns the data to write at a target path. An error is the reason to leave that znode out.
     fn source_data(&self, path: &ZnodePath) -> Result<Data, Refusal> {
         let (source_path, znode) = self.source_znode(path).ok_or_else(|| unreadable(path))?;
@@ -464,6 +475,12 @@ impl<'a, P: Probe> TransferPlanner<'a, P> {
         };
 
         for top in surplus.into_iter().filter(is_top) {
+            if self.is_skipped(top) {
+                let refusal = TreeRefusal::FileSkipped { path: top.into() };
+                self.draft.leave_out(top, refusal.into());
+                continue;
+            }
+
             let side = &self.target.side;
             let checked = deletions(side, top, deletable_tree, delete).and_then(|subtree| {
                 // Deleting the znodes of a protected application, such as Kafka, needs an explicit
@@ -518,9 +535,15 @@ impl<'a, P: Probe> TransferPlanner<'a, P> {
         ephemerals
     }
 
-    /// Adds the changes that raise counters, and warns about the counters that stay too low.
+    /// Adds the changes that raise counters, and warns about the counters that stay too low. Fails
+    /// if such a counter would reorder items.
     async fn plan_counters(&mut self) -> Result<(), Refusal> {
+        // The walk through the source has not seen the parent of the top znode.
+        self.target.want_counter_after(&self.request.to);
+
         let counters = self.target.counters().await?;
+        counters.check_order(self.request.allow_reorder)?;
+
         let writes = std::mem::take(&mut self.writes);
         self.writes = self.target.raises_of_existing(&counters);
         self.writes
@@ -597,17 +620,6 @@ impl<'a, P: Probe> TransferPlanner<'a, P> {
         };
         let subtree = deletions(source, top, movable_tree, delete)?;
         check_deletable(&mut source.probe, &subtree.changes).await?;
-
-        // A sequential znode whose equal copy already exists is only deleted. If the two are
-        // separate queue items, only one of them remains, which deserves a warning.
-        let is_merged = |change: &&Change| {
-            let copy = change.moved_to();
-            copy.is_some_and(|copy| !self.target.creates(&copy.path)) && is_numbered(&change.path)
-        };
-        let count = to_u32(subtree.changes.iter().filter(is_merged).count());
-        if count > 0 {
-            self.draft.warn([Warning::EqualItemsMerge { count }]);
-        }
 
         self.draft.effects.push(Effect::SourceDeleted {
             cluster: Verbatim::new(source.cluster),

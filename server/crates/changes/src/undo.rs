@@ -35,6 +35,8 @@ pub struct UndoInput<'a> {
     pub access: &'a dyn Access,
     /// The copy or move that is undone, or `None` for other actions.
     pub transfer: Option<UndoneTransfer<'a>>,
+    /// Whether to restore items although new ones will come before them.
+    pub allow_reorder: bool,
 }
 
 /// Returns the closest common ancestor of the changed znodes in each cluster. Clusters without
@@ -55,8 +57,8 @@ pub fn undo_scopes(transactions: &[SavedTransaction]) -> BTreeMap<String, ZnodeP
 /// have each cluster that [`undo_scopes`] returns, together with its scope.
 ///
 /// # Errors
-/// If nothing is left to undo, if a probe fails, or if clients use a lock or a queue that the undo
-/// would delete.
+/// If nothing is left to undo, if a probe fails, if clients use a lock or a queue that the undo
+/// would delete, or if items would be reordered without the user's consent.
 pub async fn plan_undo<P: Probe>(
     input: UndoInput<'_>,
     sides: Vec<(Side<'_, P>, &ZnodePath)>,
@@ -70,7 +72,7 @@ pub async fn plan_undo<P: Probe>(
         let (cluster, revision) = (side.cluster, side.revision);
         clusters.insert(
             cluster,
-            ClusterUndo::read(side, &transactions, scope).await?,
+            ClusterUndo::read(side, &transactions, scope, input.allow_reorder).await?,
         );
         draft.warn(check_created_trees(revision, &transactions, cluster)?);
     }

@@ -2,7 +2,9 @@
 //! form.
 
 pub mod compare;
+pub mod export;
 pub mod family;
+pub mod folder;
 pub mod location;
 pub mod lock;
 pub mod queue;

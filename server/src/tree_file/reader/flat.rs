@@ -16,7 +16,7 @@ use serde::{Deserialize, Deserializer};
 use zooscope_protocol::action::refusal::{FileDefect, FileRefusal};
 use zooscope_protocol::{AclEntry, Bytes, ZnodePath};
 
-use super::{FileBuilder, Lines, ReadError, ZnodeLimit};
+use super::{FileBuilder, Lines, ReadError, ZNODE_OVERHEAD_BYTES, ZnodeLimit};
 use crate::tree_file::format::{Omission, ZnodeLine};
 
 /// The text that zkui exports in place of a password for users without the role ADMIN.
@@ -39,6 +39,9 @@ struct ShellZnode {
     content: Option<Option<Bytes>>,
     #[serde(default)]
     acls: Vec<ShellAclEntry>,
+    /// Whether this is a hidden or backup file of an uploaded folder, which gets no znode.
+    #[serde(default)]
+    skipped: bool,
 }
 
 #[derive(Deserialize)]
@@ -167,7 +170,11 @@ impl<'de> Visitor<'de> for ShellFile<'_, '_, '_> {
         while let Some((path, znode)) = map.next_entry::<ZnodePath, ShellZnode>()? {
             self.znode_bytes.set(0);
 
-            if let Err(error) = self.znodes.add(znode.into_line(path)) {
+            let added = match znode.skipped {
+                true => self.znodes.skip(path),
+                false => self.znodes.add(znode.into_line(path)),
+            };
+            if let Err(error) = added {
                 *self.error = Some(error);
                 return Err(A::Error::custom("invalid znode"));
             }
@@ -229,6 +236,13 @@ impl<'a, 'b> UnsortedZnodes<'a, 'b> {
             Some(_) => Err(FileDefect::DuplicatePath.into()),
             None => Ok(()),
         }
+    }
+
+    fn skip(&mut self, path: ZnodePath) -> Result<(), ReadError> {
+        self.builder
+            .reserve(ZNODE_OVERHEAD_BYTES + path.as_str().len())?;
+        self.builder.file.skipped.insert(path);
+        Ok(())
     }
 
     /// Adds the znodes to the file, each after its parent. Missing parents become placeholders.

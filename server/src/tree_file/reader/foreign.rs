@@ -1,28 +1,29 @@
 //! Restores what the files of other tools lack: sequence counters, and the owners of the members of
 //! locks.
 
-use zooscope_changes::LockMembers;
-use zooscope_model::{Record, Revision, Tree, lock_of_member};
+use zooscope_changes::{LockMembers, counter_after};
+use zooscope_model::{Record, Revision, Tree, Znode, lock_of_member};
 use zooscope_protocol::{ClusterInfo, Timestamp, ZnodePath};
 
 use crate::tree_file::TreeFile;
 
-const SEQUENCE_DIGITS: usize = 10;
 /// A placeholder for the session of a lock member, which the file does not record.
 const SOME_SESSION: i64 = 1;
 
-/// Sets the sequence counter of each directory, so that its next sequential child is numbered after
-/// the children in the file.
-pub(super) fn add_counters(file: &mut TreeFile) {
+/// Sets the sequence counter of each directory for which the file `lacks_counter`, so that its next
+/// sequential child is numbered after the children in the file. This console's own files lack the
+/// counters of the parents of selected or saved znodes.
+pub(super) fn add_counters(file: &mut TreeFile, lacks_counter: fn(&TreeFile, &Znode) -> bool) {
     let before = file.tree.clone();
     for (path, znode) in before.subtree(&file.top) {
         let counters = znode.children().map(|(name, _)| counter_after(name));
+        let counter = counters.max().unwrap_or(0);
 
-        if let Some(counter) = counters.max().filter(|counter| *counter > 0) {
+        if counter > znode.stat().children_created() && lacks_counter(file, znode) {
             update(&mut file.tree, &path, |record| {
                 // The counter is computed as half the sum of `cversion` and `num_children`, and the
                 // stats of a file have no `num_children`.
-                record.stat.cversion = counter.wrapping_mul(2);
+                record.stat.cversion = counter.cast_signed().wrapping_mul(2);
             });
         }
     }
@@ -60,18 +61,4 @@ fn update(tree: &mut Tree, path: &ZnodePath, change: impl FnOnce(&mut Record)) {
     let mut record = znode.record();
     change(&mut record);
     tree.put(path, record);
-}
-
-/// Returns the lowest sequence counter that a parent can have after it has numbered this name.
-/// Returns 0 if the name has no sequence number.
-fn counter_after(name: &str) -> i32 {
-    let start = name.len().checked_sub(SEQUENCE_DIGITS);
-    let digits = start.and_then(|start| name.get(start..));
-    let digits = digits.filter(|digits| digits.bytes().all(|byte| byte.is_ascii_digit()));
-
-    // A number of a billion or more is probably a timestamp, and no counter could be raised that
-    // far.
-    let digits = digits.filter(|digits| digits.starts_with('0'));
-    let number = digits.and_then(|digits| digits.parse::<i32>().ok());
-    number.map_or(0, |number| number.saturating_add(1))
 }

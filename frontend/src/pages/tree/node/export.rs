@@ -1,20 +1,17 @@
 //! The dialog that exports a znode with everything below it.
 
 use leptos::prelude::*;
-use zooscope_protocol::api::request::ExportRequest;
-use zooscope_protocol::stream::view::ChildList;
+use zooscope_protocol::api::request::{ExportRequest, ExportSummaryRequest};
 use zooscope_protocol::text::escape::quote_for_shell;
-use zooscope_protocol::{AuthMode, ChildRange, ZnodePath};
+use zooscope_protocol::{AuthMode, ZnodePath};
 
-use crate::components::{CopyButton, button, dynamic, form_footer, path_dialog, when};
-use crate::format::format_size;
+use crate::components::{
+    CopyButton, button, dynamic, error_note, form_footer, omitted_znodes, path_dialog, skeleton,
+    when,
+};
 use crate::router::Router;
-use crate::state::{CurrentUser, Stream, use_view, views};
+use crate::state::{CurrentUser, Export, ExportSource, Load, Stream, Toasts, use_request};
 use crate::{api, text};
-
-/// The most znodes for which an export includes the ACLs by default. This limit must match the one
-/// on the server.
-const MAX_DEFAULT_ACLS: u64 = 10_000;
 
 pub(super) fn export_button(path: ZnodePath) -> impl IntoView {
     let open = RwSignal::new(false);
@@ -32,35 +29,72 @@ pub(super) fn export_button(path: ZnodePath) -> impl IntoView {
 }
 
 pub(crate) fn export_dialog(path: &ZnodePath, close: impl Fn() + Copy + 'static) -> AnyView {
-    let router = expect_context::<Router>();
+    let cluster = expect_context::<Router>().cluster();
     let user = expect_context::<CurrentUser>();
-    let subscribed_path = path.clone();
-    // Only the totals of the subtree are needed, so a single child is requested.
-    let view = use_view(move || views::Children(ChildRange::first(subscribed_path.clone(), 1)));
-
-    let size = move || view.read(export_size);
-
-    let is_partial = view.select(|list: &ChildList| list.is_partial);
-    let left_out_note =
-        || view! { <p class="warn" data-testid="export-left-out">{text::EXPORT_LEFT_OUT}</p> };
-
+    let toasts = expect_context::<Toasts>();
     let at = expect_context::<Stream>().clock.tree_moment.get_untracked();
+
+    let summary_request = ExportSummaryRequest {
+        path: path.clone(),
+        at,
+    };
+    let summary = use_request(move || Some(summary_request.clone()));
+    let is_incomplete = move || summary.value(|summary| !summary.omitted.is_empty()) == Some(true);
+    let description = move || {
+        summary.with(|load| match load {
+            Load::Pending => skeleton(1),
+            Load::Failed(error) => error_note(error),
+            Load::Ready(summary) => view! {
+                <p>{text::export_size(summary)}</p>
+                {omitted_znodes(text::EXPORT_INCOMPLETE, &summary.omitted)}
+            }
+            .into_any(),
+        })
+    };
+
     let request = ExportRequest {
         path: path.clone(),
         acl: None,
         at,
         zxid: None,
+        allow_incomplete: None,
     };
-    let url = api::link(&router.cluster(), &request);
+    let url = api::link(&cluster, &request);
     let command = backup_command(user, &url);
+    let command_note = || {
+        view! {
+            <p class="soft" data-testid="export-command-note">
+                "It fails while the export is incomplete, unless you add " <code>"&allow_incomplete=true"</code> " to the URL."
+            </p>
+        }
+    };
 
-    let download = view! { <a class="button solid" href=url download="" data-testid="export-download">"Download"</a> };
+    // The dialog closes, because it would cover the toasts that report the download.
+    let start = move |click: web_sys::MouseEvent| {
+        let source = ExportSource::Subtree(ExportRequest {
+            allow_incomplete: untrack(is_incomplete).then_some(true),
+            ..request.clone()
+        });
+        let export = Export {
+            toasts,
+            cluster: cluster.clone(),
+            source,
+        };
+        export.follow_link(&click);
+        close();
+    };
+    let label = move || match is_incomplete() {
+        true => text::DOWNLOAD_INCOMPLETE,
+        false => "Download",
+    };
+    let download = view! { <a class="button solid" href=url download="" data-testid="export-download" on:click=start>{dynamic(label)}</a> };
+
     let content = view! {
-        <p>{dynamic(size)}</p>
-        {when(move || is_partial.get(), left_out_note)}
+        {dynamic(description)}
         <p class="soft">"The file is compressed with gzip and has a line of JSON for each znode."</p>
         <p class="soft">"Run this command for regular backups:"</p>
         <p><code>{command.clone()}</code> <CopyButton value=command what="command"/></p>
+        {when(is_incomplete, command_note)}
         {form_footer((), button("export-close", "Close", close), download)}
     };
     path_dialog(
@@ -70,17 +104,6 @@ pub(crate) fn export_dialog(path: &ZnodePath, close: impl Fn() + Copy + 'static)
         close,
         content,
     )
-}
-
-fn export_size(list: &ChildList) -> String {
-    let count = list.descendants + 1;
-    let znodes = text::many(count, "znode", "znodes");
-    let size = format_size(list.subtree_bytes);
-
-    match count > MAX_DEFAULT_ACLS {
-        true => format!("{znodes}, {size}, without their ACLs"),
-        false => format!("{znodes}, {size}, with their ACLs"),
-    }
 }
 
 /// Returns the shell command that downloads the export. `url` is only the path and the query,

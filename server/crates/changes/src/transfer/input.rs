@@ -82,6 +82,10 @@ pub trait FileContent: Debug + Sync {
 
     /// Whether the file has the znode only as a parent or for its ACL.
     fn is_placeholder(&self, znode: &Znode) -> bool;
+
+    /// Whether the file was made from a folder, and a hidden or backup file at this path was
+    /// skipped.
+    fn is_skipped(&self, path: &ZnodePath) -> bool;
 }
 
 /// The znodes that look like lock members in a file from another tool. The tree that is read from

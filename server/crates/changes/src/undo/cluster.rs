@@ -36,6 +36,7 @@ use crate::unused_import::is_in_unused_import;
 pub(super) struct ClusterUndo<'a, P> {
     builder: TreeBuilder<'a, P>,
     scope: ZnodePath,
+    allow_reorder: bool,
     /// The data hash and stat of the saved znodes, as ZooKeeper reported them before planning
     /// began.
     current: HashMap<ZnodePath, DataAnswer>,
@@ -58,6 +59,7 @@ impl<'a, P: Probe> ClusterUndo<'a, P> {
         mut side: Side<'a, P>,
         transactions: &[SavedTransaction],
         scope: &ZnodePath,
+        allow_reorder: bool,
     ) -> Result<Self, Refusal> {
         let mut deleted = HashSet::new();
         let mut with_data = Vec::new();
@@ -87,6 +89,7 @@ impl<'a, P: Probe> ClusterUndo<'a, P> {
         Ok(Self {
             builder: TreeBuilder::new(side, scope),
             scope: scope.clone(),
+            allow_reorder,
             current,
             deleted,
             decided_writes: HashSet::new(),
@@ -155,8 +158,10 @@ impl<'a, P: Probe> ClusterUndo<'a, P> {
         let own_scope = common_ancestor(changes.iter().map(|change| &change.path));
         let scope = own_scope.as_ref().unwrap_or(&self.scope);
 
-        let audit_id = transaction.audit_id;
-        let action = Action::Restore(Restore { audit_id });
+        let action = Action::Restore(Restore {
+            audit_id: transaction.audit_id,
+            allow_reorder: self.allow_reorder,
+        });
         let limit = self.builder.side.probe.limit();
         let part = Part::new(&transaction.cluster, action, scope, limit);
         Ok(Part { changes, ..part })
@@ -248,7 +253,15 @@ impl<'a, P: Probe> ClusterUndo<'a, P> {
         }
 
         let data = Data::Known(znode.data.map(Arc::from));
-        self.builder.create(path, data, znode.acl).await.map(Some)
+        let decision = self.builder.create(path, data, znode.acl).await?;
+
+        // A directory that is younger than its child was created again, with a new counter.
+        let tree = &self.builder.side.revision.tree;
+        let parent = path.parent().and_then(|parent| tree.get(&parent));
+        if parent.is_some_and(|parent| parent.stat().czxid > znode.stat.czxid) {
+            self.builder.want_counter_after(path);
+        }
+        Ok(Some(decision))
     }
 
     /// Undoes an edit or a creation, provided that the znode still has the data that the action
@@ -360,6 +373,7 @@ impl<'a, P: Probe> ClusterUndo<'a, P> {
     /// counters, and the warnings about directories that lose or gain children.
     pub(super) async fn finish(mut self, draft: &mut TreeDraft) -> Result<(), Refusal> {
         let counters = self.builder.counters().await?;
+        counters.check_order(self.allow_reorder)?;
         let mut existing_raises = self.builder.raises_of_existing(&counters);
 
         // The counters of existing directories are raised at the start of this cluster's first

@@ -119,6 +119,7 @@ pub(crate) fn undo(
         scope: ZnodePath::root(),
         access: &Unrestricted,
         transfer: is_transfer.then_some(transfer),
+        allow_reorder: false,
     };
     block_on(plan_undo(input, sides.collect()))
 }
@@ -227,6 +228,10 @@ impl FileContent for Ensemble {
     }
 
     fn is_placeholder(&self, _: &Znode) -> bool {
+        false
+    }
+
+    fn is_skipped(&self, _: &ZnodePath) -> bool {
         false
     }
 }

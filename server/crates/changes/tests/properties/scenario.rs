@@ -217,6 +217,8 @@ impl Scenario {
             different: self.different,
             surplus: self.surplus,
             acls: self.acls,
+            merge_items: false,
+            allow_reorder: false,
         }
     }
 

@@ -120,6 +120,20 @@ pub struct Put {
 pub struct Restore {
     /// The entry of the action in the audit log.
     pub audit_id: String,
+    /// Whether to write items although their directory's sequence counter cannot be raised above
+    /// them. New items then come before them.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub allow_reorder: bool,
+}
+
+impl Restore {
+    /// Requests the undo of an action, which is refused if it would reorder items.
+    pub fn new(audit_id: String) -> Self {
+        Self {
+            audit_id,
+            allow_reorder: false,
+        }
+    }
 }
 
 /// Several actions of one kind in one transaction.

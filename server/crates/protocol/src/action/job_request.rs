@@ -139,6 +139,20 @@ pub struct LeftOverFilter {
 pub struct SelectedJob {
     /// The digest of the job.
     pub job: String,
+    /// Whether to write items although their directory's sequence counter cannot be raised above
+    /// them. New items then come before them.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub allow_reorder: bool,
+}
+
+impl SelectedJob {
+    /// Selects a job for an undo, which is refused if it would reorder items.
+    pub fn new(job: String) -> Self {
+        Self {
+            job,
+            allow_reorder: false,
+        }
+    }
 }
 
 impl SelectedTrees {

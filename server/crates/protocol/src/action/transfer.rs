@@ -21,6 +21,14 @@ pub struct Transfer {
     pub surplus: SurplusZnodes,
     #[serde(default)]
     pub acls: AclSource,
+    /// Whether sequential znodes with the same name on both sides count as one item. A move may
+    /// then delete an item that the target already has, and `replace` may overwrite one.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub merge_items: bool,
+    /// Whether to write items although their directory's sequence counter cannot be raised above
+    /// them. New items then come before them.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub allow_reorder: bool,
 }
 
 /// The treatment of znodes that exist on both sides with different data or ACLs.

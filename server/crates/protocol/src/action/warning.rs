@@ -314,12 +314,11 @@ worded_fact! {
         )]
         OriginalsLeftOut { count: u32 },
 
-        /// A move deletes `count` sequential znodes without copying them, because the target has
-        /// equal ones.
+        /// For `count` sequential znodes, the target has one with the same name, and only one of
+        /// each pair remains.
         #[sentence(
-            "Items may be lost. For {}, the target already has one with the same name and data, \
-             so the move only deletes them. This is expected if an earlier run already copied \
-             them.",
+            "Items are merged. For {}, the target already has one with the same name, and only one \
+             of each pair remains.",
             counted(*count, "sequential znode")
         )]
         EqualItemsMerge { count: u32 },

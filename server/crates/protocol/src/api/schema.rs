@@ -38,6 +38,7 @@ use crate::history::{
 };
 use crate::stream::view::{ApplicationDetail, ApplicationList, Deadlock, FindingList, WaitGraph};
 use crate::tree::compare::{ComparedZnode, Comparison, Upload};
+use crate::tree::export::ExportSummary;
 use crate::tree::family::LockFamily;
 use crate::tree::queue::Item;
 use crate::tree::recipe::{Declaration, RecipeTrial};
@@ -100,6 +101,7 @@ schemas! {
     EventsRequest,
     ExplanationRequest,
     ExportRequest,
+    ExportSummaryRequest,
     FamiliesRequest,
     FamilyStatisticsRequest,
     ContentionProfileRequest,
@@ -178,6 +180,7 @@ schemas! {
     ExecuteRequest,
     ExecutionBody,
     Explanation,
+    ExportSummary,
     FamilyStatistics,
     FilesActivity,
     FilesSentences,

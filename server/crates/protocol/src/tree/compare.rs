@@ -1,10 +1,9 @@
 //! The comparison of a source tree with a target subtree. Ephemeral znodes, times and versions are
 //! not compared.
 
-use std::collections::BTreeMap;
-
 use serde::{Deserialize, Serialize};
 
+use crate::tree::export::OmittedZnodes;
 use crate::{AclEntry, Bytes, Timestamp, ZnodePath};
 
 /// A subtree of any cluster, or an uploaded export.
@@ -39,24 +38,8 @@ pub struct Upload {
     /// The number of znodes, including ephemeral ones.
     pub znodes: u64,
     pub has_acls: bool,
-}
-
-/// A folder of plain files as the body of an upload. It has the format of zk-shell.
-#[derive(Debug, Default, Serialize)]
-pub struct FolderUpload(BTreeMap<ZnodePath, FolderEntry>);
-
-#[derive(Debug, Serialize)]
-struct FolderEntry {
-    #[serde(skip_serializing_if = "Option::is_none")]
-    content: Option<Bytes>,
-}
-
-impl FolderUpload {
-    /// Adds a file, or a folder if `content` is `None`. Folders that contain a file need not be
-    /// added.
-    pub fn add(&mut self, path: ZnodePath, content: Option<Bytes>) {
-        self.0.insert(path, FolderEntry { content });
-    }
+    /// The znodes that the export has left incomplete, at their paths in the file.
+    pub omitted: OmittedZnodes,
 }
 
 /// A page of the differences, with the totals of the whole comparison.

@@ -248,4 +248,8 @@ impl FileContent for TreeFile {
     fn is_placeholder(&self, znode: &Znode) -> bool {
         self.is_placeholder(znode)
     }
+
+    fn is_skipped(&self, path: &ZnodePath) -> bool {
+        self.skipped.contains(path)
+    }
 }

@@ -10,6 +10,7 @@ use zooscope_changes::{
 use zooscope_cluster::Reread;
 use zooscope_model::recipe_directory;
 use zooscope_protocol::action::audit::AuditOutcome;
+use zooscope_protocol::action::job::SelectedJob;
 use zooscope_protocol::action::refusal::{OperationRefusal, RestoreRefusal};
 use zooscope_protocol::action::{
     AclGrant, Confirmation, Effect, Guard, Preview, Prompt, Restore, Transfer,
@@ -70,7 +71,7 @@ pub(in crate::actions) async fn plan_undo(
     }
 
     let transaction = (restore.audit_id.clone(), caller.name().to_owned());
-    let mut undo = draft_undo(caller, vec![transaction]).await?;
+    let mut undo = draft_undo(caller, vec![transaction], restore.allow_reorder).await?;
     check_undo_of_creation(caller, &lines, &mut undo.draft)?;
     if undo.draft.job.batch_count() > 1 {
         let job = finish_undo_job(caller, undo)?;
@@ -85,13 +86,13 @@ pub(in crate::actions) async fn plan_undo(
 /// be in two clusters.
 pub(in crate::actions) async fn plan_job_undo(
     caller: &Caller,
-    job: &str,
+    selected: &SelectedJob,
 ) -> Result<PlannedJob, Refusal> {
     let permissions = BTreeSet::from([Permission::Restore]);
     let authorizer = &caller.app.authorizer;
     authorizer.check_anywhere(&caller.principal, &permissions, caller.name())?;
 
-    let entries = caller.app.audit.job_transactions(job).await?;
+    let entries = caller.app.audit.job_transactions(&selected.job).await?;
     let first = entries.first().ok_or(OperationRefusal::JobNotLogged)?;
 
     if !entries.iter().any(|entry| entry.cluster == caller.name()) {
@@ -115,7 +116,7 @@ pub(in crate::actions) async fn plan_job_undo(
     let transactions = entries
         .into_iter()
         .map(|entry| (entry.audit_id, entry.cluster));
-    let undo = draft_undo(caller, transactions.collect()).await?;
+    let undo = draft_undo(caller, transactions.collect(), selected.allow_reorder).await?;
     finish_undo_job(caller, undo)
 }
 
@@ -148,7 +149,11 @@ fn finish_undo_job(caller: &Caller, mut undo: UndoDraft) -> Result<PlannedJob, R
 
 /// Loads the saved znodes of the `logged` transactions, and drafts their undo. Each transaction is
 /// given by its audit ID and its cluster.
-async fn draft_undo(caller: &Caller, logged: Vec<(String, String)>) -> Result<UndoDraft, Refusal> {
+async fn draft_undo(
+    caller: &Caller,
+    logged: Vec<(String, String)>,
+    allow_reorder: bool,
+) -> Result<UndoDraft, Refusal> {
     let action = match logged.first() {
         Some((audit_id, _)) => recorded_action(caller, audit_id).await?,
         None => None,
@@ -186,7 +191,15 @@ async fn draft_undo(caller: &Caller, logged: Vec<(String, String)>) -> Result<Un
 
     let scope = scopes.get(caller.name());
     let scope = scope.ok_or(RestoreRefusal::NothingSaved)?.clone();
-    let draft = plan_changes(caller, transactions, &changed, scope, transfer).await?;
+    let draft = plan_changes(
+        caller,
+        transactions,
+        &changed,
+        scope,
+        transfer,
+        allow_reorder,
+    )
+    .await?;
 
     Ok(UndoDraft {
         draft,
@@ -203,6 +216,7 @@ async fn plan_changes(
     changed: &BTreeMap<String, ZnodePath>,
     scope: ZnodePath,
     transfer: Option<RecordedTransfer<'_>>,
+    allow_reorder: bool,
 ) -> Result<TreeDraft, Refusal> {
     let current = |name: &str| {
         let caller = caller.in_cluster(name);
@@ -238,6 +252,7 @@ async fn plan_changes(
         scope,
         access: &PlannedCluster::current(caller),
         transfer,
+        allow_reorder,
     };
     zooscope_changes::plan_undo(input, sides).await
 }

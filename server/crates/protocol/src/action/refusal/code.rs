@@ -133,6 +133,12 @@ pub enum RefusalCode {
     BadCluster,
     /// A cluster of this name exists already.
     ClusterExists,
+    /// The export would lack znodes. `allow_incomplete` accepts that.
+    Incomplete,
+    /// Of two items with the same name, only one would remain. `merge_items` accepts that.
+    WouldMerge,
+    /// New items would be consumed before older ones. `allow_reorder` accepts that.
+    WouldReorder,
 }
 
 nothing_to_redact!(RefusalCode);

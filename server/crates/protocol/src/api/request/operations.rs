@@ -77,6 +77,9 @@ pub struct SavedZnodesRequest {
     pub audit_id: Option<String>,
     /// The digest of a job, instead of `audit_id`.
     pub job: Option<String>,
+    /// Whether to accept a file that lacks masked data, ACLs or password hashes. By default such a
+    /// file is refused.
+    pub allow_incomplete: Option<bool>,
 }
 
 impl Request for SavedZnodesRequest {

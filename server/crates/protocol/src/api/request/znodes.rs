@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 use super::{Download, Request};
 use crate::access::redact::{Reader, Redact, already_restricted};
 use crate::api::{ChildrenBody, DeletionBody, NodeBody, ZnodeValue};
+use crate::tree::export::ExportSummary;
 use crate::tree::search::SearchPage;
 use crate::tree::znode::ChildSort;
 use crate::{Timestamp, ZnodePath, Zxid};
@@ -140,6 +141,9 @@ pub struct ExportRequest {
     pub at: Option<Timestamp>,
     /// The last transaction to include, instead of `at`.
     pub zxid: Option<Zxid>,
+    /// Whether to accept a file that lacks masked, unreadable or left-out znodes, ACLs or password
+    /// hashes. By default such an export is refused or aborted.
+    pub allow_incomplete: Option<bool>,
 }
 
 /// The body of a `POST` to the path of [`ExportRequest`]. A long selection does not fit into a URL.
@@ -154,6 +158,9 @@ pub struct SelectionExport {
     pub acl: Option<bool>,
     /// A time in the past, if the source has the capability `past_tree`.
     pub at: Option<Timestamp>,
+    /// Whether to accept a file that lacks masked, unreadable or left-out znodes, ACLs or password
+    /// hashes. By default such an export is refused or aborted.
+    pub allow_incomplete: Option<bool>,
 }
 
 impl Request for ExportRequest {
@@ -161,7 +168,22 @@ impl Request for ExportRequest {
     type Answer = Download;
 }
 
-already_restricted!(ChildrenBody, DeletionBody, ZnodeValue);
+/// The size of the export of a subtree, and the znodes that it would lack.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct ExportSummaryRequest {
+    pub path: ZnodePath,
+    /// A time in the past, if the source has the capability `past_tree`.
+    pub at: Option<Timestamp>,
+}
+
+impl Request for ExportSummaryRequest {
+    const PATH: &str = "/clusters/{cluster}/export/summary";
+    type Answer = ExportSummary;
+}
+
+already_restricted!(ChildrenBody, DeletionBody, ExportSummary, ZnodeValue);
 
 impl Redact for NodeBody {
     fn redact(&mut self, reader: &dyn Reader) {

@@ -1,5 +1,7 @@
 use super::refusal::assert_refusals;
+use crate::ZnodePath;
 use crate::fact::Verbatim;
+use crate::tree::export::OmissionReason;
 
 #[test]
 fn file_refusals() {
@@ -47,6 +49,11 @@ fn file_refusals() {
         OneActionRequired,
         DownloadNeedsAdmin,
         NothingToDownload,
+        ExportIncomplete {
+            path: ZnodePath::parse("/shop/config").unwrap().into(),
+            reason: OmissionReason::Unreadable,
+            more: 2,
+        },
     ]);
     assert_refusals("file_refusals", examples);
 }

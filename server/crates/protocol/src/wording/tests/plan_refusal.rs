@@ -382,6 +382,17 @@ fn tree_refusals() {
         LastCopy { path: config() },
         MoveDeletesSurplus,
         PartialFileDeletesSurplus,
+        ItemsWouldMerge {
+            first: config(),
+            count: 3,
+        },
+        ItemsWouldReorder {
+            directory: config(),
+            next: 3,
+            wanted: 101_003,
+            max: 100_000,
+        },
+        FileSkipped { path: config() },
         TooManySelected { max: 1_000 },
         SelectionTooLarge {
             max_znodes: 2_000_000,

@@ -1,12 +1,13 @@
-//! Why an upload, a comparison or a download of saved znodes is refused.
+//! Why an export, an upload, a comparison or a download of saved znodes is refused.
 
-use crate::fact::{Verbatim, Wording, fact};
+use crate::fact::{FactPath, Verbatim, Wording, counted, fact};
+use crate::tree::export::OmissionReason;
 
 const MIB: u64 = 1024 * 1024;
 
 reasons! {
     #[code(FileRefusalKind)]
-    /// Why an upload, a comparison or a download of saved znodes is refused.
+    /// Why an export, an upload, a comparison or a download of saved znodes is refused.
     pub enum FileRefusal {
         /// Lines are counted after decompression, from 1.
         #[refusal(BadBody, "line {line} of the file: {}", defect.sentence())]
@@ -49,7 +50,24 @@ reasons! {
 
         #[refusal(NotFound, "the audit log has no saved znodes for this action in this cluster")]
         NothingToDownload,
+
+        /// `path` is the first omitted znode, and `more` counts the others.
+        #[refusal(Incomplete, export_incomplete(path, *reason, *more))]
+        ExportIncomplete { path: FactPath, reason: OmissionReason, more: u64 },
     }
+}
+
+fn export_incomplete(path: &FactPath, reason: OmissionReason, more: u64) -> String {
+    let others = match more {
+        0 => String::new(),
+        _ => format!(", with omissions at {}", counted(more, "more znode")),
+    };
+
+    format!(
+        "the export would be incomplete: `{}` {}{others}; `allow_incomplete=true` exports the rest",
+        path.text(),
+        reason.predicate()
+    )
 }
 
 fact!(

@@ -171,6 +171,27 @@ reasons! {
 
         #[refusal(NoAuth, "the console no longer has ADMIN permission on `{path}`")]
         AdminPermissionLost { path: FactPath },
+
+        /// `first` is a path in the target.
+        #[refusal(
+            WouldMerge,
+            "{} would be lost, because the source and the target have items with the same name, such as `{first}`; choose another \
+             target, or merge the items if they are the same ones, as after an interrupted move",
+            counted(*count, "item")
+        )]
+        ItemsWouldMerge { first: FactPath, count: u32 },
+
+        /// `next` is the number that the next sequential child of `directory` would get.
+        #[refusal(
+            WouldReorder,
+            "new items in `{directory}` would come before the old ones: they would be numbered from {next} instead of {wanted}, because \
+             the console raises a sequence counter by at most {max}, and needs CREATE and DELETE permission for it; if you accept that, \
+             keep the producers stopped until the old items are consumed"
+        )]
+        ItemsWouldReorder { directory: FactPath, next: u32, wanted: u32, max: u32 },
+
+        #[refusal(NotAllowed, "`{path}` is kept, because the folder has a hidden or backup file of that name, which was skipped")]
+        FileSkipped { path: FactPath },
     }
 }
 
