@@ -208,23 +208,34 @@ fn cells(entry: &AuditEntry) -> [String; COLUMNS.len()] {
 /// Encodes records as CSV (RFC 4180), and escapes cells that a spreadsheet would run as formulas.
 fn csv<const N: usize>(records: impl Iterator<Item = [String; N]>) -> Vec<u8> {
     let line = |record: [String; N]| {
-        let cells = record.map(|cell| format!("\"{}\"", escape_formula(cell).replace('"', "\"\"")));
+        let cells =
+            record.map(|cell| format!("\"{}\"", escape_formulas(&cell).replace('"', "\"\"")));
         cells.join(",") + "\r\n"
     };
     records.map(line).collect::<String>().into_bytes()
 }
 
-/// Marks a cell as text with an apostrophe if a spreadsheet could take it for a formula. A cell
-/// that already starts with an apostrophe gets a second one, so that a reader can always remove the
-/// first.
-fn escape_formula(mut cell: String) -> String {
-    const PREFIXES: [char; 12] = [
-        '=', '+', '-', '@', '\t', '\r', '\n', '\'', '＝', '＋', '－', '＠',
-    ];
-    if cell.starts_with(PREFIXES) {
-        cell.insert(0, '\'');
+/// Puts an apostrophe before each part of a cell that a spreadsheet could take for a formula.
+///
+/// In many locales, spreadsheets split at `;` or a tab. They then miss the quotes around a cell, so
+/// each of these characters and each line break can start a new cell. A part that already starts
+/// with an apostrophe gets a second one, so that a reader can always remove the first.
+fn escape_formulas(cell: &str) -> String {
+    const SEPARATORS: [char; 4] = [';', '\t', '\r', '\n'];
+    const FORMULA_STARTS: [char; 8] = ['=', '+', '-', '@', '＝', '＋', '－', '＠'];
+    let is_skipped = |c: char| c == '"' || c.is_whitespace() || c.is_control();
+
+    let mut escaped = String::with_capacity(cell.len());
+    for part in cell.split_inclusive(SEPARATORS) {
+        let is_formula = part
+            .trim_start_matches(is_skipped)
+            .starts_with(FORMULA_STARTS);
+        if is_formula || part.starts_with('\'') {
+            escaped.push('\'');
+        }
+        escaped.push_str(part);
     }
-    cell
+    escaped
 }
 
 #[cfg(test)]
@@ -233,9 +244,11 @@ mod tests {
 
     use super::*;
 
-    fn read_back(bytes: &[u8]) -> Vec<Vec<String>> {
+    fn read_back(bytes: &[u8], delimiter: u8) -> Vec<Vec<String>> {
         let mut reader = csv::ReaderBuilder::new()
             .has_headers(false)
+            .flexible(true)
+            .delimiter(delimiter)
             .from_reader(bytes);
         let records = reader.records().map(|record| record.unwrap());
         records
@@ -243,34 +256,52 @@ mod tests {
             .collect()
     }
 
+    fn unescape(cell: &str) -> String {
+        let parts = cell.split_inclusive([';', '\t', '\r', '\n']);
+        parts
+            .map(|part| part.strip_prefix('\'').unwrap_or(part))
+            .collect()
+    }
+
     proptest! {
         #[test]
         fn csv_round_trips_without_formulas(
-            rows in prop::collection::vec(prop::array::uniform3("[=+@\t\r\n'\",;|a-c＝-]{0,4}\\PC{0,3}[\r\n\"=\\x00]{0,2}"), 0..5)
+            rows in prop::collection::vec(prop::array::uniform3("[=+@\t\r\n'\",; a＝-]{0,8}\\PC{0,3}[\r\n\"=\\x00]{0,2}"), 0..5)
         ) {
             let bytes = csv(rows.iter().cloned());
-            let table = read_back(&bytes);
+            let table = read_back(&bytes, b',');
             prop_assert_eq!(table.len(), rows.len());
             for (read, row) in table.iter().zip(&rows) {
                 for (cell, original) in read.iter().zip(row) {
-                    prop_assert!(!cell.starts_with(['=', '+', '-', '@', '\t', '\r', '\n', '＝']), "{:?}", cell);
-                    prop_assert_eq!(cell.strip_prefix('\'').unwrap_or(cell), original);
+                    prop_assert_eq!(&unescape(cell), original);
+                }
+            }
+
+            for delimiter in *b",;\t" {
+                for cell in read_back(&bytes, delimiter).concat() {
+                    prop_assert!(!cell.trim_start().starts_with(['=', '+', '-', '@', '＝']), "{:?}", cell);
                 }
             }
         }
     }
 
     #[test]
-    fn formula_is_escaped() {
-        let bytes = csv(std::iter::once([
-            "=1+1".to_owned(),
-            "a\r\n\"b\"".to_owned(),
-            "-1".to_owned(),
-        ]));
+    fn formula_is_escaped_after_each_separator() {
+        for (cell, expected) in [
+            ("=1+1", "'=1+1"),
+            ("/x;=1+1;", "/x;'=1+1;"),
+            ("a\t@b", "a\t'@b"),
+            ("a\r\n-1", "a\r\n'-1"),
+            ("a; \"+1", "a;' \"+1"),
+            ("a-b; c=d,=e", "a-b; c=d,=e"),
+        ] {
+            assert_eq!(escape_formulas(cell), expected);
+        }
+    }
 
-        assert_eq!(
-            String::from_utf8(bytes).unwrap(),
-            "\"'=1+1\",\"a\r\n\"\"b\"\"\",\"'-1\"\r\n"
-        );
+    #[test]
+    fn cells_are_quoted() {
+        let bytes = csv(std::iter::once(["a\r\n\"b\"".to_owned(), "-1".to_owned()]));
+        assert_eq!(bytes, b"\"a\r\n\"\"b\"\"\",\"'-1\"\r\n");
     }
 }
