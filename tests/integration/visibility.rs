@@ -485,6 +485,42 @@ async fn assert_later_znodes_are_filtered(
 }
 
 #[tokio::test]
+async fn masks_cover_the_znodes_below_their_path() {
+    let rules = "[[mask]]\npath = '/secrets'\n[[audit.mask]]\npath = '/secrets'\n\
+                 [[policy]]\npath = '/staff'\ndeny = { viewer = ['data'] }\n";
+    let fixture = Fixture::start_with_rules(rules).await;
+    let client = fixture.client().await;
+    let [vic, bob] = fixture.console.sign_in_each(["vic", "bob"]).await;
+    let canary = "Y2FuYXJ5";
+
+    for (path, is_masked) in [
+        ("/secrets/db", true),
+        ("/staff/a/b", true),
+        ("/open/db", false),
+    ] {
+        zookeeper::put(&client, path, b"canary").await;
+        assert_eq!(bob.wait_for_znode(path).await.data.0, b"canary");
+
+        let shown = vic.wait_for_znode(path).await.data.0;
+        assert_eq!(shown.is_empty(), is_masked, "{path}");
+    }
+
+    let found = vic
+        .get("/clusters/test/search?q=canary")
+        .await
+        .json::<Value>();
+    assert_eq!(found["items"].as_array().unwrap().len(), 1, "{found}");
+
+    for (path, is_masked) in [("/secrets/db", true), ("/open/db", false)] {
+        let delete = Action::Delete(bob.wait_for_target(path).await);
+        let (_, result) = bob.execute_action(&delete).await;
+
+        let logged = bob.get(&format!("/audit/{}", result.audit_id)).await.text;
+        assert_eq!(logged.contains(canary), !is_masked, "{logged}");
+    }
+}
+
+#[tokio::test]
 async fn plan_hides_masked_data() {
     let rules = "[[mask]]\npath = '/masked/**'\nunless = 'admin'\n";
     let fixture = Fixture::start_with_rules(rules).await;

@@ -317,7 +317,15 @@ impl Policy {
         cluster: &str,
         path: &ZnodePath,
     ) -> Option<AccessRefusal> {
-        let mut rules = self.rules.iter().filter(|rule| rule.matches(cluster, path));
+        // A denial of `data` is a mask, so it covers the subtree.
+        let applies = |rule: &&Rule| match permission {
+            Permission::Data => {
+                glob_matches(&rule.cluster, cluster) && rule.path.covers_tree_of(path)
+            }
+            _ => rule.matches(cluster, path),
+        };
+
+        let mut rules = self.rules.iter().filter(applies);
         let rule = rules.find(|rule| rule.denies(role, permission))?;
         let rule = Verbatim::new(rule.path.to_string());
         Some(AccessRefusal::RuleDenies {
@@ -362,7 +370,7 @@ impl Policy {
             hidden: denied(Permission::View).chain(quotas).collect(),
             masked: masks
                 .map(|mask| mask.path.clone())
-                .chain(denied(Permission::Data))
+                .chain(denied(Permission::Data).map(PathPattern::with_descendants))
                 .collect(),
         }
     }
@@ -487,6 +495,52 @@ mod tests {
                 "{role} {permission:?} {path}"
             );
         }
+    }
+
+    #[test]
+    fn masks_and_denied_data_cover_the_subtree() {
+        let policy = policy(
+            "[[mask]]\npath = '/secrets'\n\
+             [[mask]]\npath = '/apps/*/keys'\n\
+             [[policy]]\npath = '/staff'\ndeny = { operator = ['data'] }",
+        );
+        let visibility = policy.visibility(Role::Operator, "c");
+
+        for (path, is_shown) in [
+            ("/secrets", false),
+            ("/secrets/db/password", false),
+            ("/secrets-dead-letter/letter-1", false),
+            ("/apps/shop/keys/tls", false),
+            ("/staff/ann", false),
+            ("/", true),
+            ("/secrets2/db", true),
+            ("/apps/shop", true),
+            ("/staffing", true),
+        ] {
+            let path = ZnodePath::parse(path).unwrap();
+            assert_eq!(visibility.can_see_data(&path), is_shown, "{path}");
+        }
+
+        assert!(!allows(
+            &policy,
+            Role::Operator,
+            Permission::Data,
+            "/staff/ann"
+        ));
+        assert!(allows(&policy, Role::Admin, Permission::Data, "/staff/ann"));
+    }
+
+    #[test]
+    fn allow_does_not_cover_the_subtree() {
+        let policy = policy("[[policy]]\npath = '/tmp'\nallow = { operator = ['delete'] }");
+
+        assert!(allows(&policy, Role::Operator, Permission::Delete, "/tmp"));
+        assert!(!allows(
+            &policy,
+            Role::Operator,
+            Permission::Delete,
+            "/tmp/a"
+        ));
     }
 
     #[test]

@@ -255,7 +255,9 @@ impl AuditTable {
             .mask
             .iter()
             .map(|mask| parse_pattern("audit.mask.path", &mask.path));
-        let masks = masks.collect::<Result<_, _>>()?;
+        let masks = masks
+            .map(|pattern| pattern.map(PathPattern::with_descendants))
+            .collect::<Result<_, _>>()?;
 
         Ok(Audit {
             keep_days: self.keep_days,

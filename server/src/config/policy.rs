@@ -59,7 +59,7 @@ pub(super) fn parse_policy(
                           path,
                           unless,
                       }| {
-        let path = parse_pattern("mask.path", &path)?;
+        let path = parse_pattern("mask.path", &path)?.with_descendants();
         Ok(Mask {
             cluster,
             path,

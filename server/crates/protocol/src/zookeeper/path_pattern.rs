@@ -79,6 +79,15 @@ impl PathPattern {
         Self::parse(&format!("{text}{descendants}"))
     }
 
+    /// Returns a pattern that also matches everything below the paths that this one matches.
+    pub fn with_descendants(mut self) -> Self {
+        if self.segments.last() != Some(&Segment::Any) {
+            self.segments.push(Segment::Any);
+            self.text = self.text.child("**").unwrap_or(self.text);
+        }
+        self
+    }
+
     /// Returns the text of the pattern as a path, in which each star is an ordinary character.
     pub fn as_path(&self) -> &ZnodePath {
         &self.text
