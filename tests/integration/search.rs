@@ -2,8 +2,9 @@
 
 use futures::future::join_all;
 use harness::console::CLUSTER;
-use harness::{ApiClient, Fixture, Reply, encode_query, zookeeper};
+use harness::{ApiClient, Fixture, Reply, encode_query, private, zookeeper};
 use zooscope_protocol::RefusalCode;
+use zooscope_protocol::api::ZnodeValue;
 use zooscope_protocol::tree::search::SearchPage;
 
 /// Viewers don't see `/hidden`, nor the data in `/masked`.
@@ -109,6 +110,41 @@ async fn search_reveals_no_hidden_or_masked_znode() {
     assert_eq!(total(&vic).await + 2, total(&ann).await);
     let after = format!("{}&after=/hidden/a", search_url("canary"));
     assert_eq!(paths(&vic.get_json(&after).await), ["/open/a"]);
+}
+
+#[tokio::test]
+async fn data_that_an_acl_has_withdrawn_is_not_shown() {
+    let fixture = Fixture::start().await;
+    let console = &fixture.console;
+    let owner = private::client(&fixture.zookeeper.connect()).await;
+
+    let withdrawn = ["/z/canary", "/z/directory", "/z/edited", "/z/leaf"];
+    for path in withdrawn.into_iter().chain(["/z/open"]) {
+        zookeeper::put(&owner, path, b"the canary").await;
+    }
+    zookeeper::put(&owner, "/z/directory/child", b"").await;
+    console.wait_for_znode("/z/directory/child").await;
+    zookeeper::put(&owner, "/z/edited", b"new").await;
+    console.wait_for_version("/z/edited", 1).await;
+
+    let values_url = format!("/clusters/{CLUSTER}/node/values?path=/z/edited");
+    let values = async || console.get_json::<Vec<ZnodeValue>>(&values_url).await;
+    let search = async || {
+        console
+            .get_json::<SearchPage>(&search_url("path:/z canary"))
+            .await
+    };
+    assert_eq!((search().await.items.len(), values().await.len()), (4, 1));
+
+    for path in withdrawn {
+        private::tighten(&owner, path).await;
+    }
+
+    let found = search().await;
+    assert_eq!(paths(&found), ["/z/canary", "/z/open"]);
+    assert_eq!(found.items[0].data, None, "only its name matches");
+    assert_eq!(found.items[1].data.as_ref().unwrap().before, "the ");
+    assert_eq!(values().await, []);
 }
 
 /// Searches all data for "canary", and merges the pages.

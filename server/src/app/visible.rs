@@ -1,7 +1,9 @@
 //! A cluster as one caller may see it, either now or at a chosen moment of a data directory.
 //! Everything that this module returns to code outside `app` is redacted.
 
+use std::collections::HashSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 use zooscope_cluster::{
     ContentionCounters, EventFeed, FilesReader, IncidentRecord, MirrorStats, Problems, Reread,
@@ -18,8 +20,8 @@ use zooscope_protocol::history::RecordingGap;
 use zooscope_protocol::history::problem::{CausesQuery, Caveats, CaveatsQuery};
 use zooscope_protocol::stream::view::{EventFilter, Journal, LeftOutQuery, NodeQuery, StatusQuery};
 use zooscope_protocol::{
-    AclEntry, ClusterStatus, Fallback, LeftOut, Node, Refusal, RevisionId, Role, Stat, Timestamp,
-    ZnodePath, Zxid,
+    AclEntry, Capabilities, ClusterStatus, Fallback, LeftOut, Node, Refusal, RevisionId, Role,
+    Stat, Timestamp, ZnodePath, Zxid,
 };
 use zooscope_replay::Position;
 
@@ -391,6 +393,22 @@ impl VisibleCluster {
         }
 
         self.cluster.unredacted.mirror().reader()?.data(path).await
+    }
+
+    /// Asks ZooKeeper which of these znodes the console can no longer read, because no event
+    /// reports a new ACL. Returns `None` if ZooKeeper does not answer.
+    pub(super) async fn find_withdrawn(&self, paths: &[ZnodePath]) -> Option<HashSet<ZnodePath>> {
+        const TIMEOUT: Duration = Duration::from_secs(5);
+
+        if paths.is_empty() || self.cluster.capabilities() == Capabilities::DATA_DIRECTORY {
+            return Some(HashSet::new());
+        }
+
+        let mirror = self.cluster.unredacted.mirror();
+        let reader = mirror.reader().ok()?;
+        let revision = mirror.current();
+        let found = tokio::time::timeout(TIMEOUT, reader.find_withdrawn(&revision.tree, paths));
+        found.await.ok()?.ok()
     }
 
     /// Reads the ACL of a znode from ZooKeeper, within the same limits as [`Self::read_data`].

@@ -3,8 +3,8 @@
 use std::time::{Duration, Instant};
 
 use tokio::runtime::Handle;
-use zooscope_model::SearchQuery;
-use zooscope_model::views::SearchPageQuery;
+use zooscope_model::views::{SearchPageQuery, TreeQuery};
+use zooscope_model::{SearchQuery, Tree};
 use zooscope_protocol::action::refusal::RequestRefusal;
 use zooscope_protocol::api::request::SearchRequest;
 use zooscope_protocol::fact::Verbatim;
@@ -12,6 +12,7 @@ use zooscope_protocol::tree::search::SearchPage;
 use zooscope_protocol::{Refusal, ZnodePath};
 
 use super::{Read, Source, check_limit, internal_error, invalid_path};
+use crate::app::VisibleCluster;
 
 const MAX_QUERY_BYTES: usize = 1024;
 const MAX_SEARCH_TIME: Duration = Duration::from_millis(250);
@@ -54,18 +55,45 @@ impl Read for SearchRequest {
 
             let revision = cluster.revision();
             let deadline = Instant::now() + MAX_SEARCH_TIME;
-            Ok(revision.get(&SearchPageQuery {
+            let mut page = revision.get(&SearchPageQuery {
                 query: &query,
                 after: after.as_ref(),
                 limit,
                 now: cluster.now(),
                 is_time_up: &|| Instant::now() >= deadline,
                 read_data: &read_data,
-            }))
+            });
+
+            let tree = revision.get(&TreeQuery);
+            runtime.block_on(remove_withdrawn(&mut page, &cluster, &query, &tree));
+            Ok(page)
         });
 
         search
             .await
             .map_err(|error| internal_error("a search crashed", &error))?
     }
+}
+
+/// Reads the matches with data again, and removes the data that the console can no longer read.
+/// Such a znode stays only if its path matches. If ZooKeeper does not answer, the page shows no
+/// data.
+async fn remove_withdrawn(
+    page: &mut SearchPage,
+    cluster: &VisibleCluster,
+    query: &SearchQuery,
+    tree: &Tree,
+) {
+    let with_data = page.items.iter().filter(|item| item.data.is_some());
+    let paths: Vec<ZnodePath> = with_data.map(|item| item.path.clone()).collect();
+
+    let Some(withdrawn) = cluster.find_withdrawn(&paths).await else {
+        page.items.iter_mut().for_each(|item| item.data = None);
+        return;
+    };
+
+    page.items.retain_mut(|item| {
+        let removed = item.data.take_if(|_| withdrawn.contains(&item.path));
+        removed.is_none() || query.matches_without_data(tree, &item.path)
+    });
 }

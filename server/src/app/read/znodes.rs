@@ -55,6 +55,14 @@ impl Read for EarlierValuesRequest {
             return Err(current.map_or_else(missing, |_| masked).into());
         }
 
+        // The mirror drops the values of a private znode, but may not know its new ACL yet.
+        if current.is_some() {
+            let withdrawn = source.visible.find_withdrawn(std::slice::from_ref(&path));
+            if withdrawn.await.is_some_and(|paths| !paths.is_empty()) {
+                return Ok(Vec::new());
+            }
+        }
+
         let values = match source.visible.files() {
             Some((files, position)) => files.earlier_values(&path, position),
             None => source.unredacted.mirror().values().get(&path),

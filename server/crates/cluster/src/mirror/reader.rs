@@ -1,6 +1,6 @@
 //! Reads changed znodes in batches, no faster than the cluster's limits allow.
 
-use std::collections::VecDeque;
+use std::collections::{HashSet, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -83,6 +83,45 @@ impl Reader {
             self.callers.suspect(vec![path.clone()]);
         }
         answer
+    }
+
+    /// Asks ZooKeeper which of these znodes of `tree` are gone, or closed to the console by a new
+    /// ACL. The mirror then drops its copy of their data too.
+    ///
+    /// # Errors
+    /// If a request fails. A throttled request is retried.
+    pub async fn find_withdrawn(
+        &self,
+        tree: &Tree,
+        paths: &[ZnodePath],
+    ) -> Result<HashSet<ZnodePath>, Error> {
+        let mut pending: VecDeque<_> = paths.iter().map(|path| cheapest_read(tree, path)).collect();
+        let mut withdrawn = HashSet::new();
+
+        while !pending.is_empty() {
+            let mut batch = self.new_batch();
+            let mut fits =
+                |(read, bytes): &mut (Read, usize)| batch.try_add_stat(read.path(), *bytes);
+            let reads: Vec<Read> = std::iter::from_fn(|| pending.pop_front_if(&mut fits))
+                .map(|(read, _)| read)
+                .collect();
+
+            let results = self.send_batch(&reads).await?;
+            for (read, result) in reads.into_iter().zip(results) {
+                match result {
+                    ReadResult::Failed(Error::NoAuth | Error::NoNode) => {
+                        withdrawn.insert(read.into_path());
+                    }
+                    ReadResult::Failed(error) => return Err(error),
+                    ReadResult::Data(..) | ReadResult::Children(_) | ReadResult::Stat(_) => {}
+                }
+            }
+        }
+
+        if !withdrawn.is_empty() {
+            self.callers.suspect(withdrawn.iter().cloned().collect());
+        }
+        Ok(withdrawn)
     }
 
     /// Reads the ACL of a znode, and the stat that has the ACL's version.
@@ -308,6 +347,20 @@ impl Reader {
         }
 
         Ok(Record::private(path, None, self.clock.now()))
+    }
+}
+
+/// Returns the read with the smallest reply that needs the permission READ, and the size of its
+/// data. A stat does not do, because servers before 3.8.4 and 3.9.2 return it whatever the ACL
+/// says.
+fn cheapest_read(tree: &Tree, path: &ZnodePath) -> (Read, usize) {
+    let znode = tree.get(path);
+    match znode.filter(|znode| znode.stat().num_children > 0 || znode.is_left_out()) {
+        Some(directory) => {
+            let data_bytes = usize::try_from(directory.stat().data_length).unwrap_or_default();
+            (Read::Data(path.clone()), data_bytes)
+        }
+        None => (Read::Children(path.clone()), 0),
     }
 }
 

@@ -311,6 +311,18 @@ impl SearchQuery {
         Ok(query)
     }
 
+    /// Whether the words of the query match a znode of `tree` even without its data.
+    pub fn matches_without_data(&self, tree: &Tree, path: &ZnodePath) -> bool {
+        let texts = self.resolved(tree).texts;
+        let names: Vec<&str> = path.segments().collect();
+
+        let is_own = |text: &TextTerm| text.is_in_name(&names);
+        let is_inherited = |text: &TextTerm| {
+            text.in_ancestors && (0..names.len()).any(|depth| text.is_in_name(&names[..depth]))
+        };
+        texts.iter().any(is_own) && texts.iter().all(|text| is_own(text) || is_inherited(text))
+    }
+
     /// Adds the first term of a text, and returns the rest.
     fn parse_term<'a>(&mut self, text: &'a str) -> Result<&'a str, String> {
         const KEYS: [&str; 9] = [
