@@ -6,6 +6,7 @@
 use std::ops::ControlFlow;
 
 use tokio::time::Instant;
+use zooscope_model::Tree;
 use zooscope_protocol::ZnodePath;
 
 use super::backlog::Backlog;
@@ -59,14 +60,13 @@ impl Refresh {
             Goal::Events => step.send(Lane::Refresh(id), Request::Sync),
             Goal::Znodes(paths) => backlog.mark_all(paths.iter().cloned(), step),
             Goal::Subtrees(tops) | Goal::WholeSubtrees(tops) => {
-                let missing = tops.iter().filter(|top| step.tree.get(top).is_none());
-                let with_ancestors = missing.flat_map(|top| {
-                    step.tree
-                        .missing_ancestors(top)
-                        .into_iter()
-                        .chain([top.clone()])
-                });
-                backlog.mark_all(with_ancestors, step);
+                // Callers choose these paths, so the work must not grow with their depth. A top
+                // that exists brings its other ancestors into the tree. A very long path is not
+                // read, because ZooKeeper closes the connection if a request exceeds its limit.
+                let tops = tops.iter().filter(|top| top.check_openable().is_ok());
+                let missing =
+                    tops.filter_map(|top| Some([first_missing(&step.tree, top)?, top.clone()]));
+                backlog.mark_all(missing.flatten(), step);
             }
         }
 
@@ -161,4 +161,19 @@ fn includes(goal: &Goal, directory: &ZnodePath) -> bool {
             tops.iter().any(|top| directory.is_within(top))
         }
     }
+}
+
+/// Returns the first znode on the way from the root to `path` that the tree lacks.
+fn first_missing(tree: &Tree, path: &ZnodePath) -> Option<ZnodePath> {
+    let mut znode = tree.root();
+    let mut reached = ZnodePath::root();
+
+    for name in path.segments() {
+        reached = reached.child(name).ok()?;
+        match znode.child(name) {
+            Some(child) => znode = child,
+            None => return Some(reached),
+        }
+    }
+    None
 }
