@@ -46,6 +46,7 @@ use self::tree::undo::{PlannedUndo, plan_job_undo, plan_undo};
 use self::unreadable::{plan_unreadable, unreadable_target};
 use super::caller::Caller;
 use crate::access::Need;
+use crate::app::read::invalid_path;
 
 /// The plan that a user reviews and confirms. It is not redacted.
 #[derive(Debug, Clone)]
@@ -88,6 +89,7 @@ pub(super) async fn plan_action(caller: &Caller, action: &Action) -> Result<Revi
     // The permission is checked first, so that a refusal reveals nothing about paths that the
     // caller cannot see.
     require_permission(caller, action).await?;
+    check_new_paths(action)?;
 
     // The plan is made from the mirror, so the mirror must first catch up with ZooKeeper.
     catch_up(caller, znodes_to_reread(action)).await?;
@@ -263,6 +265,18 @@ async fn plan_by_selection(
     }
 
     plan_item_job(caller, revision, request, sample.permissions()).await
+}
+
+/// Refuses to create a znode that could not be opened. The limit also bounds the plan, which has
+/// the path of each missing parent.
+fn check_new_paths(action: &Action) -> Result<(), Refusal> {
+    let path = match action {
+        Action::Create(create) => &create.path,
+        Action::Import(transfer) | Action::Copy(transfer) | Action::Move(transfer) => &transfer.to,
+        Action::Batch(batch) => return batch.actions.iter().try_for_each(check_new_paths),
+        _ => return Ok(()),
+    };
+    Ok(path.check_openable().map_err(invalid_path)?)
 }
 
 /// Returns the znodes that the mirror must read again from ZooKeeper before the action is planned.

@@ -1,8 +1,10 @@
 //! An operation: a reviewed plan of one user, with its state.
 
+use std::io;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use serde::Serialize;
 use zooscope_host::secret::random_id;
 use zooscope_protocol::action::WarningCode;
 use zooscope_protocol::{ActionKind, Timestamp, ZnodePath};
@@ -28,6 +30,8 @@ pub(in crate::actions) struct Operation {
     pub(super) owner_name: String,
     pub(in crate::actions) digest: String,
     pub(in crate::actions) kind: ActionKind,
+    /// The size of the plan as JSON, which estimates the memory for its data and paths.
+    pub(super) plan_bytes: usize,
     pub(in crate::actions) scope: ZnodePath,
     /// The reviewed plan. A finished action drops it, because it can contain a megabyte of data.
     pub(in crate::actions) plan: Option<ReviewedPlan>,
@@ -73,6 +77,10 @@ impl Operation {
             state: State::Planned,
             lifetime: Lifetime::of(&plan),
             first_request: None,
+            plan_bytes: match &plan {
+                ReviewedPlan::Action(plan, _) => json_bytes(plan.as_ref()),
+                ReviewedPlan::Job(job) => json_bytes(&job.plan),
+            },
             plan: Some(plan),
         }
     }
@@ -151,4 +159,22 @@ impl Lifetime {
     pub(super) fn min(self, other: Self) -> Self {
         std::cmp::min_by_key(self, other, |lifetime| lifetime.deadline)
     }
+}
+
+fn json_bytes(plan: &impl Serialize) -> usize {
+    struct Counter(usize);
+
+    impl io::Write for Counter {
+        fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+            self.0 += bytes.len();
+            Ok(bytes.len())
+        }
+
+        fn flush(&mut self) -> io::Result<()> {
+            Ok(())
+        }
+    }
+
+    let mut counter = Counter(0);
+    serde_json::to_writer(&mut counter, plan).map_or(0, |()| counter.0)
 }

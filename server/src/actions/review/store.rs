@@ -22,9 +22,10 @@ use crate::clock;
 // Above these limits, the operation that has not changed for the longest time is removed.
 const MAX_PLANNED_ACTIONS: usize = 1_000;
 const MAX_FINISHED_ACTIONS: usize = 1_000;
-/// The limit on planned large actions, each of which holds several copies of up to 16 MB of data.
-/// The same number may also wait for approval.
-const MAX_LARGE_ACTIONS: usize = 4;
+/// The limit on the total size of the plans above [`MAX_SMALL_PLAN_BYTES`]. Small plans
+/// do not count, so that large ones never push them out.
+const MAX_PLANNED_BYTES: usize = 96 * 1024 * 1024;
+const MAX_SMALL_PLAN_BYTES: usize = 32 * 1024;
 const MAX_JOBS: usize = 20;
 const MAX_JOB_ITEMS: usize = 500_000;
 
@@ -32,6 +33,8 @@ const MAX_JOB_ITEMS: usize = 500_000;
 // these limits.
 const MAX_REQUESTS: usize = 1_000;
 const MAX_REQUESTS_PER_USER: usize = 20;
+/// The limit on requested large actions, each of which holds several copies of up to 16 MB of data.
+const MAX_LARGE_ACTIONS: usize = 4;
 const MAX_REQUESTED_JOBS: usize = MAX_JOBS / 2;
 const MAX_REQUESTED_JOB_ITEMS: usize = MAX_JOB_ITEMS / 2;
 const MAX_REQUESTED_JOBS_PER_USER: usize = 3;
@@ -372,9 +375,16 @@ impl Operations {
             self.remove_oldest(planned_action);
         }
 
-        let large_action = |known: &Operation| known.is_large_action() && is_planned(known);
-        if self.matching(large_action).count() > MAX_LARGE_ACTIONS {
-            self.remove_oldest(large_action);
+        let large_plan =
+            |known: &Operation| known.plan_bytes > MAX_SMALL_PLAN_BYTES && is_planned(known);
+        loop {
+            let bytes: usize = self
+                .matching(large_plan)
+                .map(|known| known.plan_bytes)
+                .sum();
+            if bytes <= MAX_PLANNED_BYTES || !self.remove_oldest(large_plan) {
+                break;
+            }
         }
 
         let finished_action = |known: &Operation| known.job().is_none() && is_finished(known);

@@ -371,6 +371,21 @@ fn oldest_plans_and_results_are_removed_above_the_limits() {
 }
 
 #[test]
+fn large_plans_push_out_only_large_plans() {
+    let store = store_with(action("small"));
+    for digest in ["1", "2", "3"] {
+        store.add(Operation {
+            plan_bytes: MAX_PLANNED_BYTES / 2,
+            ..Operation::new(&principal("ann", Role::Admin), "c", action(digest))
+        });
+    }
+
+    let mut left = digests(&store);
+    left.sort();
+    assert_eq!(left, ["2", "3", "small"]);
+}
+
+#[test]
 fn large_jobs_push_out_plans_but_not_requests() {
     let large = Arc::new(job("large", &vec!["/q/item"; MAX_REQUESTED_JOB_ITEMS - 1]));
     let store = store_with(job_of("requested", 2));
