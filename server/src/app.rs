@@ -26,7 +26,7 @@ use crate::alerts::Alerts;
 use crate::audit::AuditLog;
 use crate::config::{self, Config};
 use crate::metrics::Metrics;
-use crate::quota::SharedQuota;
+use crate::quota::{BodyQuota, SharedQuota};
 use crate::recipes::Recipes;
 use crate::uploads::Uploads;
 
@@ -54,7 +54,7 @@ pub struct AppState {
     /// The quota for running exports of znodes.
     pub exports: SharedQuota,
     pub comparisons: SharedQuota,
-    pub running_uploads: SharedQuota,
+    pub bodies: BodyQuota,
     pub uploads: Uploads,
     /// The quota for running searches, in total and for each user.
     pub searches: SharedQuota,

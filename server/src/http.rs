@@ -2,6 +2,7 @@
 
 mod assets;
 mod audit_export;
+mod body;
 mod clusters;
 mod download;
 mod error;
@@ -12,6 +13,7 @@ mod freshness;
 mod health;
 mod incidents;
 mod invitations;
+mod json;
 mod key_link;
 mod login;
 mod metrics;
@@ -31,13 +33,12 @@ use std::any::Any;
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::extract::State;
+use axum::extract::{DefaultBodyLimit, State};
 use axum::http::StatusCode;
-use axum::middleware::{from_extractor_with_state, from_fn_with_state};
+use axum::middleware::{from_extractor_with_state, from_fn, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
 use axum::{Extension, Json, Router};
 use tower_http::catch_panic::CatchPanicLayer;
-use tower_http::limit::RequestBodyLimitLayer;
 use tower_http::timeout::TimeoutLayer;
 use zooscope_protocol::action::audit::AuditEntry;
 use zooscope_protocol::action::operation::{ApprovalRequired, ExecutionBody};
@@ -51,6 +52,7 @@ use zooscope_protocol::history::problem::ProblemDetail;
 
 pub use error::HttpError;
 
+use self::body::BodyLimit;
 use self::openapi::Routes;
 use crate::Console;
 use crate::access::Principal;
@@ -60,7 +62,6 @@ use crate::stream::Streams;
 const API: &str = "/api/v1";
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 const SLOW_REQUEST_TIMEOUT: Duration = Duration::from_secs(600);
-const MAX_LOGIN_BYTES: usize = 4 * 1024;
 
 /// Every route of the server, grouped by the layers that [`router`] puts around it.
 struct RouteGroups {
@@ -122,6 +123,7 @@ fn export_routes() -> Routes {
             "Export several subtrees",
         )
         .returns_media(StatusCode::OK, &["application/gzip"])
+        .with_body_limit(BodyLimit::SELECTION)
 }
 
 /// The routes that need a longer timeout: they may transfer a large file, or send a request to
@@ -129,8 +131,10 @@ fn export_routes() -> Routes {
 fn slow_routes() -> Routes {
     Routes::default()
         .write::<command::CreatePlan, _, _>(plans::create, "Plan an action or a job")
+        .with_body_limit(BodyLimit::PLAN)
         .write::<command::UploadExport, _, _>(uploads::create, "Upload an export")
         .accepts_file()
+        .with_body_limit(BodyLimit::FILE)
         .read::<request::CompareRequest>("Compare a subtree or an upload with a subtree")
         .get(
             request::SavedZnodesRequest::PATH,
@@ -415,7 +419,9 @@ pub fn router(console: Console) -> Router {
         .nest(API, routes.public.router)
         .merge(routes.oidc.router)
         .method_not_allowed_fallback(method_not_allowed)
-        .layer(RequestBodyLimitLayer::new(MAX_LOGIN_BYTES))
+        .layer(Extension(BodyLimit::SIGN_IN))
+        // The back channel takes a form, which axum's own extractor reads.
+        .layer(DefaultBodyLimit::max(BodyLimit::SIGN_IN.max_bytes))
         .layer(TimeoutLayer::with_status_code(
             StatusCode::SERVICE_UNAVAILABLE,
             REQUEST_TIMEOUT,
@@ -429,6 +435,7 @@ pub fn router(console: Console) -> Router {
         .merge(routes.probes.router)
         .fallback(assets::asset)
         .method_not_allowed_fallback(method_not_allowed)
+        .layer(from_fn(body::hold_quota))
         .layer(from_fn_with_state(app.clone(), key_link::check_key))
         .layer(from_fn_with_state(app.clone(), middleware::identify))
         .layer(from_fn_with_state(app.clone(), middleware::check_origin))

@@ -397,7 +397,7 @@ async fn start_with(
         alerts,
         exports: quota::SharedQuota::default(),
         comparisons: quota::SharedQuota::default(),
-        running_uploads: quota::SharedQuota::default(),
+        bodies: quota::BodyQuota::default(),
         searches: quota::SharedQuota::default(),
         memory,
         metrics,

@@ -1,11 +1,11 @@
-//! Limits how many connections, streams or requests one user or address has open at once.
+//! Limits how many connections, streams, requests or bytes one user or address has in use at once.
 
 use std::collections::HashMap;
 use std::hash::Hash;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use zooscope_protocol::AuthMode;
+use zooscope_protocol::{AuthMode, Role};
 
 use crate::access::Principal;
 
@@ -13,11 +13,12 @@ use crate::access::Principal;
 #[derive(Debug, Clone)]
 pub struct Quota<K>(Arc<Mutex<HashMap<K, usize>>>);
 
-/// One unit of a quota, which is in use until this value is dropped.
+/// A part of a quota, which is in use until this value is dropped.
 #[derive(Debug)]
 pub struct Permit<K: Eq + Hash> {
     quota: Quota<K>,
     key: Option<K>,
+    units: usize,
 }
 
 impl<K> Default for Quota<K> {
@@ -29,18 +30,23 @@ impl<K> Default for Quota<K> {
 impl<K: Clone + Eq + Hash> Quota<K> {
     /// Returns a permit unless `key` has `limit` of them already. Without a key there is no limit.
     pub fn acquire(&self, key: Option<K>, limit: usize) -> Option<Permit<K>> {
+        self.acquire_many(key, 1, limit)
+    }
+
+    fn acquire_many(&self, key: Option<K>, units: usize, limit: usize) -> Option<Permit<K>> {
         if let Some(key) = &key {
             let mut open = self.0.lock();
             let count = open.get(key).copied().unwrap_or_default();
-            if count >= limit {
+            if count + units > limit {
                 return None;
             }
-            open.insert(key.clone(), count + 1);
+            open.insert(key.clone(), count + units);
         }
 
         Some(Permit {
             quota: self.clone(),
             key,
+            units,
         })
     }
 }
@@ -69,12 +75,48 @@ impl SharedQuota {
     }
 }
 
+/// Limits the bytes of all request bodies in flight. Its keys are those of [`SharedQuota`].
+#[derive(Debug, Default)]
+pub struct BodyQuota(Quota<Option<String>>);
+
+impl BodyQuota {
+    /// The quota has room for two of the largest plans or uploads, and for smaller bodies beside
+    /// them.
+    const MAX_BYTES: usize = 56 * 1024 * 1024;
+    /// A user who sends slowly leaves room for the largest body of another user.
+    const MAX_BYTES_PER_USER: usize = Self::MAX_BYTES / 2;
+
+    /// Returns a permit unless a limit is reached. All callers who cannot act count as one user, so
+    /// that they never keep out an operator. Without authentication, operators have only the limit
+    /// of the total.
+    pub fn acquire(&self, principal: Option<&Principal>, bytes: usize) -> Option<SharedPermit> {
+        let user = match principal.filter(|principal| principal.role >= Role::Operator) {
+            Some(operator) if operator.mode == AuthMode::None => None,
+            Some(operator) => Some(operator.subject.clone()),
+            None => Some("viewers".to_owned()),
+        };
+
+        let own = self
+            .0
+            .acquire_many(user.map(Some), bytes, Self::MAX_BYTES_PER_USER)?;
+        Some([
+            own,
+            self.0.acquire_many(Some(None), bytes, Self::MAX_BYTES)?,
+        ])
+    }
+
+    pub fn used_bytes(&self) -> usize {
+        let Self(Quota(counts)) = self;
+        counts.lock().get(&None).copied().unwrap_or_default()
+    }
+}
+
 impl<K: Eq + Hash> Drop for Permit<K> {
     fn drop(&mut self) {
         let Some(key) = &self.key else { return };
         let mut open = self.quota.0.lock();
         if let Some(count) = open.get_mut(key) {
-            *count -= 1;
+            *count -= self.units;
             if *count == 0 {
                 open.remove(key);
             }

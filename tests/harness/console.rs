@@ -419,6 +419,11 @@ impl Console {
         self.status_kib("RssAnon:")
     }
 
+    /// The highest value that [`Self::resident_kib`] has had.
+    pub fn peak_resident_kib(&self) -> Option<u64> {
+        self.status_kib("VmHWM:")
+    }
+
     fn status_kib(&self, label: &str) -> Option<u64> {
         let status = std::fs::read_to_string(format!("/proc/{}/status", self.pid())).ok()?;
         let line = status.lines().find_map(|line| line.strip_prefix(label))?;

@@ -4,6 +4,7 @@
 mod api_contract;
 mod application_roots;
 mod auth;
+mod body_limits;
 mod build_settings;
 mod clusters;
 mod config_mistakes;

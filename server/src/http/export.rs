@@ -30,7 +30,7 @@ use zooscope_protocol::{Refusal, ZnodePath};
 use self::summary::summarize;
 use super::HttpError;
 use super::download::file_headers;
-use super::extractors::{Body as JsonBody, MAX_LONG_BODY_BYTES, Query};
+use super::extractors::{Body as JsonBody, Query};
 use crate::access::visibility::VisibleRevision;
 use crate::app::{ClusterContext, VisibleCluster};
 use crate::quota::SharedPermit;
@@ -80,7 +80,7 @@ pub(super) async fn export(
 /// Like [`export`], for several subtrees.
 pub(super) async fn export_selection(
     context: ClusterContext,
-    JsonBody(request): JsonBody<SelectionExport, MAX_LONG_BODY_BYTES>,
+    JsonBody(request): JsonBody<SelectionExport>,
 ) -> Result<Response, HttpError> {
     let permit = acquire_permit(&context)?;
     let tops = SelectedTrees::tops(&request.trees)?;

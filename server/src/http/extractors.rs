@@ -7,7 +7,6 @@ use axum::extract::{FromRequest, FromRequestParts, Path, RawPathParams, Request}
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, header};
 use axum::{Json, RequestPartsExt};
-use futures::StreamExt;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_urlencoded::Deserializer;
@@ -15,18 +14,13 @@ use zooscope_protocol::ZnodePath;
 use zooscope_protocol::action::refusal::{ClusterRefusal, ReadRefusal, RequestRefusal};
 use zooscope_protocol::fact::Verbatim;
 
-use super::HttpError;
+use super::body::IncomingBody;
 use super::middleware::RequestIdentity;
+use super::{HttpError, json};
 use crate::access::Principal;
 use crate::actions::{Actions, Reviews, Runner};
 use crate::app::read::invalid_path;
 use crate::app::{App, ClusterContext, VisibleCluster};
-
-const MAX_BODY_BYTES: usize = 64 * 1024;
-/// The size limit for request bodies that may list thousands of znodes or contain a znode's data.
-pub(super) const MAX_LONG_BODY_BYTES: usize = 24 * 1024 * 1024;
-/// How many bytes beyond its size limit are read and discarded from an oversized body.
-const MAX_DRAINED_BYTES: usize = 8 * 1024 * 1024;
 
 /// The query parameters that hold the path of a znode. An invalid path is reported with a different
 /// error code than other invalid parameters.
@@ -41,9 +35,9 @@ pub(super) struct Query<T>(pub(super) T);
 #[derive(Debug)]
 pub(super) struct Parameters(String);
 
-/// A JSON body.
+/// A JSON body, within the [limit](super::body::BodyLimit) of its route.
 #[derive(Debug)]
-pub(super) struct Body<T, const MAX_BYTES: usize = MAX_BODY_BYTES>(pub(super) T);
+pub(super) struct Body<T>(pub(super) T);
 
 /// Whether the `Accept` header names this media type explicitly. Wildcards do not count.
 pub(super) fn accepts(headers: &HeaderMap, media_type: &str) -> bool {
@@ -191,80 +185,26 @@ fn invalid_query(error: &dyn std::error::Error) -> HttpError {
     RequestRefusal::InvalidQuery { error }.into()
 }
 
-/// Reads a body, or returns `None` if it is too long. The rest of such a body is drained: a client
-/// that is still sending when the connection closes would not see the response.
-async fn read_limited(body: axum::body::Body, max_bytes: usize) -> Option<Vec<u8>> {
-    let mut read = Vec::new();
-    let mut length = 0_usize;
-    let mut chunks = body.into_data_stream();
-    while let Some(Ok(chunk)) = chunks.next().await {
-        length = length.saturating_add(chunk.len());
-        if length <= max_bytes {
-            read.extend_from_slice(&chunk);
-        } else if length - max_bytes > MAX_DRAINED_BYTES {
-            break;
-        }
-    }
-
-    (length <= max_bytes).then_some(read)
-}
-
-impl<T: DeserializeOwned, const MAX_BYTES: usize> FromRequest<App> for Body<T, MAX_BYTES> {
+impl<T: DeserializeOwned> FromRequest<App> for Body<T> {
     type Rejection = HttpError;
 
-    async fn from_request(request: Request, _: &App) -> Result<Self, HttpError> {
-        let bytes = read_json(request, MAX_BYTES).await?;
-        let Json(body) = Json::from_bytes(&bytes).map_err(|rejection| invalid_body(&rejection))?;
-        Ok(Self(body))
+    async fn from_request(request: Request, app: &App) -> Result<Self, HttpError> {
+        let bytes = read_json(request, app).await?;
+        Ok(Self(json::parse(&bytes, app.config.limits.job_items)?))
     }
 }
 
-/// Reads the bytes of a request body. Fails if the body is too long, or if its media type is not
-/// JSON.
-async fn read_json(request: Request, max_bytes: usize) -> Result<Vec<u8>, HttpError> {
+/// Reads the bytes of a request body. Fails if the body exceeds a limit, or if its media type is
+/// not JSON.
+async fn read_json(request: Request, app: &App) -> Result<Vec<u8>, RequestRefusal> {
     let (head, body) = request.into_parts();
-    let Some(bytes) = read_limited(body, max_bytes).await else {
-        let max_bytes = max_bytes as u64;
-        return Err(RequestRefusal::BodyTooLarge { max_bytes }.into());
-    };
+    let body = IncomingBody::new(app, &head, body);
 
     // axum checks the media type only inside its `Json` extractor, so run that extractor on an
     // empty body.
     let without_body = Request::from_parts(head, axum::body::Body::empty());
     match Json::<()>::from_request(without_body, &()).await {
-        Err(JsonRejection::MissingJsonContentType(_)) => Err(RequestRefusal::BodyNotJson.into()),
-        _ => Ok(bytes),
-    }
-}
-
-fn invalid_body(rejection: &JsonRejection) -> HttpError {
-    let error = Verbatim::new(rejection.body_text());
-    RequestRefusal::InvalidBody { error }.into()
-}
-
-#[cfg(test)]
-mod tests {
-    use std::sync::Arc;
-    use std::sync::atomic::{AtomicUsize, Ordering};
-
-    use super::*;
-
-    const MIB: usize = 1024 * 1024;
-
-    #[tokio::test]
-    async fn eight_mib_are_drained_beyond_any_limit() {
-        // In the last case, reading stops with the first chunk beyond 24 + 8 MiB.
-        for (max_mib, sent_mib, expected_mib) in [(1, 9, 9), (24, 32, 32), (24, 100, 33)] {
-            let read_mib = Arc::new(AtomicUsize::new(0));
-            let counter = read_mib.clone();
-            let chunks = futures::stream::iter(0..sent_mib).map(move |_| {
-                counter.fetch_add(1, Ordering::Relaxed);
-                std::io::Result::Ok(vec![0_u8; MIB])
-            });
-
-            let body = axum::body::Body::from_stream(chunks);
-            assert!(read_limited(body, max_mib * MIB).await.is_none());
-            assert_eq!(read_mib.load(Ordering::Relaxed), expected_mib);
-        }
+        Err(JsonRejection::MissingJsonContentType(_)) => Err(RequestRefusal::BodyNotJson),
+        _ => body.read_all().await,
     }
 }

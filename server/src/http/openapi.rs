@@ -22,6 +22,7 @@ use zooscope_protocol::api::schema::{BodySchema, QuerySchema};
 use zooscope_protocol::cluster::files::Certainty;
 
 use super::HttpError;
+use super::body::BodyLimit;
 use super::extractors::{Body, Parameters, Query};
 use crate::access::Principal;
 use crate::actions::{Reviews, Runner};
@@ -267,6 +268,13 @@ impl Routes {
         self
     }
 
+    /// Sets the size limit for the bodies of the routes that were added so far. A route keeps its
+    /// first limit.
+    pub(super) fn with_body_limit(mut self, limit: BodyLimit) -> Self {
+        self.router = self.router.layer(Extension(limit));
+        self
+    }
+
     /// Describes a response of the last route. Needed if its handler returns a plain `Response`.
     pub(super) fn returns<T: BodySchema>(self, status: StatusCode) -> Self {
         self.describe_last(Box::new(move |operation| {
@@ -419,7 +427,7 @@ fn without_null(mut schema: Value) -> Value {
     schema["anyOf"].get(0).cloned().unwrap_or(schema)
 }
 
-impl<T: BodySchema, const MAX_BYTES: usize> Describe for Body<T, MAX_BYTES> {
+impl<T: BodySchema> Describe for Body<T> {
     fn describe(operation: &mut Operation<'_>) {
         operation.add_json_request(T::KEY);
     }
@@ -447,7 +455,7 @@ impl<T: Describe> Describe for Result<T, HttpError> {
 /// axum passes the body only to the last argument.
 pub(super) trait Takes<T> {}
 
-impl<T, const MAX_BYTES: usize> Takes<T> for Body<T, MAX_BYTES> {}
+impl<T> Takes<T> for Body<T> {}
 impl Takes<command::File> for Request {}
 impl Takes<()> for Principal {}
 impl<T> Takes<()> for Extension<T> {}

@@ -16,7 +16,7 @@ use zooscope_protocol::api::request::{
 };
 
 use super::HttpError;
-use super::extractors::{Body, MAX_LONG_BODY_BYTES, Query};
+use super::extractors::{Body, Query};
 use crate::actions::{ExecuteError, Reviews, Runner, Verdict, execute_operation, plan_operation};
 use crate::app::App;
 use crate::app::read::check_limit;
@@ -40,7 +40,7 @@ pub(super) struct Id {
 pub(super) async fn create(
     reviews: Reviews,
     Query(options): Query<PlanOptions>,
-    Body(request): Body<PlanRequest, MAX_LONG_BODY_BYTES>,
+    Body(request): Body<PlanRequest>,
 ) -> Result<Json<OperationPlanBody>, HttpError> {
     Ok(Json(plan_operation(&reviews, request, options).await?))
 }

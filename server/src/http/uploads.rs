@@ -2,26 +2,21 @@
 //! disk.
 
 use std::io::{self, Read};
-use std::time::Duration;
 
 use axum::Json;
-use axum::body::{Body, Bytes};
+use axum::body::Bytes;
 use axum::extract::Request;
-use futures::StreamExt as _;
 use tokio::sync::mpsc;
-use tokio::time::timeout;
 use zooscope_protocol::Role;
 use zooscope_protocol::action::refusal::{FileRefusal, RequestRefusal};
 use zooscope_protocol::tree::compare::Upload;
 
 use super::HttpError;
-use crate::access::Permission;
+use super::body::IncomingBody;
 use crate::app::ClusterContext;
-use crate::tree_file::MAX_FILE_BYTES;
+use crate::tree_file::MAX_LINE_BYTES;
 
 const MAX_QUEUED_CHUNKS: usize = 16;
-/// A client that sends nothing for this long is treated as if its file had ended.
-const STALL_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Adapts the body of a request to `Read`, so that a blocking thread can parse it.
 struct ChunkReader {
@@ -33,59 +28,46 @@ pub(super) async fn create(
     context: ClusterContext,
     request: Request,
 ) -> Result<Json<Upload>, HttpError> {
+    let ClusterContext { app, principal, .. } = context;
+    let (head, body) = request.into_parts();
+    let mut body = IncomingBody::new(&app, &head, body);
+
+    if principal.role < Role::Operator {
+        return Err(FileRefusal::UploadNotAllowed.into());
+    }
+    // Even a small file can have the longest line, because it may be compressed.
+    let permit = body.reserve_window(MAX_LINE_BYTES as usize)?;
+
     let (sender, chunks) = mpsc::channel(MAX_QUEUED_CHUNKS);
     let reader = ChunkReader {
         chunks,
         current: Bytes::new(),
     };
-
-    let (is_within_limit, upload) =
-        tokio::join!(forward(request.into_body(), sender), store(context, reader));
-    if !is_within_limit {
-        let max_bytes = MAX_FILE_BYTES;
-        return Err(RequestRefusal::BodyTooLarge { max_bytes }.into());
-    }
-
-    upload.map(Json)
-}
-
-async fn store(context: ClusterContext, reader: ChunkReader) -> Result<Upload, HttpError> {
-    let role = context.principal.role;
-    let policy = context.app.authorizer.policy();
-    if role < Role::Operator && !policy.allows_anywhere(role, Permission::Create, context.name()) {
-        return Err(FileRefusal::UploadNotAllowed.into());
-    }
-
-    let ClusterContext { app, principal, .. } = context;
-    let permit = app.running_uploads.acquire(&principal);
-    let permit = permit.ok_or(FileRefusal::TooManyUploads)?;
-
     let upload = tokio::task::spawn_blocking(move || {
         let _permit = permit;
         app.uploads.add(&principal.subject, reader)
     });
+
+    let forwarded = forward(&mut body, sender).await;
     let upload = upload
         .await
         .map_err(|error| HttpError::log("cannot read an upload", &error))?;
 
-    Ok(upload?)
+    forwarded?;
+    Ok(Json(upload?))
 }
 
-/// Passes the chunks of a body to `sender`, and returns whether the body is within the size limit.
-/// It keeps reading after the parser has refused the file, because a client that is still sending
-/// would not see the response.
-async fn forward(body: Body, sender: mpsc::Sender<Bytes>) -> bool {
-    let mut chunks = body.into_data_stream();
-    let mut length = 0;
-
-    while let Ok(Some(Ok(chunk))) = timeout(STALL_TIMEOUT, chunks.next()).await {
-        length += chunk.len() as u64;
-        if length > MAX_FILE_BYTES {
-            return false;
+/// Passes the chunks of a body to the parser, until the body ends or the parser refuses the file.
+async fn forward(
+    body: &mut IncomingBody,
+    sender: mpsc::Sender<Bytes>,
+) -> Result<(), RequestRefusal> {
+    while let Some(chunk) = body.next_chunk().await? {
+        if sender.send(chunk).await.is_err() {
+            break;
         }
-        sender.send(chunk).await.ok();
     }
-    true
+    Ok(())
 }
 
 impl Read for ChunkReader {

@@ -6,7 +6,7 @@ mod zoonavigator;
 
 use std::cell::Cell;
 use std::collections::HashSet;
-use std::io::{self, BufRead, BufReader, Read};
+use std::io::{self, BufRead, BufReader, Read, Write as _};
 use std::sync::Arc;
 
 use flate2::bufread::MultiGzDecoder;
@@ -26,7 +26,7 @@ pub const MAX_FILE_BYTES: u64 = 256 * 1024 * 1024;
 const MAX_TEXT_BYTES: u64 = 2 * 1024 * 1024 * 1024;
 /// The maximum length of a line. It has room for the largest data that the console writes, encoded
 /// in base64.
-const MAX_LINE_BYTES: u64 = 24 * 1024 * 1024;
+pub const MAX_LINE_BYTES: u64 = 24 * 1024 * 1024;
 const MAX_ZNODES: usize = 2_000_000;
 const MAX_MESSAGE_CHARS: usize = 200;
 const MAX_CLUSTER_CHARS: usize = 100;
@@ -207,9 +207,14 @@ fn parse<T: DeserializeOwned>(line: &[u8]) -> Result<T, FileDefect> {
 /// Converts an error of the JSON parser. Its message is shortened, because it can quote any amount
 /// of the file. Its line number is removed, because the parser saw only a single line.
 fn invalid_json(error: &serde_json::Error) -> FileDefect {
-    let message = error.to_string();
+    // Writing stops when the buffer is full, so a long message is not copied.
+    let mut buffer = [0; 4 * MAX_MESSAGE_CHARS];
+    write!(buffer.as_mut_slice(), "{error}").ok();
+    let message = String::from_utf8_lossy(&buffer);
+    let message = message.trim_end_matches('\0');
+
     let position = format!(" at line {} column {}", error.line(), error.column());
-    let message = message.strip_suffix(&position).unwrap_or(&message);
+    let message = message.strip_suffix(&position).unwrap_or(message);
 
     FileDefect::InvalidJson {
         column: error.column() as u64,

@@ -111,6 +111,12 @@ impl MemoryBudget {
         resident_memory().is_some_and(|used| used > ceiling)
     }
 
+    /// Whether a request can take this much memory for a moment, without a mirror dropping its
+    /// tree.
+    pub fn has_room_for(&self, bytes: u64) -> bool {
+        resident_memory().is_none_or(|used| used + bytes <= self.percent(EMERGENCY_PERCENT))
+    }
+
     pub(crate) fn share(self: &Arc<Self>) -> MemoryShare {
         let mut state = self.state.lock();
         let id = state.next_id;

@@ -1,10 +1,9 @@
 //! Operations. An operation is a single action or a job, followed from its plan through its
 //! approval to its result.
 
-use serde::de::value::MapDeserializer;
-use serde::de::{Error as _, MapAccess, Visitor};
+use serde::de::value::{MapAccessDeserializer, StringDeserializer};
+use serde::de::{DeserializeSeed, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
-use serde_json::Value;
 
 use crate::action::job::{JobProgress, JobRequest};
 use crate::action::{Confirmation, ExecutionResult, OperationPlan};
@@ -199,8 +198,8 @@ impl OperationPlanBody {
     }
 }
 
-/// The key `type` selects the variant. A derived implementation would only report that no variant
-/// matches.
+/// The first key selects the variant, because a job and an action have no key in common. A derived
+/// implementation would buffer the request, and only report that no variant matches.
 impl<'de> Deserialize<'de> for PlanRequest {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         deserializer.deserialize_map(PlanRequestVisitor)
@@ -217,23 +216,39 @@ impl<'de> Visitor<'de> for PlanRequestVisitor {
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<PlanRequest, A::Error> {
-        // The entries are collected in a list instead of a map, so that a duplicate key is still
-        // reported as an error.
-        let mut entries: Vec<(String, Value)> = Vec::new();
-        while let Some(entry) = map.next_entry()? {
-            entries.push(entry);
-        }
+        let first_key: Option<String> = map.next_key()?;
+        let is_job = matches!(first_key.as_deref(), Some("action" | "select"));
 
-        let has_key = |name: &str| entries.iter().any(|(key, _)| key == name);
-        let is_job = !has_key("type") && (has_key("action") || has_key("select"));
-
-        let fields = MapDeserializer::<_, serde_json::Error>::new(entries.into_iter());
-        let request = if is_job {
+        let fields = MapAccessDeserializer::new(PeekedMap { first_key, map });
+        if is_job {
             JobRequest::deserialize(fields).map(PlanRequest::Job)
         } else {
             Action::deserialize(fields).map(PlanRequest::Action)
-        };
-        request.map_err(A::Error::custom)
+        }
+    }
+}
+
+/// A map whose first key was already read, and is returned again.
+struct PeekedMap<A> {
+    first_key: Option<String>,
+    map: A,
+}
+
+impl<'de, A: MapAccess<'de>> MapAccess<'de> for PeekedMap<A> {
+    type Error = A::Error;
+
+    fn next_key_seed<K: DeserializeSeed<'de>>(
+        &mut self,
+        seed: K,
+    ) -> Result<Option<K::Value>, A::Error> {
+        match self.first_key.take() {
+            Some(key) => seed.deserialize(StringDeserializer::new(key)).map(Some),
+            None => self.map.next_key_seed(seed),
+        }
+    }
+
+    fn next_value_seed<V: DeserializeSeed<'de>>(&mut self, seed: V) -> Result<V::Value, A::Error> {
+        self.map.next_value_seed(seed)
     }
 }
 
@@ -251,6 +266,17 @@ mod tests {
             assert_eq!(matches!(request, PlanRequest::Job(_)), is_job);
             assert_eq!(serde_json::to_string(&request).unwrap(), text);
         }
+    }
+
+    #[test]
+    fn order_of_keys_does_not_matter() {
+        let parse = |text| serde_json::from_str::<PlanRequest>(text).unwrap();
+
+        let action = parse(r#"{"audit_id":"a","type":"restore"}"#);
+        assert!(matches!(action, PlanRequest::Action(Action::Restore(_))));
+
+        let job = parse(r#"{"select":{"queue":"/q"},"action":{"type":"delete"}}"#);
+        assert!(matches!(job, PlanRequest::Job(_)));
     }
 
     #[test]

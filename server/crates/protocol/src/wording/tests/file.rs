@@ -38,7 +38,6 @@ fn file_refusals() {
     examples.extend([
         UploadMemoryFull { line: 7 },
         UploadNotAllowed,
-        TooManyUploads,
         NoSuchUpload,
         TooManyComparisons,
         OneSourceRequired,

@@ -92,6 +92,11 @@ fn request_refusals() {
         BodyTooLarge {
             max_bytes: 2_097_152,
         },
+        BodyNeedsOperator { max_bytes: 65_536 },
+        TooManyValues { max: 100_000 },
+        TooManyBodies,
+        NoMemoryForBody,
+        BodyIncomplete,
         BodyNotJson,
         InvalidBody {
             error: Verbatim::new("missing field `reason`"),

@@ -20,11 +20,8 @@ reasons! {
         )]
         UploadMemoryFull { line: u64 },
 
-        #[refusal(Forbidden, "to upload a file, you need the operator role or a rule that allows you to create znodes")]
+        #[refusal(Forbidden, "to upload a file, you need the operator role")]
         UploadNotAllowed,
-
-        #[refusal(Busy, "too many uploads are running; try again in a moment")]
-        TooManyUploads,
 
         #[refusal(NotFound, "this upload was not found; upload the file again")]
         NoSuchUpload,

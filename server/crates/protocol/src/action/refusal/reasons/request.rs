@@ -75,6 +75,21 @@ reasons! {
         #[refusal(TooLarge, "the body exceeds {max_bytes} bytes")]
         BodyTooLarge { max_bytes: u64 },
 
+        #[refusal(Forbidden, "you need the operator role to send a body of more than {max_bytes} bytes")]
+        BodyNeedsOperator { max_bytes: u64 },
+
+        #[refusal(TooLarge, "the body has more than {max} JSON values; select fewer items, or raise `limits.job_items`")]
+        TooManyValues { max: u64 },
+
+        #[refusal(Busy, "too many uploads or large requests are running; try again in a moment")]
+        TooManyBodies,
+
+        #[refusal(Busy, "the console has too little free memory for this request; try again in a moment, or raise its memory limit")]
+        NoMemoryForBody,
+
+        #[refusal(BadBody, "the body was cut off, paused for 30 seconds, or took more than ten minutes; send it again")]
+        BodyIncomplete,
+
         #[refusal(BadMediaType, "the body must have the `Content-Type` application/json")]
         BodyNotJson,
 
