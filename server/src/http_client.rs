@@ -8,6 +8,8 @@ use reqwest::{ClientBuilder, Url};
 use tokio_rustls::rustls::pki_types::CertificateDer;
 use zooscope_host::{certificates, error_chain};
 
+use crate::build_info::VERSION;
+
 /// Returns a client for requests to `url`. It uses the proxy in `http_proxy`, `https_proxy` or
 /// `all_proxy`, unless `url` is on this machine. It trusts the certificates in `SSL_CERT_FILE`, or
 /// else the system's certificates.
@@ -53,6 +55,8 @@ fn build(builder: ClientBuilder) -> Result<reqwest::Client, String> {
     // installed.
     let _ = zooscope_cluster::zookeeper::tls_provider().install_default();
     builder
+        // Firewalls such as AWS WAF block requests without this header.
+        .user_agent(format!("zooscope/{VERSION}"))
         // Redirects could lead to addresses that the configuration doesn't allow.
         .redirect(reqwest::redirect::Policy::none())
         .timeout(Duration::from_secs(10))
