@@ -133,6 +133,69 @@ async fn promtool_accepts_metrics_and_rules() {
     assert!(output.status.success(), "{output:?}");
 }
 
+/// Returns the queries of all panels of the dashboard.
+fn dashboard_queries() -> Vec<String> {
+    let dashboard: Value = serde_json::from_str(DASHBOARD).unwrap();
+    let panels = dashboard["panels"].as_array().unwrap().iter();
+    let targets = panels.filter_map(|panel| panel["targets"].as_array());
+    let queries: Vec<String> = targets
+        .flatten()
+        .map(|target| target["expr"].as_str().unwrap().to_owned())
+        .collect();
+
+    assert_eq!(queries.len(), DASHBOARD.matches("\"expr\"").count());
+    queries
+}
+
+/// The cluster `single` has one console. The cluster `group` has two that agree with it, and one
+/// that has lost ZooKeeper and still reports its last tree.
+#[test]
+fn dashboard_shows_a_group_like_a_single_console() {
+    let mut series = Vec::new();
+    for (cluster, instance, is_live) in [
+        ("single", "a", true),
+        ("group", "b", false),
+        ("group", "c", true),
+        ("group", "d", true),
+    ] {
+        for metric in Metric::iter().filter(|metric| metric.labels().contains(&"cluster")) {
+            let values = match metric {
+                Metric::Live => format!("{}x10", u8::from(is_live)),
+                Metric::OpenIncidents | Metric::Problems => "7x10".to_owned(),
+                _ if is_live => "60+60x10".to_owned(),
+                _ => "9000x10".to_owned(),
+            };
+
+            let suffix = if metric.is_counter() { "_total" } else { "" };
+            let name = format!("zooscope_{}{suffix}", metric.name());
+            let labels = format!("job='z', instance='{instance}', cluster='{cluster}'");
+            series.push(json!({"series": format!("{name}{{{labels}}}"), "values": values}));
+        }
+    }
+
+    // The time since the last answer is shown for each console.
+    let mut queries = dashboard_queries();
+    queries.retain(|query| query.contains("$cluster") && !query.contains("stale_seconds"));
+    let checks = queries.iter().map(|query| {
+        let [group, single] = ["group", "single"].map(|name| query.replace("$cluster", name));
+        json!({
+            "expr": format!("sum({group}) - sum({single})"),
+            "eval_time": "10m",
+            "exp_samples": [{"labels": "{}", "value": 0}],
+        })
+    });
+
+    let test = json!({"interval": "1m", "input_series": series, "promql_expr_test": Vec::from_iter(checks)});
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, json!({"tests": [test]}).to_string()).unwrap();
+    let output = Command::new(require_program("promtool"))
+        .args(["test", "rules"])
+        .arg(file.path())
+        .output()
+        .unwrap();
+    assert!(output.status.success(), "{output:?}");
+}
+
 /// Starts a Prometheus with the alert rules.
 async fn start_prometheus(target: &str, port: u16, manager_port: u16) -> Service {
     let config = json!({
@@ -266,17 +329,7 @@ async fn demo_deadlock_alerts_once_and_resolves() {
     assert_eq!(alert["labels"]["lock"], paged["labels"]["lock"]);
     wait_for_all_pages(&console, &manager).await;
 
-    let dashboard: Value = serde_json::from_str(DASHBOARD).unwrap();
-    let targets = dashboard["panels"]
-        .as_array()
-        .unwrap()
-        .iter()
-        .filter_map(|panel| panel["targets"].as_array());
-    let queries: Vec<&str> = targets
-        .flatten()
-        .map(|target| target["expr"].as_str().unwrap())
-        .collect();
-    assert_eq!(queries.len(), DASHBOARD.matches("\"expr\"").count());
+    let queries = dashboard_queries();
 
     // A panel's query may end in `or on ()` and a placeholder value. The real query and the
     // placeholder must each return data on their own.
@@ -285,7 +338,7 @@ async fn demo_deadlock_alerts_once_and_resolves() {
         .filter_map(|query| query.split_once(" or on () "));
     for query in parts
         .flat_map(|(data, placeholder)| [data, placeholder])
-        .chain(queries.iter().copied())
+        .chain(queries.iter().map(String::as_str))
         .chain(["zooscope_alerts_delivered_total == 1"])
     {
         let encoded = encode_query(&query.replace("$cluster", "test"));

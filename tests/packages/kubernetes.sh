@@ -258,6 +258,7 @@ for setting in 'data_bytes = 1048576' 'history.keep_days = 7' 'w-(?<sequence>\d+
 selector=$(get servicemonitor/zooscope '{{range $key, $value := .spec.selector.matchLabels}}{{$key}}={{$value}},{{end}}')
 port=$(target_port "$(kubectl get service -l "${selector%,}" -o name)" "eq .name \"$(get servicemonitor/zooscope '{{(index .spec.endpoints 0).port}}')\"")
 prints "zooscope_console_info{url=\"$url\"}" curl -fsS "10.1.2.3:$port/metrics"
+test "$(get servicemonitor/zooscope '{{(index .spec.endpoints 0).honorLabels}}')" = true
 
 # start_pod NAME ADDRESS [SPEC]
 start_pod() {

@@ -29,6 +29,8 @@ spec:
   endpoints:
     - port: metrics
       interval: {{ quote .Values.serviceMonitor.interval }}
+      # Many installations give each target a label `cluster`, which would replace the name of the ZooKeeper cluster.
+      honorLabels: true
       # Give the console stable labels. The alert rules would take a new pod address for another console, and they compare only the consoles
       # of one job.
       relabelings:
