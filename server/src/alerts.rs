@@ -8,7 +8,6 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use reqwest::StatusCode;
 use reqwest::header::CONTENT_TYPE;
 use ring::hmac;
 use tokio_util::sync::CancellationToken;
@@ -16,6 +15,7 @@ use zooscope_cluster::{Alert, AlertListener};
 use zooscope_host::secret::{Secret, sha256_hex};
 use zooscope_host::tasks::Tasks;
 use zooscope_protocol::access::redact::Reader;
+use zooscope_protocol::api::settings::AlertObstacle;
 use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::{
     Finding, FindingCode, FindingFact, PathPattern, Role, Severity, Timestamp,
@@ -26,15 +26,18 @@ use crate::metrics::Metrics;
 use crate::{clock, http_client};
 
 mod alertmanager;
+mod answer;
 mod channel;
 mod group;
 mod heartbeat;
 mod message;
 pub(crate) mod outbox;
+mod queue;
 
 pub use alertmanager::ALERTS_PATH;
 use alertmanager::PostableAlert;
 pub(crate) use alertmanager::{Series, series};
+pub(crate) use answer::SendError;
 use channel::Channel;
 use group::Group;
 pub use group::GroupSettings;
@@ -77,14 +80,13 @@ pub struct Alerts {
     pub(crate) group: Option<Group>,
 }
 
-#[derive(Debug, thiserror::Error)]
-pub(crate) enum SendError {
-    #[error("{0}")]
-    Client(String),
-    #[error("the request failed")]
-    Request(#[source] reqwest::Error),
-    #[error("the receiver answered with status {0}")]
-    Status(StatusCode),
+/// The state of the detection of problems, in all clusters.
+#[derive(Debug, Default)]
+pub struct Detection {
+    /// The longest time for which it has made no progress in any cluster.
+    pub stall: Duration,
+    /// The current problems of the ensembles and of the console, each with the name of its cluster.
+    pub findings: Vec<(String, Finding)>,
 }
 
 impl Alerts {
@@ -128,12 +130,11 @@ impl Alerts {
         Self { group, ..self }
     }
 
-    /// Starts the task that calls the heartbeat URL, if one is configured. `detection_stall`
-    /// returns for how long the detection of problems has made no progress.
+    /// Starts the task that calls the heartbeat URL, if one is configured.
     pub fn start_heartbeat(
         self: Arc<Self>,
         tasks: &Tasks,
-        detection_stall: impl Fn() -> Duration + Send + Sync + 'static,
+        detection: impl Fn() -> Detection + Send + Sync + 'static,
     ) -> Result<(), String> {
         let Some(heartbeat) = &self.heartbeat else {
             return Ok(());
@@ -142,26 +143,49 @@ impl Alerts {
 
         tasks.spawn_until_stop("heartbeat", async move {
             if let Some(heartbeat) = &self.heartbeat {
-                let can_alert = || self.can_alert(detection_stall(), clock::now());
-                heartbeat.run(can_alert, || heartbeat.call(&client)).await;
+                let obstacle = || self.obstacle(&detection(), clock::now());
+                heartbeat.run(obstacle, || heartbeat.call(&client)).await;
             }
         });
         Ok(())
     }
 
-    /// Whether the console could still reach an operator. Problems must be detected without delay,
-    /// and either no receiver is failing, or a working receiver would get the alert about that
-    /// failure.
-    fn can_alert(&self, detection_stall: Duration, now: Timestamp) -> bool {
-        if detection_stall >= MAX_DELAY {
-            return false;
+    /// Returns why a problem could go unnoticed by all operators. A fault of the console is no
+    /// obstacle if a working receiver gets the alert about that fault.
+    fn obstacle(&self, detection: &Detection, now: Timestamp) -> Option<AlertObstacle> {
+        if detection.stall >= MAX_DELAY {
+            Some(AlertObstacle::DetectionHangs)
+        } else if !self.are_failures_announced(now) {
+            Some(AlertObstacle::ReceiverFailing)
+        } else if !self.is_blindness_announced(&detection.findings, now) {
+            Some(AlertObstacle::Blind)
+        } else {
+            None
         }
+    }
+
+    /// Whether a working receiver gets the alert of each cluster that the console cannot see. The
+    /// severity does not matter, because such an alert is critical after 30 seconds at the latest.
+    fn is_blindness_announced(&self, findings: &[(String, Finding)], now: Timestamp) -> bool {
+        let mut blind = findings.iter().filter(|(_, finding)| {
+            matches!(
+                finding.code(),
+                FindingCode::EnsembleDown | FindingCode::NoLiveData
+            )
+        });
+
+        blind.all(|(cluster, finding)| {
+            let mut channels = self.channels.iter();
+            channels.any(|channel| channel.would_deliver(cluster, finding, now))
+        })
+    }
+
+    /// Whether no receiver is failing, or a working one gets the alert about that failure.
+    fn are_failures_announced(&self, now: Timestamp) -> bool {
         let Some(severity) = self.lasting_failure(now) else {
             return true;
         };
 
-        // A receiver is failing. Look for a working one whose filters let the alert about that
-        // failure through.
         self.channels.iter().any(|channel| {
             let receiver = &channel.receiver;
             channel.lasting_failure(now).is_none()
@@ -229,7 +253,7 @@ pub(crate) async fn send_test(
     };
 
     let client = http_client::for_url(receiver.url.expose()).map_err(SendError::Client)?;
-    receiver.post(&client, &body).await
+    receiver.post(&client, body).await
 }
 
 impl Receiver {
@@ -264,63 +288,21 @@ impl Receiver {
         self.types.is_empty() || self.types.values().any(|own| *own == code)
     }
 
-    async fn post(&self, client: &reqwest::Client, body: &str) -> Result<(), SendError> {
+    async fn post(&self, client: &reqwest::Client, body: String) -> Result<(), SendError> {
         let mut request = client
             .post(self.url.expose())
             .header(CONTENT_TYPE, "application/json");
         if let Some(secret) = &self.signing_secret {
-            request = request.header(SIGNATURE_HEADER, signature(secret, body));
+            request = request.header(SIGNATURE_HEADER, signature(secret, &body));
         }
 
-        check_answer(request.body(body.to_owned()).send().await)
-    }
-}
-
-/// Fails unless the response has a success status. The URL is removed from the error, because it
-/// may contain a token.
-fn check_answer(response: reqwest::Result<reqwest::Response>) -> Result<(), SendError> {
-    let status = response
-        .map_err(|error| SendError::Request(error.without_url()))?
-        .status();
-    if status.is_success() {
-        Ok(())
-    } else {
-        Err(SendError::Status(status))
+        answer::check_status(&request.body(body).send().await?)
     }
 }
 
 fn signature(secret: &Secret, body: &str) -> String {
     let key = hmac::Key::new(hmac::HMAC_SHA256, secret.expose().as_bytes());
     format!("sha256={}", hex::encode(hmac::sign(&key, body.as_bytes())))
-}
-
-impl SendError {
-    fn status(&self) -> Option<u16> {
-        match self {
-            Self::Status(status) => Some(status.as_u16()),
-            Self::Client(_) | Self::Request(_) => None,
-        }
-    }
-
-    /// Whether the receiver has certainly not seen the request.
-    fn is_unconnected(&self) -> bool {
-        matches!(self, Self::Request(error) if error.is_connect() || error.is_builder())
-    }
-
-    /// Whether another attempt may succeed.
-    fn is_temporary(&self) -> bool {
-        match self {
-            Self::Client(_) => false,
-            Self::Request(error) => !error.is_builder(),
-            Self::Status(status) => {
-                let is_busy = matches!(
-                    *status,
-                    StatusCode::REQUEST_TIMEOUT | StatusCode::TOO_MANY_REQUESTS
-                );
-                status.is_server_error() || is_busy
-            }
-        }
-    }
 }
 
 #[cfg(test)]
@@ -336,6 +318,39 @@ mod tests {
 
     use super::message::Notification;
     use super::*;
+    use crate::access::freeze::FreezeSwitch;
+    use crate::access::policy::{Policy, RateLimit};
+
+    pub(super) fn open(receivers: &[Receiver], folder: &Path) -> Alerts {
+        let no_actions = RateLimit {
+            max_actions: 0,
+            period: Duration::ZERO,
+            rule: String::new(),
+        };
+        let freeze = FreezeSwitch::open(folder).unwrap();
+        let authorizer = Arc::new(Authorizer::new(
+            Policy::default(),
+            false,
+            no_actions,
+            freeze,
+        ));
+
+        Alerts::open(
+            receivers,
+            folder,
+            &addresses(),
+            &authorizer,
+            &Metrics::default(),
+        )
+    }
+
+    fn ensemble_finding(code: FindingCode) -> Finding {
+        Finding {
+            statement: Statement::without_fact(code, String::new()),
+            about: FindingScope::Ensemble,
+            ..finding(Severity::Critical)
+        }
+    }
 
     pub(super) fn receiver() -> Receiver {
         Receiver {
@@ -568,6 +583,62 @@ mod tests {
 
         let masks = Masks(vec![PathPattern::parse("/locks/**").unwrap()]);
         assert_eq!(body(&masks, Format::Json)["links"], json!([session]));
+    }
+
+    #[test]
+    fn own_problem_names_its_console_in_a_group() {
+        let mut own = incident(Severity::Critical, false);
+        own.finding = ensemble_finding(FindingCode::NoLiveData);
+        let shared = incident(Severity::Critical, false);
+
+        for (incident, is_in_group, console) in [
+            (&own, true, json!("https://zk.example")),
+            (&own, false, json!(null)),
+            (&shared, true, json!(null)),
+        ] {
+            let addresses = Addresses {
+                is_in_group,
+                ..addresses()
+            };
+            let message = json!(notification(incident).message(&addresses));
+            assert_eq!(message["console"], console);
+        }
+    }
+
+    #[test]
+    fn blind_console_needs_a_receiver_that_hears_of_it() {
+        use FindingCode::{Deadlock, EnsembleDown, NoLiveData, ServerUnavailable};
+        let of_type = |code: FindingCode| Receiver {
+            types: [(code.to_string(), code)].into(),
+            ..receiver()
+        };
+        let of_path = Receiver {
+            path: PathPattern::parse("/**").ok(),
+            ..receiver()
+        };
+
+        for (receivers, code, is_withheld) in [
+            (vec![receiver()], EnsembleDown, false),
+            (vec![of_type(EnsembleDown)], EnsembleDown, false),
+            (vec![of_path.clone(), receiver()], NoLiveData, false),
+            (vec![of_path.clone()], ServerUnavailable, false),
+            (vec![of_path], EnsembleDown, true),
+            (vec![of_type(Deadlock)], EnsembleDown, true),
+            (vec![of_type(EnsembleDown)], NoLiveData, true),
+            (vec![], NoLiveData, true),
+        ] {
+            let folder = tempfile::tempdir().unwrap();
+            let detection = Detection {
+                findings: vec![("prod".to_owned(), ensemble_finding(code))],
+                ..Detection::default()
+            };
+
+            assert_eq!(
+                open(&receivers, folder.path()).obstacle(&detection, Timestamp(0)),
+                is_withheld.then_some(AlertObstacle::Blind),
+                "{code}, {receivers:?}"
+            );
+        }
     }
 
     #[test]

@@ -22,7 +22,7 @@ use zooscope_protocol::{Capabilities, Refusal, SessionId, Timestamp, ZnodePath, 
 
 use crate::access::visibility::VisibleRevisions;
 use crate::access::{Authenticator, Authorizer, Permission, Principal};
-use crate::alerts::Alerts;
+use crate::alerts::{Alerts, Detection};
 use crate::audit::AuditLog;
 use crate::config::{self, Config};
 use crate::metrics::Metrics;
@@ -96,6 +96,20 @@ impl AppState {
             .iter()
             .map(|it| it.unredacted.monitor().stalled_for());
         stalls.max().unwrap_or_default()
+    }
+
+    pub fn detection(&self) -> Detection {
+        let mut findings = Vec::new();
+        for cluster in self.clusters().iter() {
+            for cause in cluster.unredacted.monitor().ensemble_causes() {
+                findings.push((cluster.config.name.clone(), cause.finding));
+            }
+        }
+
+        Detection {
+            stall: self.detection_stall(),
+            findings,
+        }
     }
 
     /// Returns the time that browsers treat as the present: the wall clock or, for a data

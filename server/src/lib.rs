@@ -442,7 +442,7 @@ async fn start_with(
     let watched = app.clone();
     app.alerts
         .clone()
-        .start_heartbeat(&tasks, move || watched.detection_stall())
+        .start_heartbeat(&tasks, move || watched.detection())
         .map_err(Error::Alerts)?;
     tasks.spawn_lasting("caches", app.clone().drop_unused());
     tasks.spawn_lasting("clusters", clusters.clone().supervise());

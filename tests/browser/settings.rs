@@ -1,9 +1,11 @@
 //! Tests of the Settings page, and of the dialog that changes the setting of a path.
 
+use axum::http::StatusCode;
 use fantoccini::key::Key;
 use harness::alert_receiver::AlertReceiver;
 use harness::browser::Browser;
 use harness::console::run_command;
+use harness::history::block_lock;
 use harness::peers::ObjectState;
 use harness::service::unused_port;
 use harness::zookeeper::{self, EPHEMERAL, options};
@@ -415,6 +417,54 @@ async fn operator_takes_back_what_an_incident_has_taught() {
         let audit: Value = fixture.console.get_json(&query).await;
         assert!(audit["items"].to_string().contains("as a fault"), "{audit}");
     }
+}
+
+#[tokio::test]
+async fn settings_show_a_dropped_alert_and_a_failing_heartbeat() {
+    let (port, heartbeat_port) = (unused_port(), unused_port());
+    let answer = |body: &str| match body.contains("/refused") {
+        true => StatusCode::BAD_REQUEST,
+        false => StatusCode::OK,
+    };
+    let receiver = AlertReceiver::start_with(port, answer).await;
+    AlertReceiver::start_with(heartbeat_port, |_| "OK (not found)").await;
+    let config = format!(
+        "[thresholds]\nwaiting_s = [1, 1, 3600]\n[[alert]]\nurl = 'http://127.0.0.1:{port}'\npath = '/locks/**'\n\
+         [heartbeat]\nurl = 'http://127.0.0.1:{heartbeat_port}'\n"
+    );
+    let mut fixture = Fixture::start_with(options(), &config).await;
+    let clients = [fixture.client().await, fixture.client().await];
+    block_lock(&clients, "/locks/refused").await;
+    receiver.wait_for_messages(1, TIMEOUT * 2).await;
+
+    let browser = Browser::start().await;
+    open_screen(&browser, &fixture.console, "settings").await;
+    browser.click("receiver-test").await;
+    browser
+        .wait_for_texts(
+            "[data-testid=dropped-alert]",
+            &["HTTP 400", "/locks/refused"],
+        )
+        .await;
+    browser
+        .wait_for_text("[data-testid=undelivered]", "1 alert was not delivered")
+        .await;
+    browser
+        .wait_for_text("[data-testid=heartbeat-row]", "HTTP 200, but not counted")
+        .await;
+    check_appearance(&browser, "settings-dropped").await;
+
+    fixture.zookeeper.kill9();
+    let is_withheld = |settings: &Value| settings["heartbeat"]["is_withheld"] == true;
+    fixture
+        .console
+        .wait_for_json_within("/clusters/test/settings", TIMEOUT * 4, is_withheld)
+        .await;
+    browser
+        .wait_for_text("[data-testid=heartbeat-row]", "no working receiver gets")
+        .await;
+    check_appearance(&browser, "settings-blind").await;
+    browser.close().await;
 }
 
 #[tokio::test]

@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Router;
-use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode};
+use axum::response::IntoResponse;
 use parking_lot::Mutex;
 use serde_json::Value;
 
@@ -17,13 +17,25 @@ pub struct AlertReceiver(pub Arc<Mutex<Vec<(HeaderMap, String)>>>);
 
 impl AlertReceiver {
     pub async fn start(port: u16) -> Self {
+        Self::start_with(port, |_| StatusCode::NO_CONTENT).await
+    }
+
+    /// Starts a receiver that calls `answer` with the body of each request.
+    pub async fn start_with<R: IntoResponse>(
+        port: u16,
+        answer: impl Fn(&str) -> R + Clone + Send + Sync + 'static,
+    ) -> Self {
         let receiver = Self::default();
+        let requests = receiver.0.clone();
         let listener = tokio::net::TcpListener::bind(("127.0.0.1", port))
             .await
             .unwrap();
-        let router = Router::new()
-            .fallback(record_request)
-            .with_state(receiver.clone());
+
+        let router = Router::new().fallback(move |headers: HeaderMap, body: String| {
+            let response = answer(&body).into_response();
+            requests.lock().push((headers, body));
+            std::future::ready(response)
+        });
         tokio::spawn(async move { axum::serve(listener, router).await });
         receiver
     }
@@ -47,13 +59,4 @@ impl AlertReceiver {
         })
         .await
     }
-}
-
-async fn record_request(
-    State(receiver): State<AlertReceiver>,
-    headers: HeaderMap,
-    body: String,
-) -> StatusCode {
-    receiver.0.lock().push((headers, body));
-    StatusCode::NO_CONTENT
 }

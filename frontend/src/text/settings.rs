@@ -120,7 +120,13 @@ pub fn receiver_filter(receiver: &ListedReceiver) -> String {
 }
 
 pub fn failure_status(status: Option<u16>) -> String {
-    status.map_or_else(|| "No answer".to_owned(), |status| format!("HTTP {status}"))
+    match status {
+        None => "No answer".to_owned(),
+        Some(status @ 200..300) => {
+            format!("HTTP {status}, but not counted. Check the address, and that the check exists")
+        }
+        Some(status) => format!("HTTP {status}"),
+    }
 }
 
 #[cfg(test)]

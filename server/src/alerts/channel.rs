@@ -7,20 +7,23 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::sync::Notify;
+use tokio::time::{Instant, sleep_until, timeout};
 use tokio_util::sync::CancellationToken;
 use zooscope_cluster::Alert;
 use zooscope_host::error_chain;
 use zooscope_host::storage::write_atomic_unsynced;
 use zooscope_host::tasks::run_blocking;
 use zooscope_protocol::access::redact::Reader;
-use zooscope_protocol::api::settings::{ListedReceiver, NamedIncident, ReceiverTest};
+use zooscope_protocol::api::settings::{DroppedAlert, ListedReceiver, NamedIncident, ReceiverTest};
 use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::finding::console::ReceiverFailing;
 use zooscope_protocol::{Finding, FindingScope, Severity, Timestamp};
 
 use super::alertmanager::{self, BATCH_SIZE, Labels, PostableAlert, Wording};
+use super::answer::SendError;
+use super::message::Notification;
 use super::outbox::{self, Delivery, Failure, Outbox, SCHEMA};
-use super::{Addresses, Format, MAX_DELAY, Receiver, SendError, is_sent_by_each, send_test};
+use super::{Addresses, Format, MAX_DELAY, Receiver, is_sent_by_each, send_test};
 use crate::access::Authorizer;
 use crate::clock;
 use crate::metrics::Metrics;
@@ -29,6 +32,8 @@ const MIN_RETRY_DELAY: Duration = Duration::from_secs(1);
 /// The interval at which alerts are repeated to Alertmanager. It is also the longest delay between
 /// retries for other receivers.
 const REPEAT_INTERVAL: Duration = Duration::from_secs(10);
+/// Slack allows one message a second for each webhook.
+const SLACK_INTERVAL: Duration = Duration::from_secs(1);
 /// How long a running request may continue when the console stops. Requests and the shutdown both
 /// time out after 10 s. A request that is cut off is repeated after the next start.
 const STOP_TIMEOUT: Duration = Duration::from_millis(9_500);
@@ -49,8 +54,8 @@ pub(crate) struct Channel {
     /// The current alerts of each cluster, which are repeated to Alertmanager. The map is empty for
     /// other receivers.
     repeated: Mutex<BTreeMap<String, Vec<Alert>>>,
-    /// The alerts that Alertmanager has accepted in the last round, and whether each was firing.
-    /// They are kept so that a repetition does not count as a new delivery.
+    /// The alerts that Alertmanager has accepted, and whether each was firing. They are kept so
+    /// that a repetition does not count as a new delivery, and so that an ending is not repeated.
     accepted: Mutex<BTreeSet<(Labels, bool)>>,
     /// Wakes up the delivery loop before its next attempt is due.
     pub(crate) news: Notify,
@@ -133,6 +138,15 @@ impl Channel {
         (failing >= MAX_DELAY).then_some(failure.severity)
     }
 
+    /// Whether the receiver is working, and its filters for types and paths pass a finding.
+    pub(super) fn would_deliver(&self, cluster: &str, finding: &Finding, now: Timestamp) -> bool {
+        let policy = self.authorizer.policy();
+
+        self.lasting_failure(now).is_none()
+            && self.receiver.matches(finding)
+            && finding.is_visible_to(&policy.visibility(self.receiver.role, cluster))
+    }
+
     pub(super) fn finding(&self, now: Timestamp) -> Option<Finding> {
         let Failure {
             since,
@@ -175,7 +189,16 @@ impl Channel {
         let outbox = self.outbox.lock();
         let due: BTreeSet<_> = outbox.pending().chain(repeated).collect();
         let (failure, delivery) = (outbox.failure, outbox.delivery.clone());
+        let dropped = outbox.dropped.clone();
         drop(outbox);
+
+        let dropped = dropped.into_iter().filter_map(|dropped| {
+            Some(DroppedAlert {
+                at: dropped.at,
+                incident: find(dropped.incident)?,
+                status: dropped.status,
+            })
+        });
 
         let format = match format {
             Format::Json => "Webhook",
@@ -199,6 +222,7 @@ impl Channel {
             undelivered: failure.map_or(0, |_| {
                 u32::try_from(due.into_iter().filter_map(find).count()).unwrap_or(u32::MAX)
             }),
+            dropped: dropped.collect(),
         }
     }
 
@@ -215,7 +239,7 @@ impl Channel {
                 "cannot deliver a test"
             );
         } else {
-            self.note_delivery(None, clock::now());
+            self.note_success(None, clock::now());
             self.news.notify_one();
         }
 
@@ -225,8 +249,11 @@ impl Channel {
         }
     }
 
-    fn note_delivery(&self, incident: Option<(String, u64)>, at: Timestamp) {
-        self.outbox.lock().delivery = Some(Delivery { at, incident });
+    /// Notes that the receiver has accepted a notification, or a test if `sent` is `None`.
+    fn note_success(&self, sent: Option<&Notification>, now: Timestamp) {
+        let mut outbox = self.outbox.lock();
+        outbox.note_success(sent, now);
+        outbox.failure = None;
         self.unsaved.notify_one();
     }
 
@@ -236,8 +263,9 @@ impl Channel {
     /// last save follows when both have ended.
     pub(super) async fn run(self: Arc<Self>, client: reqwest::Client, stop: CancellationToken) {
         let deliver = async {
+            let post = |body| self.receiver.post(&client, body);
             tokio::select! {
-                () = self.deliver_until_stop(&client, &stop) => {}
+                () = self.deliver_until_stop(post, &stop) => {}
                 () = stop_deadline(&stop) => {}
             }
         };
@@ -256,27 +284,42 @@ impl Channel {
         run_blocking(move || self.save()).await;
     }
 
-    /// Calls [`Self::deliver`] whenever it is due or there is news. A stop ends the pause between
-    /// two calls, but not a running request.
-    async fn deliver_until_stop(&self, client: &reqwest::Client, stop: &CancellationToken) {
-        let receiver = &self.receiver;
+    /// Calls [`Self::deliver`] whenever it is due or there is news, but never sooner than the
+    /// receiver allows. A stop ends the pause between two calls, but not a running request.
+    async fn deliver_until_stop<F>(&self, post: impl Fn(String) -> F, stop: &CancellationToken)
+    where
+        F: Future<Output = Result<(), SendError>>,
+    {
+        let interval = match self.receiver.format {
+            Format::Slack => SLACK_INTERVAL,
+            Format::Json | Format::Alertmanager => Duration::ZERO,
+        };
+        let next_request = &Mutex::new(Instant::now());
 
         while !stop.is_cancelled() {
-            let delivery = self.deliver(
-                move |body: String| async move { receiver.post(client, &body).await },
-                clock::now(),
-            );
-            let delay = delivery.await;
+            let paced_post = |body| {
+                let request = post(body);
+                async move {
+                    let result = request.await;
+                    let retry_after = result.as_ref().err().map(SendError::retry_after);
+                    let pause = interval.max(retry_after.unwrap_or_default());
+                    *next_request.lock() = Instant::now() + pause;
+                    result
+                }
+            };
+            let delay = self.deliver(paced_post, clock::now()).await;
 
-            stop.run_until_cancelled(tokio::time::timeout(delay, self.news.notified()))
+            let earliest = *next_request.lock();
+            stop.run_until_cancelled(timeout(delay, self.news.notified()))
                 .await;
+            stop.run_until_cancelled(sleep_until(earliest)).await;
         }
     }
 
     /// Makes one delivery attempt, and returns how long to wait before the next one unless there is
     /// [news](Self::news).
     ///
-    /// Alertmanager gets all alerts. Any other receiver gets the oldest notification, which then
+    /// Alertmanager gets all alerts. Any other receiver gets the next notification, which then
     /// either leaves the outbox or stays for a retry.
     pub(crate) async fn deliver<F>(&self, post: impl Fn(String) -> F, now: Timestamp) -> Duration
     where
@@ -286,56 +329,49 @@ impl Channel {
             self.repeat(post, now).await;
             return REPEAT_INTERVAL;
         }
-        let Some(body) = self.next_body() else {
+
+        // The policy may change while a notification waits, so it is redacted for each attempt.
+        let policy = self.authorizer.policy();
+        let reader = |cluster: &str| policy.visibility(self.receiver.role, cluster);
+        let Some(notification) = self.outbox.lock().next(reader, now) else {
             return REPEAT_INTERVAL;
         };
+        let body = notification
+            .message(&self.addresses)
+            .body(self.receiver.format);
 
-        let error = post(body).await.err();
-        let mut outbox = self.outbox.lock();
-        let severity = outbox.worst_pending();
-        self.record(&mut outbox, error.as_ref(), severity, now);
-        self.metrics.alerts_delivered.inc_by(error.is_none().into());
-        self.unsaved.notify_one();
-
-        if error.is_none() {
-            let incident = outbox.pending().next();
-            outbox.delivery = Some(Delivery { at: now, incident });
+        match post(body).await {
+            Ok(()) => {
+                self.metrics.alerts_delivered.inc();
+                self.note_success(Some(&notification), now);
+                Duration::ZERO
+            }
+            Err(error) => self.note_failure(&notification, &error, now),
         }
-
-        // Even a failed request may have reached the receiver, unless no connection was made.
-        if !error.as_ref().is_some_and(SendError::is_unconnected) {
-            outbox.mark_oldest_as_sent();
-        }
-
-        // A notification is retried after a temporary error. After a permanent error it is dropped,
-        // so that it does not block the next one. If there is no next one, it is still retried,
-        // which shows when the receiver works again.
-        let is_kept = error.is_some_and(|error| error.is_temporary() || !outbox.has_several());
-        if let Some(failure) = outbox.failure.filter(|_| is_kept) {
-            // The delay is as long as the receiver has been failing, so it about doubles with each
-            // attempt, up to the limit.
-            let failing = Duration::from_millis(failure.since.millis_until(now));
-            return failing.clamp(MIN_RETRY_DELAY, REPEAT_INTERVAL);
-        }
-
-        outbox.remove_oldest();
-        Duration::ZERO
     }
 
-    /// Returns the request body for the oldest notification. The policy may change while a
-    /// notification waits, so it is redacted again for each attempt.
-    fn next_body(&self) -> Option<String> {
-        let policy = self.authorizer.policy();
-        let notification = self
-            .outbox
-            .lock()
-            .oldest(|cluster: &str| policy.visibility(self.receiver.role, cluster))?;
+    /// Notes a failed attempt, and returns the delay until the next one.
+    fn note_failure(&self, sent: &Notification, error: &SendError, now: Timestamp) -> Duration {
+        let mut outbox = self.outbox.lock();
+        self.metrics.alerts_failed.inc();
+        self.unsaved.notify_one();
 
-        Some(
-            notification
-                .message(&self.addresses)
-                .body(self.receiver.format),
-        )
+        if outbox.note_failure(sent, error, now) {
+            tracing::error!(
+                host = self.receiver.host,
+                cluster = sent.cluster,
+                incident = sent.incident,
+                error = error_chain(error),
+                "dropped an alert that the receiver refuses"
+            );
+            return Duration::ZERO;
+        }
+
+        // The delay is as long as the receiver has been failing, so it about doubles with each
+        // attempt, up to the limit.
+        let severity = outbox.worst_pending();
+        let since = self.mark_as_failing(&mut outbox, error, severity, now);
+        Duration::from_millis(since.millis_until(now)).clamp(MIN_RETRY_DELAY, REPEAT_INTERVAL)
     }
 
     /// Posts all current alerts to Alertmanager in batches, and records the result. A failed batch
@@ -344,7 +380,14 @@ impl Channel {
     where
         F: Future<Output = Result<(), SendError>>,
     {
-        let alerts = self.postable_alerts(now);
+        // An accepted ending is not repeated, because it would resolve the alert of another console
+        // that has seen the problem return.
+        let earlier = self.accepted.lock().clone();
+        let (ended, alerts): (Vec<_>, Vec<_>) = self
+            .postable_alerts(now)
+            .into_iter()
+            .partition(|alert| alert.firing_at.is_none() && earlier.contains(&alert.state()));
+
         let mut batches: Vec<&[PostableAlert]> = alerts.chunks(BATCH_SIZE).collect();
         // If there are no alerts, post an empty list to find out whether a failing Alertmanager has
         // recovered.
@@ -353,34 +396,43 @@ impl Channel {
         }
 
         let mut last_error = None;
-        let mut accepted = BTreeSet::new();
+        let mut accepted: BTreeSet<_> = ended.iter().map(PostableAlert::state).collect();
         for batch in batches {
             let Err(error) = post(alertmanager::body(batch)).await else {
                 accepted.extend(batch.iter().map(PostableAlert::state));
                 continue;
             };
 
-            // A permanent error concerns only this batch. A temporary error would probably hit the
-            // other batches too.
-            if last_error.insert(error).is_temporary() {
+            // Any other error may concern only this batch.
+            if last_error.insert(error).is_unavailable() {
                 break;
             }
         }
 
         // Only alerts that were not accepted in the previous round count as deliveries.
-        let mut earlier = self.accepted.lock();
         let new_count = accepted.difference(&earlier).count();
         self.metrics.alerts_delivered.inc_by(new_count as u64);
         let first_new = alerts
             .iter()
             .find(|alert| accepted.contains(&alert.state()) && !earlier.contains(&alert.state()));
-        if let Some(alert) = first_new {
-            self.note_delivery(Some(alert.incident.clone()), now);
-        }
-        *earlier = accepted;
+        let delivery = first_new.map(|alert| Delivery {
+            at: now,
+            incident: Some(alert.incident.clone()),
+        });
+        *self.accepted.lock() = accepted;
 
-        let severity = alerts.iter().filter_map(|alert| alert.firing_at).max();
-        self.record(&mut self.outbox.lock(), last_error.as_ref(), severity, now);
+        let mut outbox = self.outbox.lock();
+        if delivery.is_some() {
+            outbox.delivery = delivery;
+            self.unsaved.notify_one();
+        }
+        if let Some(error) = last_error {
+            self.metrics.alerts_failed.inc();
+            let severity = alerts.iter().filter_map(|alert| alert.firing_at).max();
+            self.mark_as_failing(&mut outbox, &error, severity, now);
+        } else if outbox.failure.take().is_some() {
+            self.unsaved.notify_one();
+        }
     }
 
     fn postable_alerts(&self, now: Timestamp) -> Vec<PostableAlert> {
@@ -403,44 +455,33 @@ impl Channel {
         postable
     }
 
-    /// Records the result of an attempt in the outbox, the metrics and the log. `severity` is the
-    /// severity of the worst open alert that was waiting for delivery.
-    fn record(
+    /// Begins or continues a failure of the receiver, and returns its start. `severity` is the
+    /// severity of the worst open alert that waits for delivery.
+    fn mark_as_failing(
         &self,
         outbox: &mut Outbox,
-        error: Option<&SendError>,
+        error: &SendError,
         severity: Option<Severity>,
         now: Timestamp,
-    ) {
+    ) -> Timestamp {
         let earlier = outbox.failure;
-        outbox.failure = error.map(|error| Failure {
+        let failure = Failure {
             since: earlier.map_or(now, |earlier| earlier.since),
             status: error.status(),
             severity: severity
                 .max(earlier.map(|earlier| earlier.severity))
                 .unwrap_or(Severity::Warn),
-        });
-        if outbox.failure != earlier {
+        };
+
+        if outbox.failure.replace(failure) != Some(failure) {
             self.unsaved.notify_one();
-        }
-
-        let Some(error) = error else { return };
-        self.metrics.alerts_failed.inc();
-
-        let host = &self.receiver.host;
-        if !error.is_temporary() && outbox.has_several() {
-            tracing::error!(
-                host,
-                error = error_chain(error),
-                "a receiver refused an alert"
-            );
-        } else if outbox.failure != earlier {
             tracing::warn!(
-                host,
+                host = self.receiver.host,
                 error = error_chain(error),
                 "cannot deliver an alert; trying again"
             );
         }
+        failure.since
     }
 
     /// Writes the outbox to its file. This blocks the thread.
@@ -458,3 +499,6 @@ async fn stop_deadline(stop: &CancellationToken) {
     stop.cancelled().await;
     tokio::time::sleep(STOP_TIMEOUT).await;
 }
+
+#[cfg(test)]
+mod tests;

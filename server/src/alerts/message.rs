@@ -14,6 +14,7 @@ use zooscope_protocol::{
     Finding, FindingCode, FindingFact, FindingScope, Severity, TeamNote, Timestamp, ZnodePath,
 };
 
+use super::is_own_problem;
 use crate::clock;
 
 const MAX_CLIENTS: usize = 10;
@@ -86,6 +87,10 @@ pub(super) struct Message<'a> {
     pub(super) incident: u64,
     /// The key of the problem, which is the same for all of its incidents.
     problem: Option<ProblemKey>,
+    /// In a group, the address of the console whose own problem this is. The same problem of
+    /// another console has the same key.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    console: Option<String>,
     pub(super) title: String,
     /// The type of the problem, `test` or `unknown`.
     #[serde(rename = "type")]
@@ -182,8 +187,22 @@ impl Notification {
         Self { event, ..self }
     }
 
-    pub(super) fn has_same_alert(&self, other: &Self) -> bool {
-        self.incident == other.incident && self.cluster == other.cluster
+    /// Returns the cluster and the number of the alert.
+    pub(super) fn alert(&self) -> (String, u64) {
+        (self.cluster.clone(), self.incident)
+    }
+
+    /// Whether both are the same notification, however they are redacted.
+    pub(super) fn is_same(&self, other: &Self) -> bool {
+        (self.incident, self.event, self.raised_at)
+            == (other.incident, other.event, other.raised_at)
+            && self.cluster == other.cluster
+    }
+
+    /// Returns the key of the problem, if this is an ending that names one.
+    pub(super) fn ended_problem(&self) -> Option<String> {
+        let finding = self.until.and(self.finding.as_ref())?;
+        Some(ProblemKey::of(finding).0)
     }
 
     /// Redacts the notification. If the incident is hidden, all details are removed but the
@@ -283,6 +302,8 @@ impl Notification {
             ),
             links: self.links(&addresses.links),
             problem: key,
+            console: (addresses.is_in_group && finding.is_some_and(is_own_problem))
+                .then(|| addresses.public_url.clone()),
             clients: &self.clients,
             about,
             sentence,
@@ -313,6 +334,7 @@ impl<'a> Message<'a> {
             url: problem_link(public_url, cluster, None),
             links: Vec::new(),
             problem: None,
+            console: None,
             clients: &[],
             title: "Test".to_owned(),
             about: Some(about),

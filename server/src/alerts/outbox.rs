@@ -5,7 +5,7 @@
 //! In a group of consoles, one console is the sender. The others are standbys, which track the
 //! alerts so that they can take over.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -13,9 +13,12 @@ use zooscope_cluster::{Alert, upgrade_findings};
 use zooscope_host::schema::DocumentSchema;
 use zooscope_host::secret::sha256;
 use zooscope_protocol::access::redact::Reader;
+use zooscope_protocol::history::problem::ProblemKey;
 use zooscope_protocol::{Severity, Timestamp};
 
+use super::answer::SendError;
 use super::message::{Event, Notification};
+use super::queue::Queue;
 use super::{Receiver, is_sent_by_each};
 
 /// The pattern for the names of the outbox files. Each receiver has its own file.
@@ -29,30 +32,47 @@ pub(crate) const SCHEMA: DocumentSchema = DocumentSchema {
         merge_types,
         add_optional_fields,
         add_optional_fields,
+        add_attempts,
     ],
 };
-/// The queue length at which further openings and escalations wait for room. Endings are always
-/// queued, but each follows an opening, so their number is bounded too.
+/// The queue length at which further openings and escalations wait for room. The ending of a queued
+/// opening is always queued, so the number of endings is bounded too.
 const QUEUE_LENGTH: usize = 1_000;
 /// How long a standby console remembers that an alert has ended. If it takes over within this time,
 /// it sends the ending, because the previous sender may have failed before doing so.
 const TAKEOVER_MS: u64 = 120_000;
+/// For how long after delivering an ending a standby announces the return of that problem itself.
+/// The standby may have been late or blind, so that its ending has closed the sender's alert.
+const REOPEN_MS: u64 = 10 * 60_000;
+const MAX_DROPPED: usize = 100;
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(super) struct Outbox {
-    pending: VecDeque<Notification>,
+    pending: Queue,
     /// The alerts that the receiver will consider open once it has got all pending notifications,
     /// by cluster and alert ID.
     ///
     /// The value is the severity that was sent, or `None` in files of version 4, which did not save
     /// it. `Severity::Info` means that this console has not sent the opening yet.
     open: BTreeMap<String, BTreeMap<u64, Option<Severity>>>,
-    /// Whether a failed attempt may have delivered the oldest notification.
-    #[serde(default)]
-    may_have_sent_oldest: bool,
     pub(super) failure: Option<Failure>,
     /// The last successful delivery.
     pub(super) delivery: Option<Delivery>,
+    /// The latest notifications that were given up, the newest first.
+    #[serde(default)]
+    pub(super) dropped: VecDeque<Dropped>,
+    /// The delivery times of the endings of the last [`REOPEN_MS`], by cluster and problem.
+    #[serde(skip)]
+    endings: BTreeMap<(String, String), Timestamp>,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(super) struct Dropped {
+    pub(super) at: Timestamp,
+    /// The cluster and the number of the incident.
+    pub(super) incident: (String, u64),
+    /// The HTTP status of the refusal, or `None` if the queue had no room.
+    pub(super) status: Option<u16>,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -74,13 +94,16 @@ pub(super) struct Failure {
 
 impl Outbox {
     /// Compares the alerts of a cluster with what the receiver was told, and queues a notification
-    /// for each difference. Returns whether it has queued any.
+    /// for each difference. Returns whether the queue has changed.
     ///
     /// Each alert is taken out of the earlier open alerts, and is put back if it stays open for the
     /// receiver. The ones that are left over have vanished without an ending, and are ended last.
     ///
-    /// A console that `stands_by` opens only the alerts that [each console sends](is_sent_by_each).
-    /// It still ends every alert that it has opened.
+    /// A console that `stands_by` opens only the alerts that [each console sends](is_sent_by_each),
+    /// and those of a problem that it has just ended. It still ends every alert that it has opened.
+    ///
+    /// An ending is held while its problem is open again, because a receiver that matches messages
+    /// by their problem would close the new alert.
     pub(super) fn update(
         &mut self,
         cluster: &str,
@@ -91,8 +114,11 @@ impl Outbox {
         now: Timestamp,
     ) -> bool {
         let earlier_count = self.pending.len();
+        let mut has_changed = false;
         let mut earlier = self.open.remove(cluster).unwrap_or_default();
         let mut open = BTreeMap::new();
+        let mut open_problems = BTreeSet::new();
+        let ended_problems = self.ended_problems(cluster, now);
 
         for alert in alerts {
             let notification = || Notification::new(cluster, alert, reader, now);
@@ -104,38 +130,49 @@ impl Outbox {
                 .map(|sent| sent.unwrap_or_else(|| first_severity(alert, receiver)));
 
             let is_left_to_sender = stands_by && !is_sent_by_each(alert);
+            let has_room = self.pending.len() < QUEUE_LENGTH;
 
             // An ended alert is reported only if it is known. A standby that has not opened it
             // holds the ending back, in case it takes over.
             if let Some(at) = alert.ended_at() {
-                if !is_left_to_sender || known > Some(Severity::Info) {
-                    self.pending.extend(known.map(|_| notification()));
-                } else if known.is_some() && at.millis_until(now) < TAKEOVER_MS {
-                    open.insert(alert.record.id, known);
+                match known {
+                    None => {}
+                    Some(Severity::Info) if is_left_to_sender => {
+                        let is_recent = at.millis_until(now) < TAKEOVER_MS;
+                        open.extend(is_recent.then_some((alert.record.id, known)));
+                    }
+                    Some(Severity::Info) if !has_room => {
+                        self.note_dropped(&notification(), None, now);
+                        has_changed = true;
+                    }
+                    Some(_) => self.pending.push(notification()),
                 }
                 continue;
             }
 
             // An open alert is reported when its severity rises above the known one.
-            let may_page = alert.may_page && !is_left_to_sender;
+            let problems = problem_keys(alert, reader);
+            let has_returned = problems.iter().any(|key| ended_problems.contains(key));
+            let may_page = alert.may_page && (!is_left_to_sender || has_returned);
             let severity = receiver.severity_of(alert, reader);
-            if severity > known && may_page && self.pending.len() < QUEUE_LENGTH {
-                let event = if known > Some(Severity::Info) {
-                    Event::Escalated
+            if severity > known && may_page && has_room {
+                if known > Some(Severity::Info) {
+                    self.pending.push_escalation(notification());
                 } else {
-                    Event::Opened
-                };
-                self.pending.push_back(notification().with_event(event));
+                    self.pending.push(notification().with_event(Event::Opened));
+                }
                 known = severity;
-            } else if !may_page && !receiver.is_subject_of(alert) {
-                // This console may not page for the alert now, for example because the alert is
-                // muted or the console is a standby. But the receiver may know the alert from
-                // another console, or from before its settings changed. Recording the alert as
-                // `Info` makes sure that the receiver at least gets the ending.
+                has_changed = true;
+            } else if !receiver.is_subject_of(alert) {
+                // This console cannot page for the alert now, for example because the alert is
+                // muted, the queue is full or the console is a standby. But the receiver may know
+                // the alert from another console, or from before its settings changed. Recording
+                // the alert as `Info` makes sure that the receiver at least gets the ending.
                 known = known.or(severity.and(Some(Severity::Info)));
             }
             if known.is_some() {
                 open.insert(alert.record.id, known);
+                open_problems.extend(problems);
             }
         }
 
@@ -145,82 +182,133 @@ impl Outbox {
         for (id, severity) in earlier {
             let severity = severity.unwrap_or(Severity::Warn);
             self.pending
-                .push_back(Notification::of_lost_alert(cluster, id, severity, now));
+                .push(Notification::of_lost_alert(cluster, id, severity, now));
         }
         if !open.is_empty() {
             self.open.insert(cluster.to_owned(), open);
         }
-        self.pending.len() > earlier_count
+
+        has_changed |= self.pending.hold_endings(cluster, &open_problems);
+        has_changed || self.pending.len() > earlier_count
+    }
+
+    /// Returns the problems of a cluster whose ending is queued, or was delivered lately.
+    fn ended_problems(&mut self, cluster: &str, now: Timestamp) -> BTreeSet<String> {
+        self.endings
+            .retain(|_, at| at.millis_until(now) < REOPEN_MS);
+        let delivered = self.endings.keys().filter(|(own, _)| own == cluster);
+
+        let mut problems = self.pending.ended_problems(cluster);
+        problems.extend(delivered.map(|(_, problem)| problem.clone()));
+        problems
     }
 
     /// Returns the next notification to send, redacted by the reader for its cluster.
     ///
-    /// An ending is always returned. An opening or escalation is dropped if it is hidden by now, or
-    /// if its resolution is already queued, because it would page too late.
-    pub(super) fn oldest<R: Reader>(&mut self, reader: impl Fn(&str) -> R) -> Option<Notification> {
+    /// An opening or escalation is skipped if it is hidden by now, or if its resolution is already
+    /// queued.
+    pub(super) fn next<R: Reader>(
+        &mut self,
+        reader: impl Fn(&str) -> R,
+        now: Timestamp,
+    ) -> Option<Notification> {
+        let redact = |notification: &Notification| {
+            notification
+                .clone()
+                .redacted(&reader(&notification.cluster))
+        };
+
+        for entry in self.pending.remove_resolved() {
+            let skipped = redact(&entry.notification);
+            if entry.refusal.is_some() {
+                self.note_dropped(&skipped, entry.refusal, now);
+            }
+            if skipped.finding.is_none() {
+                self.forget(&skipped, entry.has_failed);
+            }
+        }
+
         loop {
-            let oldest = self.pending.front()?;
-            let oldest = oldest.clone().redacted(&reader(&oldest.cluster));
-            let is_hidden = oldest.finding.is_none();
-
-            if oldest.until.is_some() || !is_hidden && !self.is_resolved(&oldest) {
-                return Some(oldest);
+            let entry = self.pending.next()?;
+            let next = redact(&entry.notification);
+            if next.until.is_some() || next.finding.is_some() {
+                return Some(next);
             }
-            if is_hidden && oldest.event == Event::Opened && !self.may_have_sent_oldest {
-                self.forget(&oldest);
-            } else {
-                self.remove_oldest();
-            }
+            self.forget(&next, entry.has_failed);
         }
     }
 
-    fn is_resolved(&self, notification: &Notification) -> bool {
-        let mut pending = self.pending.iter();
-        pending.any(|later| {
-            matches!(
-                later.event,
-                Event::Resolved | Event::EndedBySetting | Event::Dismissed
-            ) && later.has_same_alert(notification)
-        })
-    }
+    /// Removes a hidden opening or escalation. If it is an opening that cannot have arrived, all
+    /// traces of its alert go too, so that the receiver does not learn of it from its ending.
+    fn forget(&mut self, hidden: &Notification, may_have_arrived: bool) {
+        if hidden.event != Event::Opened || may_have_arrived {
+            self.pending.remove(hidden);
+            return;
+        }
 
-    /// Removes all traces of an alert whose opening was never sent, so that the receiver does not
-    /// learn of a hidden alert from its ending.
-    fn forget(&mut self, opening: &Notification) {
-        self.pending.retain(|other| !other.has_same_alert(opening));
-        if let Some(open) = self.open.get_mut(&opening.cluster) {
-            open.remove(&opening.incident);
+        self.pending.remove_alert(hidden);
+        if let Some(open) = self.open.get_mut(&hidden.cluster) {
+            open.remove(&hidden.incident);
         }
     }
 
-    /// Returns the cluster and the incident number of each pending notification, the oldest first.
+    /// Notes that the receiver has accepted a notification, or a test if `sent` is `None`.
+    pub(super) fn note_success(&mut self, sent: Option<&Notification>, now: Timestamp) {
+        if let Some(sent) = sent {
+            self.pending.remove(sent);
+            if let Some(problem) = sent.ended_problem() {
+                self.endings.insert((sent.cluster.clone(), problem), now);
+            }
+        }
+
+        self.pending.note_success();
+        self.delivery = Some(Delivery {
+            at: now,
+            incident: sent.map(Notification::alert),
+        });
+    }
+
+    /// Notes a failed attempt, and returns whether the notification was given up.
+    pub(super) fn note_failure(
+        &mut self,
+        sent: &Notification,
+        error: &SendError,
+        now: Timestamp,
+    ) -> bool {
+        let is_dropped = self.pending.note_failure(sent, error);
+        if is_dropped {
+            self.note_dropped(sent, error.status(), now);
+        }
+        is_dropped
+    }
+
+    fn note_dropped(&mut self, notification: &Notification, status: Option<u16>, at: Timestamp) {
+        self.dropped.push_front(Dropped {
+            at,
+            incident: notification.alert(),
+            status,
+        });
+        self.dropped.truncate(MAX_DROPPED);
+    }
+
+    /// Returns the cluster and the incident number of each notification that is due.
     pub(super) fn pending(&self) -> impl Iterator<Item = (String, u64)> {
-        self.pending
-            .iter()
-            .map(|pending| (pending.cluster.clone(), pending.incident))
-    }
-
-    pub(super) fn has_several(&self) -> bool {
-        self.pending.len() > 1
-    }
-
-    pub(super) fn mark_oldest_as_sent(&mut self) {
-        self.may_have_sent_oldest = true;
-    }
-
-    pub(super) fn remove_oldest(&mut self) {
-        self.pending.pop_front();
-        self.may_have_sent_oldest = false;
+        self.pending.due().map(Notification::alert)
     }
 
     /// Returns the highest severity among the pending openings and escalations.
     pub(super) fn worst_pending(&self) -> Option<Severity> {
-        let pages = self
-            .pending
-            .iter()
-            .filter(|pending| pending.until.is_none());
+        let pages = self.pending.due().filter(|pending| pending.until.is_none());
         pages.map(|page| page.severity).max()
     }
+}
+
+/// Returns the keys under which a receiver may know an open alert: that of its first finding, and
+/// that of its present cause.
+fn problem_keys(alert: &Alert, reader: &dyn Reader) -> Vec<String> {
+    let first = alert.identity(reader).map(|(first, _)| first);
+    let findings = first.into_iter().chain([&alert.incident.finding]);
+    findings.map(|finding| ProblemKey::of(finding).0).collect()
 }
 
 /// Estimates the severity with which an alert was opened for a receiver. Version 4 of the file did
@@ -296,6 +384,15 @@ fn merge_types(mut state: Value) -> Value {
     state
 }
 
+/// Version 8 notes a failed attempt only for its oldest notification.
+fn add_attempts(mut state: Value) -> Value {
+    let has_failed = state["may_have_sent_oldest"] == true;
+    if let Some(Value::Object(oldest)) = state.pointer_mut("/pending/0") {
+        oldest.insert("has_failed".to_owned(), has_failed.into());
+    }
+    state
+}
+
 /// Returns the name of a receiver's outbox file. The name depends on the receiver's settings, so
 /// that saved alerts cannot reach another receiver after a change of the configuration.
 pub(super) fn file_name(receiver: &Receiver) -> String {
@@ -334,7 +431,8 @@ mod tests {
             false,
             Timestamp(0),
         );
-        outbox.pending.drain(..).map(|sent| sent.event).collect()
+        let sent = std::mem::take(&mut outbox.pending);
+        sent.due().map(|sent| sent.event).collect()
     }
 
     #[test]
@@ -375,6 +473,37 @@ mod tests {
     }
 
     #[test]
+    fn alert_that_ends_without_room_is_listed_as_dropped() {
+        let last = QUEUE_LENGTH as u64;
+        let mut outbox = Outbox::default();
+
+        for is_last_open in [true, false] {
+            let alerts = (0..=last).map(|id| {
+                let mut incident = incident(Severity::Warn, id < last || is_last_open);
+                incident.id = id;
+                alert(&incident)
+            });
+            let (alerts, now) = (Vec::from_iter(alerts), Timestamp(0));
+            outbox.update("prod", &alerts, &receiver(), &Unrestricted, false, now);
+        }
+
+        let dropped = outbox.dropped.iter().map(|it| (it.incident.1, it.status));
+        assert_eq!(Vec::from_iter(dropped), [(last, None)]);
+        assert_eq!(outbox.pending.len(), QUEUE_LENGTH);
+    }
+
+    #[test]
+    fn upgrade_keeps_the_failed_attempt_of_the_oldest() {
+        let alert = alert(&incident(Severity::Warn, true));
+        let opening = Notification::new("prod", &alert, &Unrestricted, Timestamp(0));
+        let old = json!({"pending": [opening], "open": {}, "may_have_sent_oldest": true});
+
+        let outbox: Outbox = serde_json::from_value(add_attempts(old)).unwrap();
+        let entry = outbox.pending.next().unwrap();
+        assert_eq!((&entry.notification, entry.has_failed), (&opening, true));
+    }
+
+    #[test]
     fn changed_receiver_gets_the_ending_of_an_earlier_alert() {
         for (is_open, expected) in [(true, Event::Opened), (false, Event::Resolved)] {
             let restored = Alert {
@@ -403,7 +532,7 @@ mod tests {
                 let now = Timestamp(second * 1_000);
                 outbox.update("prod", &alerts, &receiver(), &Unrestricted, *stands_by, now);
             }
-            Vec::from_iter(outbox.pending.iter().map(|sent| sent.event))
+            Vec::from_iter(outbox.pending.due().map(|sent| sent.event))
         };
 
         let unchanged = [(1, true, true), (5, true, false), (200, true, false)];

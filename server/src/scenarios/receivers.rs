@@ -223,7 +223,7 @@ impl Endpoint {
         self.is_behind = !self.status.is_success();
         self.has_failed |= self.is_behind;
         if self.is_behind {
-            return Err(SendError::Status(self.status));
+            return Err(self.status.into());
         }
 
         let body: Value = serde_json::from_str(text).unwrap();

@@ -3,7 +3,7 @@
 use leptos::prelude::*;
 use zooscope_protocol::api::command;
 use zooscope_protocol::api::settings::{
-    GroupRole, ListedGroup, ListedHeartbeat, ListedReceiver, NamedIncident, Settings,
+    DroppedAlert, GroupRole, ListedGroup, ListedHeartbeat, ListedReceiver, NamedIncident, Settings,
 };
 use zooscope_protocol::text::escape::escape_invisible;
 
@@ -15,6 +15,8 @@ use crate::format::Level;
 use crate::router::{Page, Router};
 use crate::state::{CurrentUser, Fetch, Toasts};
 use crate::{api, text};
+
+const MAX_DROPPED_SHOWN: usize = 3;
 
 pub(super) fn receivers_panel(settings: Fetch<Settings>) -> AnyView {
     let count = Memo::new(move |_| {
@@ -49,7 +51,7 @@ pub(super) fn undelivered_pill(settings: Fetch<Settings>) -> AnyView {
         settings
             .receivers
             .iter()
-            .map(|receiver| u64::from(receiver.undelivered))
+            .map(|receiver| u64::from(receiver.undelivered) + missed_incidents(receiver))
             .sum::<u64>()
     };
     let count = Memo::new(move |_| settings.last_value(total).filter(|count| *count > 0));
@@ -61,6 +63,16 @@ pub(super) fn undelivered_pill(settings: Fetch<Settings>) -> AnyView {
     .into_any()
 }
 
+/// Counts the dropped messages whose incident is still open.
+fn missed_incidents(receiver: &ListedReceiver) -> u64 {
+    let dropped = receiver.dropped.iter();
+    dropped.filter(|dropped| dropped.incident.is_open).count() as u64
+}
+
+fn needs_attention(receiver: &ListedReceiver) -> bool {
+    receiver.failing_since.is_some() || missed_incidents(receiver) > 0
+}
+
 fn row(number: usize, settings: Fetch<Settings>) -> AnyView {
     let receiver = Memo::new(move |_| {
         settings.last_value(|settings| settings.receivers.get(number).cloned())?
@@ -68,26 +80,16 @@ fn row(number: usize, settings: Fetch<Settings>) -> AnyView {
     let part = move |render: fn(&ListedReceiver) -> AnyView| {
         dynamic(move || receiver.get().as_ref().map(render)).into_any()
     };
-    let is_failing = move || {
-        receiver
-            .read()
-            .as_ref()
-            .is_some_and(|receiver| receiver.failing_since.is_some())
-    };
+    let is_failing = move || receiver.read().as_ref().is_some_and(needs_attention);
 
     let cells = Cells {
-        symbol: part(|receiver| {
-            symbol(
-                receiver.failing_since.is_some(),
-                receiver.delivered_at.is_some(),
-            )
-        }),
+        symbol: part(|receiver| symbol(needs_attention(receiver), receiver.delivered_at.is_some())),
         subject: part(|receiver| {
             view! { <b>{receiver.host.clone()}</b> {second_line(receiver.format.clone())} }
                 .into_any()
         }),
         rule: part(|receiver| prose(&text::receiver_filter(receiver)).into_any()),
-        state: part(delivery),
+        state: view! { {part(delivery)} {part(dropped_alerts)} }.into_any(),
         author: ().into_any(),
         tools: test_button(
             number,
@@ -103,7 +105,7 @@ fn heartbeat_row(heartbeat: ListedHeartbeat) -> AnyView {
     let last_call = || called.map(|at| second_line(view! { "Last call at " {moment(at)} }));
 
     let state = match (heartbeat.failing_since, called) {
-        _ if heartbeat.is_withheld => view! { <b class="warn">"Stopped: no alert could be delivered"</b> {last_call()} }.into_any(),
+        _ if heartbeat.is_withheld => view! { <b class="warn">"Stopped: no alert could be delivered"</b> {heartbeat.obstacle.map(|obstacle| second_line(obstacle.sentence()))} {last_call()} }.into_any(),
         (Some(since), _) => view! { <b class="warn">"Failing since " {moment(since)}</b> {second_line(text::failure_status(heartbeat.status))} {last_call()} }.into_any(),
         (None, Some(at)) => view! { "Called at " {moment(at)} }.into_any(),
         (None, None) => view! { <span class="soft">"Not called yet"</span> }.into_any(),
@@ -159,18 +161,35 @@ fn symbol(is_failing: bool, has_worked: bool) -> AnyView {
     }
 }
 
-fn delivery(receiver: &ListedReceiver) -> AnyView {
-    let link = |NamedIncident { id, name, path, .. }: &NamedIncident| {
-        let href = expect_context::<Router>().live_href(Page::Incident(id.to_string()));
-        let label = path
-            .as_ref()
-            .map_or_else(|| name.clone(), |path| format!("{name} in {path}"));
-        second_line(view! { <a class="link" href=href>{escape_invisible(&label)}</a> })
-    };
+fn incident_link(NamedIncident { id, name, path, .. }: &NamedIncident) -> AnyView {
+    let href = expect_context::<Router>().live_href(Page::Incident(id.to_string()));
+    let label = path
+        .as_ref()
+        .map_or_else(|| name.clone(), |path| format!("{name} in {path}"));
+    second_line(view! { <a class="link" href=href>{escape_invisible(&label)}</a> })
+}
 
+fn dropped_alerts(receiver: &ListedReceiver) -> AnyView {
+    let shown = receiver.dropped.iter().take(MAX_DROPPED_SHOWN);
+    let shown = shown.map(dropped_alert).collect_view();
+
+    let rest = receiver.dropped.len().saturating_sub(MAX_DROPPED_SHOWN);
+    let rest = (rest > 0).then(|| second_line(format!("and {rest} more")));
+    view! { {shown} {rest} }.into_any()
+}
+
+fn dropped_alert(dropped: &DroppedAlert) -> AnyView {
+    let reason = match dropped.status {
+        Some(status) => format!("Refused with HTTP {status}"),
+        None => "Too many alerts were waiting".to_owned(),
+    };
+    view! { <div data-testid="dropped-alert"><b class="warn">"Dropped at " {moment(dropped.at)}</b> {second_line(reason)} {incident_link(&dropped.incident)}</div> }.into_any()
+}
+
+fn delivery(receiver: &ListedReceiver) -> AnyView {
     match (receiver.failing_since, receiver.delivered_at) {
         (Some(since), _) => view! { <b class="warn">"Failing since " {moment(since)}</b> {second_line(text::failure_status(receiver.status))} }.into_any(),
-        (None, Some(at)) => view! { "Delivered at " {moment(at)} {receiver.delivered.as_ref().map(link)} }.into_any(),
+        (None, Some(at)) => view! { "Delivered at " {moment(at)} {receiver.delivered.as_ref().map(incident_link)} }.into_any(),
         (None, None) => view! { <span class="soft">"Nothing delivered yet"</span> }.into_any(),
     }
 }

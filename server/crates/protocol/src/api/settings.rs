@@ -34,10 +34,33 @@ pub struct ListedHeartbeat {
     pub called_at: Option<Timestamp>,
     /// When the calls began to fail. The next successful call clears it.
     pub failing_since: Option<Timestamp>,
-    /// The HTTP status of the last failure. `None` if there was no answer.
+    /// The HTTP status of the last failure. `None` if there was no answer. A success status means
+    /// that the service has not counted the call, for example because it has no such check.
     pub status: Option<u16>,
     /// Whether the console has suspended its heartbeat calls because it could not deliver an alert.
     pub is_withheld: bool,
+    /// The reason for `is_withheld`.
+    pub obstacle: Option<AlertObstacle>,
+}
+
+/// Why the console could not alert anyone about a problem.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "snake_case")]
+pub enum AlertObstacle {
+    DetectionHangs,
+    ReceiverFailing,
+    Blind,
+}
+
+impl AlertObstacle {
+    pub fn sentence(self) -> &'static str {
+        match self {
+            Self::DetectionHangs => "The detection of problems hangs.",
+            Self::ReceiverFailing => "A receiver is failing, and no other one gets that alert.",
+            Self::Blind => "A cluster has no live data, and no working receiver gets that alert.",
+        }
+    }
 }
 
 /// The console's role for one cluster in its `[group]`: a set of consoles that agree on which of
@@ -92,6 +115,20 @@ pub struct ListedReceiver {
     pub status: Option<u16>,
     /// The number of this cluster's alerts that wait for delivery while the receiver is failing.
     pub undelivered: u32,
+    /// The latest messages about this cluster's incidents that the console has given up, the newest
+    /// first.
+    pub dropped: Vec<DroppedAlert>,
+}
+
+/// An opening, escalation or ending that will never reach its receiver.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct DroppedAlert {
+    pub at: Timestamp,
+    pub incident: NamedIncident,
+    /// The HTTP status with which the receiver refused the message. `None` if too many messages
+    /// were waiting.
+    pub status: Option<u16>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
