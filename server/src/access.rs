@@ -60,6 +60,9 @@ pub struct Principal {
     pub role_checked_at: Instant,
     /// The caller's session, or `None` if each request carries its own credentials.
     pub session: Option<SessionKey>,
+    /// The hash of the `sid` of the user's session at the OpenID provider, if the provider sent
+    /// one.
+    pub provider_session: Option<[u8; 32]>,
     /// The hash of the API token. `None` for people.
     pub token: Option<[u8; 32]>,
 }
@@ -103,6 +106,7 @@ impl Principal {
             authenticated_at: None,
             role_checked_at: Instant::now(),
             session: None,
+            provider_session: None,
             token: None,
         }
     }

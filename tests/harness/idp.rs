@@ -140,7 +140,7 @@ impl IdentityProvider {
         claims: Option<&Value>,
         method: TokenSignature,
     ) -> String {
-        let token = claims.map(|claims| self.sign(claims, method));
+        let token = claims.map(|claims| self.sign(Some("JWT"), claims, method));
         let mut grants = self.inner.grants.lock();
         let code = format!("code-{}", grants.len());
         grants.insert(
@@ -166,7 +166,14 @@ impl IdentityProvider {
         *self.inner.key_requests.lock()
     }
 
-    pub fn sign(&self, claims: &Value, method: TokenSignature) -> String {
+    /// Signs a logout token with the type that the specification recommends, as Keycloak and
+    /// authentik do.
+    pub fn sign_logout(&self, claims: &Value, method: TokenSignature) -> String {
+        self.sign(Some("logout+jwt"), claims, method)
+    }
+
+    /// Signs a token whose header has `token_type` as its `typ`.
+    pub fn sign(&self, token_type: Option<&str>, claims: &Value, method: TokenSignature) -> String {
         let (alg, kid) = match method {
             TokenSignature::Rsa | TokenSignature::WrongKey | TokenSignature::Tampered => {
                 ("RS256", "rsa")
@@ -182,8 +189,10 @@ impl IdentityProvider {
         let encode = |value: &Value| URL_SAFE_NO_PAD.encode(value.to_string());
         // `jku` tells the reader of a token where to fetch the keys. The console must ignore it, so
         // it points to a port on which nothing listens.
-        let header =
-            json!({"alg": alg, "kid": kid, "typ": "JWT", "jku": "http://127.0.0.1:1/keys"});
+        let mut header = json!({"alg": alg, "kid": kid, "jku": "http://127.0.0.1:1/keys"});
+        if let Some(token_type) = token_type {
+            header["typ"] = json!(token_type);
+        }
         let text = format!("{}.{}", encode(&header), encode(claims));
 
         let rsa = |pair: &RsaKeyPair| {

@@ -96,6 +96,22 @@ impl OidcFixture {
         let code = self.idp.issue_code(&request, Some(&claims), signature);
         self.finish_sign_in(&request, &state_cookie, &code).await
     }
+
+    /// Signs in with a token in which `changes` replace the usual claims.
+    async fn sign_in_with(&self, changes: &Value) -> Reply {
+        self.sign_in(TokenSignature::Rsa, |claims| set_claims(claims, changes))
+            .await
+    }
+
+    async fn session(&self, cookie: &str) -> Reply {
+        self.console.with_cookie(cookie).get("/session").await
+    }
+}
+
+fn set_claims(claims: &mut Value, changes: &Value) {
+    for (name, value) in changes.as_object().unwrap() {
+        set_claim(claims, name, value);
+    }
 }
 
 /// Sets a claim of a token. The value `null` removes the claim.
@@ -205,6 +221,119 @@ async fn provider_signs_in_its_users() {
         .get_json("/session")
         .await;
     assert!(session.subject.ends_with("#sub-7"));
+}
+
+#[tokio::test]
+async fn tokens_of_common_providers_sign_in() {
+    let fixture = OidcFixture::start().await;
+
+    for (provider, changes) in [
+        (
+            "Auth0",
+            json!({"sub": "auth0|5f7c", "updated_at": "2026-12-01T10:59:07.841Z", "auth_time": null}),
+        ),
+        ("Cognito", json!({"email_verified": "true"})),
+        (
+            "Keycloak",
+            json!({"typ": "ID", "azp": CLIENT_ID, "sid": "f3a1", "acr": "1"}),
+        ),
+        (
+            "Zitadel",
+            json!({"aud": [CLIENT_ID, "383168317235462148"], "azp": CLIENT_ID, "groups": {"zk": {"2231": "ops.example"}}}),
+        ),
+        (
+            "AD FS, with one group",
+            json!({"groups": "zk", "preferred_username": "josé"}),
+        ),
+    ] {
+        let reply = fixture.sign_in_with(&changes).await;
+        let cookie = session_cookie(&reply)
+            .unwrap_or_else(|| panic!("{provider}: {}", fixture.console.log()));
+        let user: UserBody = fixture
+            .console
+            .with_cookie(&cookie)
+            .get_json("/session")
+            .await;
+        assert_eq!(user.role, Role::Admin, "{provider}");
+    }
+
+    for changes in [
+        json!({"aud": [CLIENT_ID, "another"], "azp": "another"}),
+        json!({"aud": ["one", "another"], "azp": CLIENT_ID}),
+    ] {
+        let error = assert_refused(&fixture.sign_in_with(&changes).await, &changes.to_string());
+        assert_eq!(error, SignInError::Refused, "{changes}");
+    }
+}
+
+#[tokio::test]
+async fn groups_that_entra_id_leaves_out_are_named() {
+    let fixture = OidcFixture::start().await;
+    let mut changes = json!({
+        "groups": null,
+        "_claim_names": {"groups": "src1"},
+        "_claim_sources": {"src1": {"endpoint": format!("{}/getMemberObjects", fixture.idp.issuer)}},
+    });
+
+    let error = assert_refused(&fixture.sign_in_with(&changes).await, "too many groups");
+    assert_eq!(error, SignInError::GroupsLeftOut);
+    fixture
+        .console
+        .wait_for_log("`_claim_names` instead of the groups", 1)
+        .await;
+
+    // This user has a role that needs no group.
+    changes["sub"] = json!("sub-7");
+    assert!(session_cookie(&fixture.sign_in_with(&changes).await).is_some());
+
+    let other_claim = json!({"groups": null, "_claim_names": {"address": "src1"}});
+    let error = assert_refused(&fixture.sign_in_with(&other_claim).await, "no groups");
+    assert_eq!(error, SignInError::NoRole);
+}
+
+#[tokio::test]
+async fn logout_tokens_of_each_shape_end_the_session() {
+    let mut fixture = OidcFixture::start().await;
+    let shapes = [
+        (Some("logout+jwt"), json!({"sid": "first", "typ": "Logout"})),
+        (Some("JWT"), json!({})),
+        (None, json!({"aud": [CLIENT_ID, "project"]})),
+        (Some("JWT"), json!({"exp": null})),
+        (Some("JWT"), json!({"sub": null, "sid": "first"})),
+    ];
+    let bystander = fixture
+        .sign_in_with(&json!({"sub": "sub-2", "sid": "second"}))
+        .await;
+    let bystander = session_cookie(&bystander).unwrap();
+
+    for (number, (token_type, changes)) in shapes.into_iter().enumerate() {
+        let cookie = session_cookie(&fixture.sign_in_with(&json!({"sid": "first"})).await).unwrap();
+        if changes.get("sub").is_some() {
+            // The provider's ID of the session must outlast a restart.
+            fixture.console.stop().await;
+            fixture.console.restart().await;
+        }
+        assert_eq!(fixture.session(&cookie).await.status, 200);
+
+        let mut claims = fixture
+            .idp
+            .logout_claims("sub-1", &format!("order-{number}"));
+        set_claims(&mut claims, &changes);
+        let token = fixture.idp.sign(token_type, &claims, TokenSignature::Rsa);
+        let reply = post_logout(&fixture, &token).await;
+
+        assert_eq!(
+            reply.status, 200,
+            "{token_type:?} {changes}: {}",
+            reply.text
+        );
+        assert_eq!(
+            fixture.session(&cookie).await.status,
+            401,
+            "{token_type:?} {changes}"
+        );
+        assert_eq!(fixture.session(&bystander).await.status, 200);
+    }
 }
 
 #[tokio::test]
@@ -422,7 +551,13 @@ async fn step_up_needs_fresh_proof_of_same_user() {
     );
 
     let missing = |claims: &mut Value| drop(claims.as_object_mut().unwrap().remove("auth_time"));
-    assert_refused(&step_up(&missing).await, "no proof");
+    let error = assert_refused(&step_up(&missing).await, "no proof");
+    assert_eq!(error, SignInError::NoAuthTime);
+    fixture
+        .console
+        .wait_for_log("a step-up needs the claim `auth_time`", 1)
+        .await;
+
     assert_refused(
         &step_up(&|claims| claims["sub"] = json!("sub-2")).await,
         "another user",
@@ -445,15 +580,7 @@ async fn only_provider_signs_users_out() {
         .await;
     let other = session_cookie(&other).unwrap();
 
-    let is_signed_in = async |cookie: &str| {
-        fixture
-            .console
-            .with_cookie(cookie)
-            .get("/session")
-            .await
-            .status
-            == 200
-    };
+    let is_signed_in = async |cookie: &str| fixture.session(cookie).await.status == 200;
 
     let valid = || fixture.idp.logout_claims("sub-1", "order-1");
     let invalid = invalid_logout_tokens(valid);
@@ -464,7 +591,7 @@ async fn only_provider_signs_users_out() {
             tokio::time::sleep(Duration::from_millis(1_100)).await;
         }
 
-        let reply = post_logout(&fixture, &fixture.idp.sign(claims, *signature)).await;
+        let reply = post_logout(&fixture, &fixture.idp.sign_logout(claims, *signature)).await;
         assert_eq!(reply.status, 400, "{what} {signature:?}: {}", reply.text);
         assert!(
             is_signed_in(&first).await && is_signed_in(&second).await,
@@ -484,7 +611,7 @@ async fn only_provider_signs_users_out() {
     let mut stream = user.stream(Codec::Json).await;
     stream.load(View::Overview).await;
 
-    let token = fixture.idp.sign(&valid(), TokenSignature::Rsa);
+    let token = fixture.idp.sign_logout(&valid(), TokenSignature::Rsa);
     let reply = post_logout(&fixture, &token).await;
     assert_eq!(reply.status, 200, "{}", reply.text);
     assert_eq!(reply.headers["cache-control"], "no-store");
@@ -526,7 +653,7 @@ async fn assert_logout_flood_is_throttled(fixture: &OidcFixture) {
             let claims = fixture
                 .idp
                 .logout_claims("nobody", &format!("flood-{number}"));
-            let token = fixture.idp.sign(&claims, TokenSignature::WrongKey);
+            let token = fixture.idp.sign_logout(&claims, TokenSignature::WrongKey);
             async move { post_logout(fixture, &token).await.status }
         });
 
@@ -557,7 +684,7 @@ fn invalid_logout_tokens(valid: impl Fn() -> Value) -> Vec<(&'static str, Value,
         ("old iat", json!({"iat": now - 3_600})),
         ("future iat", json!({"iat": now + 3_600})),
         ("no iat", json!({"iat": null})),
-        ("no sub", json!({"sub": null})),
+        ("neither sub nor sid", json!({"sub": null})),
         ("empty sub", json!({"sub": ""})),
         ("no jti", json!({"jti": null})),
         ("a nonce", json!({"nonce": "n"})),
@@ -576,9 +703,7 @@ fn invalid_logout_tokens(valid: impl Fn() -> Value) -> Vec<(&'static str, Value,
         ),
     ] {
         let mut claims = valid();
-        for (key, value) in change.as_object().unwrap() {
-            set_claim(&mut claims, key, value);
-        }
+        set_claims(&mut claims, &change);
         invalid.push((what, claims, TokenSignature::Rsa));
     }
 

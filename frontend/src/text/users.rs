@@ -47,6 +47,12 @@ pub fn sign_in_error(reason: SignInError) -> &'static str {
             "The identity provider rejected the sign-in. Sign in again, or check the console's log."
         }
         SignInError::NoRole => "Your account has no role in this console. Ask an administrator.",
+        SignInError::GroupsLeftOut => {
+            "The identity provider did not send your groups, because you are in too many. Ask an administrator to send only the groups of this application."
+        }
+        SignInError::NoAuthTime => {
+            "The identity provider does not say when you signed in, so your identity cannot be confirmed. Ask an administrator to add the claim `auth_time` to the ID token."
+        }
         SignInError::Ended => "Your session has ended. Sign in again.",
     }
 }

@@ -237,7 +237,7 @@ impl Authenticator {
             AuthMode::Oidc => oidc_changed,
             _ => false,
         };
-        Ok(self.sessions.end_where(has_changed))
+        Ok(self.sessions.end_where(has_changed).len())
     }
 
     /// Saves failed logins and sessions every second, so that they survive a crash.

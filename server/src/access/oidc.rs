@@ -9,15 +9,15 @@ use std::time::{Duration, Instant};
 
 use openidconnect::core::{
     CoreAuthDisplay, CoreAuthPrompt, CoreErrorResponseType, CoreGenderClaim, CoreJsonWebKey,
-    CoreJweContentEncryptionAlgorithm, CoreJwsSigningAlgorithm, CoreProviderMetadata,
-    CoreResponseType, CoreRevocableToken, CoreRevocationErrorResponse,
+    CoreJsonWebKeySet, CoreJweContentEncryptionAlgorithm, CoreJwsSigningAlgorithm,
+    CoreProviderMetadata, CoreResponseType, CoreRevocableToken, CoreRevocationErrorResponse,
     CoreTokenIntrospectionResponse, CoreTokenType,
 };
 use openidconnect::{
     AdditionalClaims, AuthenticationFlow, AuthorizationCode, Client, ClientId, ClientSecret,
     CsrfToken, EmptyExtraTokenFields, HttpRequest, HttpResponse, IdToken, IdTokenClaims,
-    IdTokenFields, IssuerUrl, Nonce, NonceVerifier, PkceCodeChallenge, PkceCodeVerifier,
-    RedirectUrl, Scope, StandardErrorResponse, StandardTokenResponse, TokenResponse as _,
+    IdTokenFields, IssuerUrl, Nonce, PkceCodeChallenge, PkceCodeVerifier, RedirectUrl, Scope,
+    StandardErrorResponse, StandardTokenResponse, TokenResponse as _,
 };
 use parking_lot::{Mutex, RwLock};
 use serde::{Deserialize, Serialize};
@@ -26,6 +26,7 @@ use zooscope_host::error_chain;
 use zooscope_host::secret::{random_id, sha256};
 use zooscope_protocol::access::auth::AuthMode;
 
+pub use self::logout::Logout;
 use super::Principal;
 use super::settings::{Oidc, Roles};
 use crate::{clock, http_client};
@@ -84,12 +85,20 @@ type ConfiguredClient = Client<
     openidconnect::EndpointMaybeSet,
 >;
 
+/// The endpoints and keys that the provider has published.
+#[derive(Debug)]
+struct Metadata {
+    client: ConfiguredClient,
+    keys: CoreJsonWebKeySet,
+    fetched_at: Instant,
+}
+
 #[derive(Debug)]
 pub struct Provider {
     config: Oidc,
     roles: RwLock<Roles>,
     http: reqwest::Client,
-    client_cache: tokio::sync::Mutex<Option<(Arc<ConfiguredClient>, Instant)>>,
+    metadata: tokio::sync::Mutex<Option<Arc<Metadata>>>,
     pending_logins: Mutex<HashMap<[u8; 32], PendingLogin>>,
     logout_tokens: Mutex<logout::LogoutTokens>,
 }
@@ -139,6 +148,13 @@ pub enum Error {
     Token(String),
     #[error("`{0}` has no role")]
     NoRole(String),
+    #[error(
+        "the ID token of `{0}` has `_claim_names` instead of the groups, because the user is in too many; make the provider send \
+         only the groups that are assigned to this application"
+    )]
+    GroupsLeftOut(String),
+    #[error("a step-up needs the claim `auth_time`; make the provider add it to the ID token")]
+    NoAuthTime,
 }
 
 impl Provider {
@@ -155,7 +171,7 @@ impl Provider {
             roles: RwLock::new(config.roles.clone()),
             http: http_client::for_url(&config.issuer)?,
             config,
-            client_cache: tokio::sync::Mutex::default(),
+            metadata: tokio::sync::Mutex::default(),
             pending_logins: Mutex::default(),
             logout_tokens: Mutex::default(),
         })
@@ -174,9 +190,10 @@ impl Provider {
         step_up_subject: Option<String>,
         address: IpAddr,
     ) -> Result<LoginRedirect, Error> {
-        let client = self.client(Self::METADATA_MAX_AGE).await?;
+        let metadata = self.metadata(Self::METADATA_MAX_AGE).await?;
         let (challenge, verifier) = PkceCodeChallenge::new_random_sha256();
-        let mut request = client
+        let mut request = metadata
+            .client
             .authorize_url(
                 AuthenticationFlow::<CoreResponseType>::AuthorizationCode,
                 || CsrfToken::new(random_id()),
@@ -261,10 +278,11 @@ impl Provider {
         }
 
         let code = callback.code.ok_or(Error::Mismatch("no code"))?;
-        let client = self.client(Self::METADATA_MAX_AGE).await?;
+        let metadata = self.metadata(Self::METADATA_MAX_AGE).await?;
         let http = self.http.clone();
         let http = move |request| send_request(http.clone(), request);
-        let tokens = client
+        let tokens = metadata
+            .client
             .exchange_code(AuthorizationCode::new(code))
             .map_err(provider_error)?
             .set_pkce_verifier(login.verifier)
@@ -274,7 +292,9 @@ impl Provider {
         let token = tokens
             .id_token()
             .ok_or_else(|| Error::Token("missing ID token".to_owned()))?;
-        let claims = self.verify_token(token, &login.nonce).await?;
+        let claims = self
+            .verify(|metadata| verify_id_token(token, &login.nonce, &metadata.client))
+            .await?;
         let principal = self.principal(claims, address, login.step_up_subject.is_some())?;
         if login
             .step_up_subject
@@ -286,31 +306,20 @@ impl Provider {
         Ok((principal, login.return_to))
     }
 
-    /// Verifies a token. After a failure, it retries with fresh keys from the provider, which are
-    /// fetched at most once a minute.
-    async fn verify_token<'a>(
-        &self,
-        token: &'a Token,
-        nonce: impl NonceVerifier + Copy,
-    ) -> Result<&'a TokenClaims, Error> {
-        let verify = move |client: &ConfiguredClient| {
-            let verifier = client.id_token_verifier().set_allowed_algs(ALGORITHMS);
-            token
-                .claims(&verifier, nonce)
-                .map_err(|error| Error::Token(error_chain(&error)))
+    /// Verifies a token with `check`. After a failure, it retries with fresh keys from the
+    /// provider, which are fetched at most once a minute.
+    async fn verify<T>(&self, check: impl Fn(&Metadata) -> Result<T, Error>) -> Result<T, Error> {
+        let known = self.metadata(Self::METADATA_MAX_AGE).await?;
+        let error = match check(&known) {
+            Ok(verified) => return Ok(verified),
+            Err(error) => error,
         };
 
-        let known = self.client(Self::METADATA_MAX_AGE).await?;
-        let result = verify(&known);
-        if result.is_ok() {
-            return result;
-        }
-
-        let newest = self.client(Self::METADATA_MIN_AGE).await?;
+        let newest = self.metadata(Self::METADATA_MIN_AGE).await?;
         if Arc::ptr_eq(&newest, &known) {
-            result
+            Err(error)
         } else {
-            verify(&newest)
+            check(&newest)
         }
     }
 
@@ -321,7 +330,8 @@ impl Provider {
         is_step_up: bool,
     ) -> Result<Principal, Error> {
         let now = clock::now().0 / 1_000;
-        if let Some(not_before) = claims.additional_claims().all.get("nbf")
+        let additional = &claims.additional_claims().all;
+        if let Some(not_before) = additional.get("nbf")
             && not_before
                 .as_i64()
                 .is_none_or(|seconds| seconds > now + Self::MAX_CLOCK_SKEW_SECONDS)
@@ -330,7 +340,7 @@ impl Provider {
         }
 
         let age = claims.auth_time().map(|time| now - time.timestamp());
-        if is_step_up && age.is_none_or(|age| age.abs() > Self::MAX_CLOCK_SKEW_SECONDS) {
+        if is_step_up && age.ok_or(Error::NoAuthTime)?.abs() > Self::MAX_CLOCK_SKEW_SECONDS {
             return Err(Error::Token(
                 "the user didn't authenticate again".to_owned(),
             ));
@@ -339,26 +349,25 @@ impl Provider {
         // The provider may have authenticated the user long ago.
         let age = age.map(|age| Duration::from_secs(u64::try_from(age).unwrap_or(0)));
         let authenticated_at = age.and_then(|age| Instant::now().checked_sub(age));
-        let groups: BTreeSet<String> = match claims
-            .additional_claims()
-            .all
-            .get(&self.config.groups_claim)
-        {
-            Some(Value::Array(groups)) => groups
-                .iter()
-                .filter_map(Value::as_str)
-                .map(str::to_owned)
-                .collect(),
-            Some(Value::String(group)) => BTreeSet::from([group.clone()]),
-            _ => BTreeSet::new(),
-        };
+        let groups = read_groups(additional, &self.config.groups_claim);
 
         let subject = self.subject(claims.subject())?;
         let role_checked_at = Instant::now();
         let roles = self.roles.read();
-        let (role, approver) = roles
-            .highest_role(claims.subject(), &groups)
-            .ok_or_else(|| Error::NoRole(subject.clone()))?;
+        let role = roles.highest_role(
+            claims.subject(),
+            groups.as_ref().unwrap_or(&BTreeSet::new()),
+        );
+        let (role, approver) = match (role, groups) {
+            (Some(role), Some(_)) => role,
+            (Some(role), None) => {
+                let error = Error::GroupsLeftOut(subject.clone());
+                tracing::warn!(%error, "the user gets no role from a group");
+                role
+            }
+            (None, Some(_)) => return Err(Error::NoRole(subject)),
+            (None, None) => return Err(Error::GroupsLeftOut(subject)),
+        };
 
         let is_printable =
             |name: &&str| !name.is_empty() && name.len() <= 200 && !name.contains(char::is_control);
@@ -366,8 +375,10 @@ impl Provider {
         let name = name.filter(is_printable).unwrap_or(claims.subject());
         let principal = Principal::new(AuthMode::Oidc, subject, name, role, address);
 
+        let provider_session = additional.get("sid").and_then(Value::as_str);
         Ok(Principal {
             approver,
+            provider_session: provider_session.map(|id| sha256(id.as_bytes())),
             authenticated_at,
             role_checked_at,
             ..principal
@@ -383,15 +394,14 @@ impl Provider {
         Ok(format!("oidc:{}#{subject}", self.config.issuer))
     }
 
-    /// Returns a client with the provider's endpoints and keys. Cached ones are used unless they
-    /// are older than `max_age`.
-    async fn client(&self, max_age: Duration) -> Result<Arc<ConfiguredClient>, Error> {
-        let mut cache = self.client_cache.lock().await;
-        if let Some((client, _)) = cache
+    /// Returns the cached metadata, or fetches it if it is older than `max_age`.
+    async fn metadata(&self, max_age: Duration) -> Result<Arc<Metadata>, Error> {
+        let mut cache = self.metadata.lock().await;
+        if let Some(cached) = cache
             .as_ref()
-            .filter(|(_, fetched_at)| fetched_at.elapsed() < max_age)
+            .filter(|cached| cached.fetched_at.elapsed() < max_age)
         {
-            return Ok(client.clone());
+            return Ok(cached.clone());
         }
 
         let Oidc {
@@ -409,12 +419,63 @@ impl Provider {
             .await
             .map_err(provider_error)?;
 
+        let keys = metadata.jwks().clone();
         let secret = client_secret.map(|secret| ClientSecret::new(secret.expose().to_owned()));
         let client = Client::from_provider_metadata(metadata, ClientId::new(client_id), secret);
-        let client = Arc::new(client.set_redirect_uri(redirect_url));
-        *cache = Some((client.clone(), Instant::now()));
-        Ok(client)
+        let metadata = Metadata {
+            client: client.set_redirect_uri(redirect_url),
+            keys,
+            fetched_at: Instant::now(),
+        };
+        Ok(cache.insert(Arc::new(metadata)).clone())
     }
+}
+
+fn verify_id_token<'a>(
+    token: &'a Token,
+    nonce: &Nonce,
+    client: &ConfiguredClient,
+) -> Result<&'a TokenClaims, Error> {
+    let verifier = client
+        .id_token_verifier()
+        .set_allowed_algs(ALGORITHMS)
+        .set_other_audience_verifier_fn(|_| true);
+    let claims = token
+        .claims(&verifier, nonce)
+        .map_err(|error| Error::Token(error_chain(&error)))?;
+
+    // Zitadel lists its project as a second audience. `azp` names the client to which such a token
+    // was issued.
+    if claims.audiences().len() > 1 && claims.authorized_party() != Some(client.client_id()) {
+        let why = "it has several audiences, and `azp` does not name this client";
+        return Err(Error::Token(why.to_owned()));
+    }
+    Ok(claims)
+}
+
+/// Returns the groups in the claim `name`, or `None` if the token only says where to fetch them.
+/// Entra ID does that for a user with more than 200 groups.
+fn read_groups(claims: &Map<String, Value>, name: &str) -> Option<BTreeSet<String>> {
+    let is_left_out = claims
+        .get("_claim_names")
+        .is_some_and(|names| names.get(name).is_some());
+
+    Some(match claims.get(name) {
+        Some(Value::Array(groups)) => groups
+            .iter()
+            .filter_map(Value::as_str)
+            .map(str::to_owned)
+            .collect(),
+        Some(Value::String(group)) => BTreeSet::from([group.clone()]),
+        // Zitadel maps each role of the user to the organisations in which it is granted.
+        Some(Value::Object(roles)) => roles
+            .iter()
+            .filter(|(_, grants)| grants.as_object().is_some_and(|grants| !grants.is_empty()))
+            .map(|(role, _)| role.clone())
+            .collect(),
+        None if is_left_out => return None,
+        _ => BTreeSet::new(),
+    })
 }
 
 fn provider_error(error: impl std::error::Error + 'static) -> Error {

@@ -19,7 +19,10 @@ use super::{Principal, SessionKey};
 use crate::clock;
 
 pub(crate) const FILE: &str = "sessions.json";
-pub(crate) const SCHEMA: DocumentSchema = DocumentSchema { steps: &[] };
+pub(crate) const SCHEMA: DocumentSchema = DocumentSchema {
+    // Version 2 adds `provider_session`, which is optional.
+    steps: &[|content| content],
+};
 const MAX_AGENT_CHARS: usize = 200;
 
 #[derive(Debug)]
@@ -57,6 +60,7 @@ struct SavedSession {
     role: Role,
     mode: AuthMode,
     approver: bool,
+    provider_session: Option<[u8; 32]>,
     /// The session's public id.
     name: String,
     agent: String,
@@ -76,6 +80,7 @@ impl SavedSession {
             role,
             mode,
             approver,
+            provider_session,
             authenticated_at,
             ..
         } = session.principal.clone();
@@ -88,6 +93,7 @@ impl SavedSession {
             role,
             mode,
             approver,
+            provider_session,
             name: session.public_id.clone(),
             agent: session.agent.clone(),
             address: session.address,
@@ -116,6 +122,7 @@ impl SavedSession {
         } = self;
         let principal = Principal {
             approver: self.approver,
+            provider_session: self.provider_session,
             authenticated_at: self.authenticated_at.and_then(instant),
             session: Some(key),
             ..Principal::new(self.mode, self.subject, &self.user, self.role, address)
@@ -184,17 +191,18 @@ impl Sessions {
         write_atomic_unsynced(&file, &SCHEMA.encode(&saved))
     }
 
-    /// Ends matching sessions, and returns how many.
-    fn remove(&self, matches: impl Fn(&SessionKey, &UserSession) -> bool) -> usize {
-        let ended = self
+    /// Ends matching sessions, and returns the user of each.
+    fn remove(&self, matches: impl Fn(&SessionKey, &UserSession) -> bool) -> Vec<Principal> {
+        let ended: Vec<_> = self
             .sessions
             .lock()
             .extract_if(|key, session| matches(key, session))
-            .count();
+            .map(|(_, session)| session.principal)
+            .collect();
 
         // An ended session must not return after a crash, so the file is deleted now. Unlike
         // writing, that works even on a full disk.
-        if ended > 0 {
+        if !ended.is_empty() {
             let file = self.file.lock();
             let removed = std::fs::remove_file(&*file)
                 .and_then(|()| file.parent().map_or(Ok(()), sync_folder));
@@ -277,8 +285,8 @@ impl Sessions {
         self.remove(|own, _| own == key);
     }
 
-    /// Ends the sessions of matching users, and returns how many.
-    pub fn end_where(&self, matches: impl Fn(&Principal) -> bool) -> usize {
+    /// Ends the sessions of matching users, and returns the user of each.
+    pub fn end_where(&self, matches: impl Fn(&Principal) -> bool) -> Vec<Principal> {
         self.remove(|_, session| matches(&session.principal))
     }
 
@@ -324,6 +332,7 @@ impl Sessions {
         self.remove(|key, session| {
             session.principal.subject == subject && matches(key, &session.public_id)
         })
+        .len()
     }
 
     fn is_active(&self, session: &UserSession, now: Instant) -> bool {

@@ -320,7 +320,7 @@ pub(super) async fn oidc_backchannel(
         return Err(SignInRefusal::LogoutTokenMissing.into());
     };
 
-    let subject = provider
+    let logout = provider
         .verify_logout_token(&logout_token)
         .await
         .map_err(|error| {
@@ -335,13 +335,18 @@ pub(super) async fn oidc_backchannel(
     let ended = app
         .authenticator
         .sessions
-        .end_where(|principal| principal.subject == subject);
-    tracing::info!(subject, ended, "the OpenID provider signed a user out");
+        .end_where(|principal| logout.ends(principal));
+    let subject = ended.first().map(|principal| principal.subject.as_str());
+    tracing::info!(
+        subject,
+        ended = ended.len(),
+        "the OpenID provider signed a user out"
+    );
 
-    if ended > 0 {
+    if let Some(subject) = subject {
         let detail = AuditDetail::SignedOutByProvider {
             subject: Verbatim::new(subject),
-            sessions: ended as u64,
+            sessions: ended.len() as u64,
         };
         let author = Author::unauthenticated("the OpenID provider", address);
         app.audit
@@ -385,6 +390,8 @@ async fn reject_login(app: &App, address: IpAddr, error: &Error) -> Response {
         Error::Mismatch(_) => SignInError::UnknownAttempt,
         Error::Refused(_) | Error::Token(_) => SignInError::Refused,
         Error::NoRole(_) => SignInError::NoRole,
+        Error::GroupsLeftOut(_) => SignInError::GroupsLeftOut,
+        Error::NoAuthTime => SignInError::NoAuthTime,
     };
     redirect_to_login(app, shown)
 }

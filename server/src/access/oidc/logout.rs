@@ -2,15 +2,23 @@
 //! Logout 1.0).
 //!
 //! <https://openid.net/specs/openid-connect-backchannel-1_0.html>
+//!
+//! `openidconnect` can verify a token only as an ID token, which must have `sub` and `exp`. A
+//! logout token may lack both, so this module uses the library only for the signature.
 
 use std::collections::HashMap;
-use std::str::FromStr as _;
 use std::time::{Duration, Instant};
 
-use openidconnect::Nonce;
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use openidconnect::core::{CoreJsonWebKeySet, CoreJwsSigningAlgorithm};
+use openidconnect::{JsonWebKey as _, JsonWebKeyId};
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use super::{Error, Provider, Token, TokenClaims, sha256};
+use super::{ALGORITHMS, Error, Provider, sha256};
+use crate::access::Principal;
 use crate::clock;
 
 const LOGOUT_EVENT: &str = "http://schemas.openid.net/event/backchannel-logout";
@@ -29,21 +37,100 @@ pub(super) struct LogoutTokens {
     tokens_in_window: u32,
 }
 
+/// The sessions that a logout token ends.
+#[derive(Debug)]
+pub enum Logout {
+    /// All sessions of the user with this [`Principal::subject`].
+    User(String),
+    /// The sessions with this [`Principal::provider_session`].
+    ProviderSession([u8; 32]),
+}
+
+impl Logout {
+    pub fn ends(&self, principal: &Principal) -> bool {
+        match self {
+            Self::User(subject) => principal.subject == *subject,
+            Self::ProviderSession(hash) => principal.provider_session == Some(*hash),
+        }
+    }
+}
+
+/// The header of a token. `typ` is ignored, because providers send `logout+jwt`, `JWT` or nothing.
+/// The claim `events` identifies a logout token.
+#[derive(Deserialize)]
+struct Header {
+    alg: CoreJwsSigningAlgorithm,
+    kid: Option<JsonWebKeyId>,
+    crit: Option<Value>,
+}
+
+#[derive(Deserialize)]
+struct LogoutClaims {
+    iss: String,
+    /// One client ID, or a list of them.
+    aud: Value,
+    iat: f64,
+    /// The specification requires this claim only since its errata of 2023.
+    exp: Option<f64>,
+    jti: String,
+    events: Value,
+    sub: Option<String>,
+    sid: Option<String>,
+    nonce: Option<Value>,
+}
+
 impl Provider {
-    /// Verifies a logout token. Returns the subject to sign out, in the form that
-    /// [`crate::access::Principal`] uses.
-    pub async fn verify_logout_token(&self, token: &str) -> Result<String, Error> {
+    /// Verifies a logout token, and returns the sessions to end.
+    pub async fn verify_logout_token(&self, token: &str) -> Result<Logout, Error> {
         if token.len() > MAX_TOKEN_BYTES {
-            return Err(Error::Token("too long".to_owned()));
+            return Err(invalid("too long"));
         }
 
         self.check_rate()?;
-        let token = Token::from_str(token).map_err(|_| Error::Token("malformed".to_owned()))?;
-        let claims = self.verify_token(&token, reject_nonce).await?;
-        let id = check_claims(claims)?;
-        let subject = self.subject(claims.subject())?;
-        self.mark_used(id)?;
-        Ok(subject)
+        let claims = self
+            .verify(|metadata| verify_signature(token, &metadata.keys))
+            .await?;
+        self.check_claims(&claims)?;
+
+        let logout = match (&claims.sub, &claims.sid) {
+            (Some(subject), _) => Logout::User(self.subject(subject)?),
+            (None, Some(id)) => Logout::ProviderSession(sha256(id.as_bytes())),
+            (None, None) => return Err(invalid("it has neither `sub` nor `sid`")),
+        };
+        self.mark_used(&claims.jti)?;
+        Ok(logout)
+    }
+
+    fn check_claims(&self, claims: &LogoutClaims) -> Result<(), Error> {
+        if claims.iss != self.config.issuer {
+            return Err(invalid("`iss` is not `auth.oidc.issuer`"));
+        }
+        let audiences = claims
+            .aud
+            .as_array()
+            .map_or(std::slice::from_ref(&claims.aud), Vec::as_slice);
+        if !audiences
+            .iter()
+            .any(|audience| audience.as_str() == Some(&self.config.client_id))
+        {
+            return Err(invalid("`aud` lacks `auth.oidc.client_id`"));
+        }
+
+        // ID tokens have a nonce, but logout tokens do not.
+        if claims.nonce.is_some() || !claims.events[LOGOUT_EVENT].is_object() {
+            return Err(invalid("not a logout token"));
+        }
+        if claims.jti.is_empty() {
+            return Err(invalid("`jti` is empty"));
+        }
+
+        let now = clock::now().0 / 1_000;
+        let age = now.saturating_sub(claims.iat as i64);
+        let has_expired = claims.exp.is_some_and(|expires| expires as i64 <= now);
+        if has_expired || !(-Self::MAX_CLOCK_SKEW_SECONDS..=MAX_AGE_SECONDS).contains(&age) {
+            return Err(invalid("expired"));
+        }
+        Ok(())
     }
 
     fn check_rate(&self) -> Result<(), Error> {
@@ -80,39 +167,47 @@ impl Provider {
 
         match tokens.used.insert(sha256(id.as_bytes()), Instant::now()) {
             None => Ok(()),
-            Some(_) => Err(Error::Token("used before".to_owned())),
+            Some(_) => Err(invalid("used before")),
         }
     }
 }
 
-/// Fails if the token has a nonce. ID tokens have one, but logout tokens do not.
-fn reject_nonce(nonce: Option<&Nonce>) -> Result<(), String> {
-    if nonce.is_some() {
-        Err("it has a nonce".to_owned())
-    } else {
-        Ok(())
+/// Returns the claims of a token that one of `keys` has signed.
+fn verify_signature(token: &str, keys: &CoreJsonWebKeySet) -> Result<LogoutClaims, Error> {
+    let (signed, signature) = token.rsplit_once('.').ok_or_else(|| invalid("malformed"))?;
+    let (header, claims) = signed.split_once('.').ok_or_else(|| invalid("malformed"))?;
+    let header: Header = parse_part(header)?;
+    // RFC 7515 forbids ignoring the extensions that `crit` lists.
+    if !ALGORITHMS.contains(&header.alg) || header.crit.is_some() {
+        return Err(invalid("its algorithm or an extension is not supported"));
     }
+
+    let signature = decode_part(signature)?;
+    let is_signed = keys
+        .keys()
+        .iter()
+        .filter(|key| header.kid.is_none() || key.key_id() == header.kid.as_ref())
+        .any(|key| {
+            key.verify_signature(&header.alg, signed.as_bytes(), &signature)
+                .is_ok()
+        });
+    if !is_signed {
+        return Err(invalid("no key of the provider has signed it"));
+    }
+
+    parse_part(claims)
 }
 
-/// Checks the claims of a logout token, and returns the token's id.
-fn check_claims(claims: &TokenClaims) -> Result<&str, Error> {
-    let invalid = |why: &str| Error::Token(why.to_owned());
-    let additional = &claims.additional_claims().all;
-    let event = additional
-        .get("events")
-        .and_then(|events| events.get(LOGOUT_EVENT));
-    if !event.is_some_and(Value::is_object) {
-        return Err(invalid("not a logout token"));
-    }
+fn decode_part(part: &str) -> Result<Vec<u8>, Error> {
+    URL_SAFE_NO_PAD
+        .decode(part)
+        .map_err(|_| invalid("malformed"))
+}
 
-    let age = clock::now().0 / 1_000 - claims.issue_time().timestamp();
-    if !(-Provider::MAX_CLOCK_SKEW_SECONDS..=MAX_AGE_SECONDS).contains(&age) {
-        return Err(invalid("expired"));
-    }
+fn parse_part<T: DeserializeOwned>(part: &str) -> Result<T, Error> {
+    serde_json::from_slice(&decode_part(part)?).map_err(|error| Error::Token(error.to_string()))
+}
 
-    let id = additional
-        .get("jti")
-        .and_then(Value::as_str)
-        .filter(|id| !id.is_empty());
-    id.ok_or_else(|| invalid("missing `jti`"))
+fn invalid(why: &str) -> Error {
+    Error::Token(why.to_owned())
 }

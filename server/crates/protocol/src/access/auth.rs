@@ -66,6 +66,10 @@ pub enum SignInError {
     Refused,
     /// The user has no role here.
     NoRole,
+    /// The provider left the groups out of the token, so the user's role is unknown.
+    GroupsLeftOut,
+    /// The provider did not say when the user authenticated, which a step-up needs.
+    NoAuthTime,
     /// The session ended before the user signed in again.
     Ended,
 }
