@@ -1,10 +1,11 @@
 //! Authenticates callers, authorizes their actions, and redacts the answers that they get.
 
+use std::borrow::Cow;
 use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
-use axum::http::HeaderMap;
 use axum::http::header::AsHeaderName;
+use axum::http::{HeaderMap, HeaderValue};
 use zooscope_protocol::Refusal;
 use zooscope_protocol::access::auth::{AuthMode, Role};
 use zooscope_protocol::action::refusal::SignInRefusal;
@@ -135,6 +136,16 @@ pub fn single_header(headers: &HeaderMap, name: impl AsHeaderName) -> Option<&st
     match (values.next(), values.next()) {
         (Some(value), None) => value.to_str().ok(),
         _ => None,
+    }
+}
+
+/// Returns the text of a header that may contain names. nginx and oauth2-proxy send UTF-8, and
+/// Apache's `mod_auth_openidc` sends ISO 8859-1.
+pub fn header_text(value: &HeaderValue) -> Cow<'_, str> {
+    let bytes = value.as_bytes();
+    match str::from_utf8(bytes) {
+        Ok(text) => text.into(),
+        Err(_) => bytes.iter().copied().map(char::from).collect(),
     }
 }
 

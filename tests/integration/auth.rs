@@ -230,6 +230,17 @@ async fn only_trusted_proxy_names_user() {
     );
     assert!(session.approver && session.mode == AuthMode::Proxy);
 
+    let accents = [
+        secret,
+        ("x-forwarded-user", "josé"),
+        ("x-forwarded-groups", "sre,Büro München"),
+    ];
+    let session: UserBody = console.with_headers(&accents).get_json("/session").await;
+    assert_eq!(
+        (session.name.as_str(), session.role),
+        ("josé", Role::Operator)
+    );
+
     for wrong in [
         vec![],
         vec![user, groups],

@@ -1,6 +1,6 @@
 //! Authenticates callers: turns the headers and the peer address of a request into a [`Principal`].
 
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -27,7 +27,7 @@ use super::password::{MAX_PASSWORD_BYTES, Verifier};
 use super::sessions::Sessions;
 use super::settings::{Auth, contains_address};
 use super::throttle::LoginThrottle;
-use super::{LOOPBACK_SUBJECT, Principal, access_key, proxy, single_header};
+use super::{LOOPBACK_SUBJECT, Principal, access_key, header_text, proxy, single_header};
 use crate::clock;
 
 #[derive(Debug)]
@@ -367,17 +367,18 @@ impl Authenticator {
     /// The address of the client: the last one in `X-Forwarded-For` that is not a trusted proxy.
     pub fn client_address(&self, headers: &HeaderMap, peer: IpAddr) -> IpAddr {
         let mut address = peer.to_canonical();
-        let lines = headers
+        let lines: Vec<_> = headers
             .get_all("x-forwarded-for")
             .iter()
-            .filter_map(|line| line.to_str().ok());
-        let hops: Vec<&str> = lines.flat_map(|line| line.split(',')).collect();
+            .map(header_text)
+            .collect();
+        let hops = lines.iter().flat_map(|line| line.split(','));
 
         // Each proxy appends the address of its own peer. So the list is read from the end, and an
         // entry is believed only if a trusted proxy has added it.
-        for hop in hops.into_iter().rev() {
-            match hop.trim().parse::<IpAddr>() {
-                Ok(hop) if self.is_trusted_proxy(address) => address = hop.to_canonical(),
+        for hop in hops.rev() {
+            match parse_hop(hop.trim()) {
+                Some(hop) if self.is_trusted_proxy(address) => address = hop.to_canonical(),
                 _ => break,
             }
         }
@@ -562,6 +563,15 @@ impl Authenticator {
     }
 }
 
+/// Parses an entry of `X-Forwarded-For`. Azure's Application Gateway appends the client's port, and
+/// AWS's load balancer can too.
+fn parse_hop(hop: &str) -> Option<IpAddr> {
+    match hop.parse::<SocketAddr>() {
+        Ok(socket) => Some(socket.ip()),
+        Err(_) => hop.trim_matches(['[', ']']).parse().ok(),
+    }
+}
+
 fn bearer_token(headers: &HeaderMap) -> Option<&str> {
     single_header(headers, AUTHORIZATION)?.strip_prefix("Bearer ")
 }
@@ -613,13 +623,13 @@ fn settings_hash(auth: &Auth, access_key: Option<&Secret>, principal: &Principal
 
 /// The value of a cookie, unless it is missing or repeated.
 pub fn cookie_value<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
-    let lines = headers
+    // The cookies of other applications on this host may contain any bytes, so each cookie is
+    // decoded alone.
+    let pairs = headers
         .get_all(COOKIE)
         .iter()
-        .filter_map(|line| line.to_str().ok());
-    let pairs = lines
-        .flat_map(|line| line.split(';'))
-        .filter_map(|pair| pair.trim().split_once('='));
+        .flat_map(|line| line.as_bytes().split(|byte| *byte == b';'))
+        .filter_map(|pair| str::from_utf8(pair.trim_ascii()).ok()?.split_once('='));
     let mut values = pairs
         .filter(|(key, _)| *key == name)
         .map(|(_, value)| value);

@@ -9,7 +9,7 @@ use zooscope_protocol::access::auth::AuthMode;
 use zooscope_protocol::action::refusal::{OriginRefusal, SignInRefusal};
 
 use super::settings::{Proxy, contains_address};
-use super::{Principal, single_header};
+use super::{Principal, header_text};
 
 const MAX_USER_BYTES: usize = 200;
 
@@ -40,8 +40,14 @@ pub(super) fn authenticate(
         return Err(OriginRefusal::ProxyHeaderLookalike.into());
     }
 
-    let read = |name: &String| single_header(headers, name).map(str::trim);
-    if !read(&config.secret_header).is_some_and(|secret| config.secret.matches(secret)) {
+    // Only ASCII white space is trimmed, so that a name with a trailing no-break space does not
+    // become another user's name.
+    let read = |name: &String| {
+        let mut values = headers.get_all(name).iter();
+        let value = values.next().filter(|_| values.next().is_none())?;
+        Some(header_text(value).trim_ascii().to_owned())
+    };
+    if !read(&config.secret_header).is_some_and(|secret| config.secret.matches(&secret)) {
         return Err(OriginRefusal::ProxySecretMissing.into());
     }
     let Some(user) = read(&config.user_header).filter(|user| !user.is_empty()) else {
@@ -57,20 +63,20 @@ pub(super) fn authenticate(
                 return Err(OriginRefusal::ProxyGroupsAmbiguous.into());
             };
             line.split(',')
-                .map(|group| group.trim().to_owned())
+                .map(|group| group.trim_ascii().to_owned())
                 .filter(|group| !group.is_empty())
                 .collect()
         }
         _ => BTreeSet::new(),
     };
-    let Some((role, approver)) = config.roles.highest_role(user, &groups) else {
+    let Some((role, approver)) = config.roles.highest_role(&user, &groups) else {
         return Err(SignInRefusal::NoProxyRole.into());
     };
 
     let principal = Principal::new(
         AuthMode::Proxy,
         format!("proxy:{user}"),
-        user,
+        &user,
         role,
         address,
     );
@@ -84,6 +90,7 @@ pub(super) fn authenticate(
 #[cfg(test)]
 pub(super) mod tests {
 
+    use axum::http::HeaderValue;
     use zooscope_protocol::Role;
 
     use super::*;
@@ -96,10 +103,45 @@ pub(super) mod tests {
         let toml = format!(
             "mode = 'proxy'\n[proxy]\nfrom = ['10.0.0.0/8', '2001:db8::1/128']\nuser_header = 'X-Forwarded-User'\n\
              groups_header = 'X-Forwarded-Groups'\nsecret_header = 'X-Proxy-Secret'\nsecret_file = '{}'\n\
-             roles = {{ admin = ['zk'], viewer = ['user:bob'] }}",
+             roles = {{ admin = ['zk'], operator = ['Büro München'], viewer = ['user:bob'] }}",
             secret.path().display()
         );
         check(&toml).unwrap().proxy.unwrap()
+    }
+
+    #[test]
+    fn names_are_read_as_utf_8_or_latin_1() {
+        let config = config();
+        let peer = IpAddr::from([10, 0, 0, 1]);
+        let sign_in = |user: &[u8], groups: &[u8]| {
+            let mut headers = headers(&[("x-proxy-secret", "0123456789abcdef")]);
+            headers.insert("x-forwarded-user", HeaderValue::from_bytes(user).unwrap());
+            headers.insert(
+                "x-forwarded-groups",
+                HeaderValue::from_bytes(groups).unwrap(),
+            );
+            let principal = authenticate(&config, &headers, peer, peer).ok()?;
+            Some((principal.subject, principal.role))
+        };
+
+        let jose = Some(("proxy:josé".to_owned(), Role::Operator));
+        assert_eq!(
+            sign_in("josé".as_bytes(), "a, Büro München".as_bytes()),
+            jose
+        );
+        assert_eq!(sign_in(b"jos\xe9", b"a, B\xfcro M\xfcnchen"), jose);
+        assert_eq!(
+            sign_in("李".as_bytes(), "運用,zk".as_bytes()),
+            Some(("proxy:李".to_owned(), Role::Admin))
+        );
+
+        // Neither `bob` nor `zk` matches a name that ends with a no-break space.
+        assert_eq!(sign_in("bob\u{a0}".as_bytes(), "zk\u{a0}".as_bytes()), None);
+        assert_eq!(
+            sign_in("ann\u{85}".as_bytes(), b"zk"),
+            None,
+            "a control character"
+        );
     }
 
     /// A test case: the peer's address, its headers, and the expected role.

@@ -22,7 +22,7 @@ use super::extractors::{Body, Query};
 use super::middleware::RequestIdentity;
 use super::{HttpError, health};
 use crate::access::oidc::{Callback, Error, Provider};
-use crate::access::{Principal, SessionKey, authenticator};
+use crate::access::{Principal, SessionKey, authenticator, header_text};
 use crate::app::App;
 use crate::audit::Author;
 
@@ -127,9 +127,9 @@ fn create_session(
         authenticator::cookie_value(headers, name).and_then(|id| sessions.find(id, address));
     let agent = headers
         .get(header::USER_AGENT)
-        .and_then(|agent| agent.to_str().ok())
+        .map(header_text)
         .unwrap_or_default();
-    let id = app.authenticator.start_session(principal, agent)?;
+    let id = app.authenticator.start_session(principal, &agent)?;
     let principal = sessions.find(&id, address)?;
     if let Some(key) = previous.and_then(|previous| previous.session) {
         sessions.end(&key);

@@ -88,7 +88,7 @@ async fn password_login_starts_session() {
     let authenticate =
         |pairs: &[(&str, &str)]| authenticator.authenticate(&headers(pairs), LOCALHOST, false);
     let name = authenticator.cookies.session_name();
-    let cookie = format!("other=1; {name}={id}");
+    let cookie = format!("other=1; city=München; {name}={id}");
     let ann = authenticate(&[("cookie", &cookie)]).unwrap().unwrap();
     assert!(authenticator.is_valid(&ann));
 
@@ -311,6 +311,12 @@ fn forwarded_for_is_read_from_trusted_proxies_only() {
         ("10.0.0.1", "6.6.6.6, 203.0.113.9, 10.0.0.2", "203.0.113.9"),
         ("10.0.0.1", "6.6.6.6, nonsense", "10.0.0.1"),
         ("10.0.0.1", "", "10.0.0.1"),
+        ("10.0.0.1", "192.0.2.7:51234", "192.0.2.7"),
+        ("10.0.0.1", "192.0.2.7:51234, 10.0.0.2:443", "192.0.2.7"),
+        ("10.0.0.1", "2001:db8::7", "2001:db8::7"),
+        ("10.0.0.1", "[2001:db8::7]", "2001:db8::7"),
+        ("10.0.0.1", "[2001:db8::7]:51234", "2001:db8::7"),
+        ("10.0.0.1", "é, 192.0.2.7", "192.0.2.7"),
     ] {
         let headers = headers(&[("x-forwarded-for", forwarded)]);
         let address = authenticator.client_address(&headers, peer.parse().unwrap());
