@@ -84,7 +84,7 @@ impl Phc {
         Self::hash_with(password, MEMORY_KIB, PASSES)
     }
 
-    fn hash_with(password: &str, memory: u32, passes: u32) -> Result<Self, String> {
+    pub(super) fn hash_with(password: &str, memory: u32, passes: u32) -> Result<Self, String> {
         let params =
             Params::new(memory, passes, LANES, Some(32)).map_err(|error| error.to_string())?;
         let argon = Argon2::new(Algorithm::Argon2id, Version::V0x13, params);
@@ -139,6 +139,9 @@ pub struct Verifier {
     /// The hash against which the passwords of unknown users are verified, so that the response
     /// time doesn't reveal which names exist.
     dummy_hash: Phc,
+    /// The memory in KiB and the passes of each hash that was verified.
+    #[cfg(test)]
+    pub(super) verified_costs: Arc<Mutex<Vec<(u32, u32)>>>,
 }
 
 /// Too many passwords are waiting to be verified.
@@ -162,6 +165,8 @@ impl Verifier {
             idle_buffers: Arc::default(),
             waiting: Semaphore::new(Self::MAX_WAITING),
             dummy_hash,
+            #[cfg(test)]
+            verified_costs: Arc::default(),
         })
     }
 
@@ -183,12 +188,16 @@ impl Verifier {
         let user_exists = phc.is_some();
         let phc = phc.unwrap_or(&self.dummy_hash).clone();
         let idle = self.idle_buffers.clone();
+        #[cfg(test)]
+        let costs = self.verified_costs.clone();
 
         let verified = tokio::task::spawn_blocking(move || {
             // The task owns the permit, because it continues if the request is dropped.
             let _permit = permit;
             let mut memory = idle.lock().pop().unwrap_or_default();
             let verified = phc.verify(&password, &mut memory);
+            #[cfg(test)]
+            costs.lock().push((phc.memory, phc.passes));
             idle.lock().push(memory);
             verified
         });

@@ -110,37 +110,27 @@ async fn password_login_starts_session() {
 }
 
 #[tokio::test]
-async fn login_time_does_not_reveal_user_names() {
-    const TRIALS: usize = 15;
+async fn unknown_name_costs_the_same_hash_as_a_known_one() {
+    const MEMORY_KIB: u32 = 20_000;
+    const PASSES: u32 = 3;
 
+    // This hash costs more than the default, so the dummy hash must follow it.
     let mut auth = settings(AuthMode::Static);
-    let ann = auth.users["ann"].clone();
-    auth.users
-        .extend((0..TRIALS).map(|number| (format!("known{number}"), ann.clone())));
-
+    auth.users.get_mut("ann").unwrap().password =
+        Phc::hash_with("correct horse", MEMORY_KIB, PASSES).unwrap();
     let authenticator = new_authenticator(auth);
-    let mut times = [Vec::new(), Vec::new()];
+    let costs = &authenticator.verifier.as_ref().unwrap().verified_costs;
 
-    // Known and unknown names alternate, so that other load on the machine affects both equally.
-    for number in 0..TRIALS {
-        for (times, kind) in times.iter_mut().zip(["known", "unknown"]) {
-            let start = Instant::now();
-            assert!(
-                sign_in(&authenticator, &format!("{kind}{number}"), "wrong wrong")
-                    .await
-                    .is_err()
-            );
-            times.push(start.elapsed().as_secs_f64());
-        }
+    for name in ["ann", "nobody"] {
+        sign_in(&authenticator, name, "wrong wrong")
+            .await
+            .unwrap_err();
+        assert_eq!(
+            std::mem::take(&mut *costs.lock()),
+            [(MEMORY_KIB, PASSES)],
+            "{name}"
+        );
     }
-
-    // Other load can only slow a trial down, so the fastest trial is the best measure of the work
-    // itself.
-    let [known, unknown] = times.map(|times| times.into_iter().fold(f64::INFINITY, f64::min));
-    assert!(
-        (0.6..1.67).contains(&(known / unknown)),
-        "{known} s for known names, {unknown} s for others"
-    );
 }
 
 #[tokio::test]
