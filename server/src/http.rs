@@ -3,6 +3,7 @@
 mod assets;
 mod audit_export;
 mod body;
+pub mod certificate;
 mod clusters;
 mod download;
 mod error;

@@ -47,7 +47,6 @@ use std::time::Duration;
 
 use tokio::net::TcpListener;
 use tokio::sync::watch;
-use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
 use zooscope_cluster::{Files, MemoryBudget, Recordings, Services};
 use zooscope_host::clock::Clock;
@@ -69,6 +68,7 @@ use crate::app::{App, AppState};
 use crate::audit::AuditLog;
 use crate::clusters::{ClusterManager, Source};
 use crate::config::Config;
+use crate::http::certificate::ServedCertificate;
 use crate::http::server::{ConnectionLimits, serve};
 use crate::recipes::Recipes;
 
@@ -186,7 +186,7 @@ async fn run(
         .listen
         .certificate
         .as_ref()
-        .map(config::Certificate::read)
+        .map(ServedCertificate::open)
         .transpose()?;
 
     let source = if files.is_some() {
@@ -232,8 +232,13 @@ async fn run(
     ready(&app, address);
     let reading = files.map(|listing| read_files(&console, listing));
 
-    let tls = certificate.map(TlsAcceptor::from);
-    let serving = serve(listener, tls, http::router(console), limits(), stop.clone());
+    let serving = serve(
+        listener,
+        certificate,
+        http::router(console),
+        limits(),
+        stop.clone(),
+    );
     tokio::select! {
         () = serving => {}
         () = async { stop.cancelled().await; tokio::time::sleep(SHUTDOWN_TIMEOUT).await } => {}

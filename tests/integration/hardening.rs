@@ -185,6 +185,44 @@ async fn console_with_certificate_speaks_only_tls() {
 }
 
 #[tokio::test]
+async fn renewed_certificate_is_served_once_its_key_is_there() {
+    let [old, new] = [(); 2].map(|()| CertificateAuthority::generate());
+    let trusting = |authority: &CertificateAuthority| {
+        let root = reqwest::Certificate::from_pem(&std::fs::read(authority.file()).unwrap());
+        let builder = harness::http_builder().tls_certs_only([root.unwrap()]);
+        builder.pool_max_idle_per_host(0).build().unwrap()
+    };
+    let arguments = serve_arguments(&["test=127.0.0.1:1"], &[]);
+    let served = old.issue_certificate("127.0.0.1");
+    let console = Console::start_with_client(arguments, &tls_config(&old), trusting(&old)).await;
+    // Each request has a new client, because a resumed TLS session would not show the certificate.
+    let connect = async |authority| {
+        trusting(authority)
+            .get(console.url("/healthz"))
+            .send()
+            .await
+    };
+
+    let renewed = new.issue_certificate("127.0.0.1");
+    std::fs::rename(renewed.certificate, served.certificate).unwrap();
+    eventually("the console sees the wrong key", TIMEOUT, async || {
+        connect(&old).await.expect("the old certificate is served");
+        let log = console.log();
+        log.contains("cannot load the renewed TLS certificate")
+            .then_some(())
+            .ok_or(log)
+    })
+    .await;
+
+    std::fs::rename(renewed.key, served.key).unwrap();
+    eventually("the new certificate is served", TIMEOUT, async || {
+        connect(&new).await
+    })
+    .await;
+    assert!(connect(&old).await.is_err());
+}
+
+#[tokio::test]
 async fn every_response_has_security_headers() {
     let fixture = Fixture::start_with_rules("").await;
     let console = &fixture.console;

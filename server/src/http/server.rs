@@ -17,7 +17,6 @@ use ipnet::IpNet;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpListener;
 use tokio::sync::{OnceCell, OwnedSemaphorePermit, Semaphore};
-use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tower::ServiceExt as _;
@@ -25,6 +24,7 @@ use zooscope_host::process::raise_file_limit;
 use zooscope_host::socket_owner::{PeerUser, peer_user};
 use zooscope_host::tcp::limit_stalls;
 
+use super::certificate::ServedCertificate;
 use crate::access::settings::{client_network, contains_address};
 use crate::config::Config;
 use crate::quota::{Permit, Quota};
@@ -81,7 +81,7 @@ impl Peer {
 /// Serves until `stop` is cancelled, then completes the running requests.
 pub async fn serve(
     listener: TcpListener,
-    tls: Option<TlsAcceptor>,
+    tls: Option<ServedCertificate>,
     router: Router,
     limits: ConnectionLimits,
     stop: CancellationToken,
@@ -126,9 +126,8 @@ pub async fn serve(
             match tls {
                 None => serve_connection(stream, peer, router, stop).await,
                 Some(tls) => {
-                    if let Ok(Ok(stream)) =
-                        tokio::time::timeout(HEADER_TIMEOUT, tls.accept(stream)).await
-                    {
+                    let handshake = tls.acceptor().await.accept(stream);
+                    if let Ok(Ok(stream)) = tokio::time::timeout(HEADER_TIMEOUT, handshake).await {
                         serve_connection(stream, peer, router, stop).await;
                     }
                 }
