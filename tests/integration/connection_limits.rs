@@ -66,7 +66,6 @@ async fn excess_connections_are_refused() {
             "{response}"
         );
 
-        // Keep using the healthy connection, because an idle one would be closed after ten seconds.
         assert_served(&mut healthy).await;
         if refused >= 20 && start.elapsed() > Duration::from_secs(6) {
             break;

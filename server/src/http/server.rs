@@ -29,8 +29,8 @@ use crate::access::settings::{client_network, contains_address};
 use crate::config::Config;
 use crate::quota::{Permit, Quota};
 
-/// The timeout for the TLS handshake, and for receiving the headers of each request.
-const HEADER_TIMEOUT: Duration = Duration::from_secs(10);
+/// The timeout for the TLS handshake.
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The size limit for the head of a request. It leaves room for a URL with three percent-encoded
 /// paths of 4 KiB, a referrer with one such path, and cookies.
 const MAX_HEADER_BYTES: usize = 64 * 1024;
@@ -44,6 +44,31 @@ const TOO_MANY_CONNECTIONS: &[u8] =
 /// The pause after a failed `accept`, which keeps failing while the process has no free file
 /// descriptors.
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(200);
+
+/// How long a connection may take to send the headers of a request.
+///
+/// A load balancer answers 502 if the console closes an idle connection just as it sends a request,
+/// so these timeouts must exceed its own.
+#[derive(Debug, Clone, Copy)]
+struct RequestTimeouts {
+    first: Duration,
+    /// The timeout for each later request, counted from the previous response.
+    next: Duration,
+}
+
+impl RequestTimeouts {
+    /// AWS's load balancer keeps idle connections for 60 seconds.
+    const CLIENT: Self = Self {
+        first: Duration::from_secs(10),
+        next: Duration::from_secs(75),
+    };
+    /// Google's load balancer keeps idle connections for 600 seconds, and some open connections
+    /// before they need them.
+    const TRUSTED_PROXY: Self = Self {
+        first: Duration::from_secs(620),
+        next: Duration::from_secs(620),
+    };
+}
 
 /// The client of a connection. Handlers can extract it from each request as `ConnectInfo`.
 #[derive(Debug, Clone)]
@@ -111,6 +136,7 @@ pub async fn serve(
             continue;
         };
 
+        let timeouts = limits.timeouts(peer.ip());
         let tls = tls.clone();
         let router = router.clone();
         let stop = stop.clone();
@@ -124,11 +150,12 @@ pub async fn serve(
             };
 
             match tls {
-                None => serve_connection(stream, peer, router, stop).await,
+                None => serve_connection(stream, peer, timeouts, router, stop).await,
                 Some(tls) => {
                     let handshake = tls.acceptor().await.accept(stream);
-                    if let Ok(Ok(stream)) = tokio::time::timeout(HEADER_TIMEOUT, handshake).await {
-                        serve_connection(stream, peer, router, stop).await;
+                    if let Ok(Ok(stream)) = tokio::time::timeout(HANDSHAKE_TIMEOUT, handshake).await
+                    {
+                        serve_connection(stream, peer, timeouts, router, stop).await;
                     }
                 }
             }
@@ -142,10 +169,18 @@ pub async fn serve(
 async fn serve_connection(
     stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static,
     peer: Peer,
+    timeouts: RequestTimeouts,
     router: Router,
     stop: CancellationToken,
 ) {
+    // hyper has only one timeout for all requests, so the first request gets a timer of its own.
+    let first_request = CancellationToken::new();
+    let first_timeout = first_request
+        .clone()
+        .run_until_cancelled_owned(tokio::time::sleep(timeouts.first));
+
     let service = service_fn(move |request: hyper::Request<Incoming>| {
+        first_request.cancel();
         let mut request = request.map(axum::body::Body::new);
         request.extensions_mut().insert(ConnectInfo(peer.clone()));
         router.clone().oneshot(request)
@@ -153,7 +188,7 @@ async fn serve_connection(
 
     let connection = http1::Builder::new()
         .timer(TokioTimer::new())
-        .header_read_timeout(HEADER_TIMEOUT)
+        .header_read_timeout(timeouts.next)
         .max_buf_size(MAX_HEADER_BYTES)
         .max_headers(MAX_HEADERS)
         .serve_connection(TokioIo::new(stream), service)
@@ -161,13 +196,13 @@ async fn serve_connection(
     let mut connection = std::pin::pin!(connection);
 
     // Errors of the connection are ignored, because they affect only this client.
-    if stop
-        .run_until_cancelled(connection.as_mut())
-        .await
-        .is_none()
-    {
-        connection.as_mut().graceful_shutdown();
-        connection.await.ok();
+    tokio::select! {
+        _ = connection.as_mut() => {}
+        Some(()) = first_timeout => {}
+        () = stop.cancelled() => {
+            connection.as_mut().graceful_shutdown();
+            connection.await.ok();
+        }
     }
 }
 
@@ -190,6 +225,14 @@ impl ConnectionLimits {
         }
     }
 
+    fn timeouts(&self, peer: IpAddr) -> RequestTimeouts {
+        if contains_address(&self.trusted_proxies, peer) {
+            RequestTimeouts::TRUSTED_PROXY
+        } else {
+            RequestTimeouts::CLIENT
+        }
+    }
+
     /// Returns a permit to hold while the connection is open, or `None` if there are too many.
     fn admit(&self, peer: IpAddr) -> Option<(OwnedSemaphorePermit, Permit<IpAddr>)> {
         let peer = peer.to_canonical();
@@ -206,16 +249,54 @@ impl ConnectionLimits {
 
 #[cfg(test)]
 mod tests {
+    use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+
     use super::*;
 
-    #[test]
-    fn connections_are_limited_per_address() {
-        let limits = ConnectionLimits {
+    fn limits() -> ConnectionLimits {
+        ConnectionLimits {
             total: Arc::new(Semaphore::new(6)),
             by_address: Quota::default(),
             per_address: 1,
             trusted_proxies: vec!["10.0.0.1/32".parse().unwrap()],
-        };
+        }
+    }
+
+    /// Sends a request after each pause, all on one connection. Returns how many were answered.
+    async fn count_answers(peer: &str, pauses_seconds: &[u64]) -> usize {
+        let (mut client, server) = tokio::io::duplex(4_096);
+        let timeouts = limits().timeouts(peer.parse().unwrap());
+        let stop = CancellationToken::new();
+        tokio::spawn(serve_connection(
+            server,
+            Peer::in_process(),
+            timeouts,
+            Router::new(),
+            stop,
+        ));
+
+        let mut answers = 0;
+        for pause in pauses_seconds {
+            tokio::time::sleep(Duration::from_secs(*pause)).await;
+            client
+                .write_all(b"GET / HTTP/1.1\r\nHost: localhost\r\n\r\n")
+                .await
+                .ok();
+            answers += usize::from(client.read(&mut [0; 4_096]).await.unwrap() > 0);
+        }
+        answers
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn idle_connection_outlasts_that_of_a_load_balancer() {
+        assert_eq!(count_answers("192.0.2.1", &[9, 61, 61, 76]).await, 3);
+        assert_eq!(count_answers("192.0.2.1", &[11]).await, 0);
+        assert_eq!(count_answers("10.0.0.1", &[601, 601, 621]).await, 2);
+    }
+
+    #[test]
+    fn connections_are_limited_per_address() {
+        let limits = limits();
         let admit = |address: &str| limits.admit(address.parse().unwrap());
         let first = admit("192.0.2.1");
         assert!(first.is_some());
