@@ -20,6 +20,9 @@ services:
     pull_policy: never
     build: { context: ../.., dockerfile: server/packaging/Containerfile, target: console }
     command: [serve, --zookeeper, "demo=zookeeper:2181"]
+    environment:
+      # Every reader of the log can sign in. Remove this before you connect a real cluster.
+      ZOOSCOPE__AUTH__PRINT_LINKS: "true"
     read_only: true
     # For SQLite's temporary files, and for commands. Podman would add it by itself, but Docker does not.
     tmpfs: [/tmp]

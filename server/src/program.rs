@@ -682,10 +682,17 @@ fn describe_access_key(app: &App, url: &str, key: &Secret) -> String {
         return format!("\n  Open {}\n\n", access_key::link(url, key));
     }
 
+    format!(
+        "to print that link, run: zooscope link {}\n",
+        data_dir_flag(app)
+    )
+}
+
+fn data_dir_flag(app: &App) -> String {
     let data_dir = &app.config.data_dir;
     let data_dir = std::path::absolute(data_dir).unwrap_or_else(|_| data_dir.clone());
     format!(
-        "to print that link, run: zooscope link --data-dir {}\n",
+        "--data-dir {}",
         zooscope_host::shell_word(&data_dir.to_string_lossy())
     )
 }
@@ -698,8 +705,12 @@ fn announce_one_time_keys(app: &App, address: SocketAddr) {
         tracing::warn!(%error, "cannot create the socket for `zooscope invite` in the data folder");
     }
 
-    if !app.config.auth.print_links {
-        print_notice("to print a sign-in link, run: zooscope invite\n");
+    let print_links = app.config.auth.print_links;
+    if !print_links.unwrap_or_else(|| std::io::stdout().is_terminal()) {
+        let flag = data_dir_flag(app);
+        print_notice(&format!(
+            "to print a sign-in link, run: zooscope invite {flag}\n"
+        ));
         return;
     }
 

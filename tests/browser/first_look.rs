@@ -21,7 +21,10 @@ async fn link_opens_console_with_warning_and_next_steps() {
     );
     let console = Service::start(
         &command,
-        &[("zooscope.toml", "base_path = '/a/b'\nauth.mode = 'key'")],
+        &[(
+            "zooscope.toml",
+            "base_path = '/a/b'\nauth.mode = 'key'\nauth.print_links = true",
+        )],
     );
     browser.open(&console.wait_for_word("?key=", 0).await).await;
     wait_until_live(&browser).await;

@@ -34,7 +34,10 @@ async fn wait_for_exit(console: &mut Console) {
 async fn key_works_once_and_guards_every_route() {
     let console = Service::start(
         "zooscope --config zooscope.toml --zookeeper 127.0.0.1:1 --listen 127.0.0.1:0",
-        &[("zooscope.toml", "auth.mode = 'key'")],
+        &[(
+            "zooscope.toml",
+            "auth.mode = 'key'\nauth.print_links = true",
+        )],
     );
     let link = console.wait_for_word("?key=", 0).await;
     let origin = link.split_once("/?").unwrap().0;
@@ -88,6 +91,33 @@ async fn key_works_once_and_guards_every_route() {
             .status(),
         303
     );
+}
+
+#[tokio::test]
+async fn log_has_the_command_for_a_key_but_no_key() {
+    let console = Service::start(
+        "zooscope --config zooscope.toml --zookeeper 127.0.0.1:1 --listen 127.0.0.1:0",
+        &[("zooscope.toml", "auth.mode = 'key'")],
+    );
+    console.wait_for_word("--data-dir", 0).await;
+
+    let log = console.log();
+    let command = log
+        .lines()
+        .find_map(|line| line.strip_prefix("to print a sign-in link, run: zooscope "));
+    let arguments: Vec<_> = command.expect(&log).split(' ').collect();
+    let (_, output) = run_command(&arguments).await;
+    let link = output.lines().find(|line| line.starts_with("http"));
+
+    assert_eq!(
+        HTTP.get(link.expect(&output))
+            .send()
+            .await
+            .unwrap()
+            .status(),
+        303
+    );
+    assert!(!console.log().contains("key="), "{}", console.log());
 }
 
 #[tokio::test]

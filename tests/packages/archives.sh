@@ -20,7 +20,9 @@ for root in tar deb; do
   if [ $root = deb ]; then kill "$console" && wait "$console"; fi
   ZOOSCOPE__OPS_LISTEN=0.0.0.0:9181 chroot $root /usr/bin/zooscope serve --zookeeper zk1:2181 --listen 0.0.0.0:9180 >$root.log &
   console=$!
-  shows_locks cat $root.log
+  within 5 grep -q 'zooscope invite' $root.log
+  shows_locks chroot $root /usr/bin/zooscope invite
+  test "$(grep -c 'key=' $root.log)" = 0
 done
 
 ip netns add other
@@ -33,7 +35,7 @@ status() { other curl -s -o /dev/null -w '%{http_code}' -H 'Host: 10.1.2.3' "10.
 for address in 9181/{healthz,readyz,metrics} 9180/{healthz,readyz}; do test "$(status $address)" = 200; done
 for address in 9180/{,metrics,login,api/v1/clusters,?key=0}; do test "$(status "$address")" = 401; done
 test "$(status 9181/api/v1/clusters)" = 404
-test "$(status "9180/$(grep -o '?key=.*' deb.log | tail -n 1)")" = 303
+test "$(status "9180/$(chroot deb /usr/bin/zooscope invite | grep -o '?key=.*')")" = 303
 
 echo 'scrape_configs: [{job_name: zooscope, scrape_interval: 2s, static_configs: [{targets: ["10.1.2.3:9181"]}]}]' >prometheus.yml
 other prometheus --config.file=prometheus.yml --storage.tsdb.path=prometheus 2>prometheus.log &

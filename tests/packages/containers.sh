@@ -9,7 +9,8 @@ share() { sed -i '/^volumes/d' containers.conf; echo "volumes = [$(for path; do 
 share $libraries
 documented install/containers.md >commands.sh
 bash -eux commands.sh
-shows_locks podman logs zooscope
+shows_locks podman exec zooscope zooscope invite
+test "$(podman logs zooscope 2>&1 | grep -c 'key=')" = 0
 prints 65532 podman top zooscope user
 prints billing-worker podman exec zooscope zooscope locks --zookeeper zk1:2181
 size=$(podman image inspect --format '{{.Size}}' localhost/zooscope)

@@ -273,13 +273,15 @@ class Scenario:
         config.write_text('[auth]\nmode = "key"\n')
 
         console = self.binary.start("--config", config, "--listen", "127.0.0.1:0", data_dir=data_dir)
-        url = console.wait_for_output(r"Open (\S+)/\?key=")
+        console.wait_for_output(r"run: (zooscope invite)")
         [link] = re.findall(r"http://\S+", self.binary.run("invite", data_dir=data_dir))
+        url = link.partition("/?key=")[0]
 
         cookies = http.cookiejar.CookieJar()
         expect_equal(request(f"{url}/api/v1/clusters", cookies=cookies).status, 401)
         request(link, cookies=cookies).read()
         expect_equal(request(f"{url}/api/v1/clusters", cookies=cookies).status, 200)
+        expect("?key=" not in console.output(), "a key is in the log")
         console.stop()
 
     def trusts_a_certificate_from_a_file(self):

@@ -18,8 +18,9 @@ pub struct Auth {
     pub loopback_role: Role,
     /// Whether the other users of the machine need no key in the mode `none`.
     pub trust_local_users: bool,
-    /// Whether the console prints sign-in links in the mode `key`.
-    pub print_links: bool,
+    /// Whether the console prints sign-in links in the mode `key`. By default, it prints them only
+    /// to a terminal.
+    pub print_links: Option<bool>,
     /// Local users by name.
     pub users: BTreeMap<String, User>,
     /// API tokens by their SHA-256.

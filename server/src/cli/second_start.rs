@@ -51,7 +51,7 @@ pub(crate) fn open_running(
         None => url,
     };
     let hint = if config.auth.mode == AuthMode::Key {
-        "  A browser that is not signed in needs the last link that the console has printed.\n"
+        "  A browser that is not signed in needs a link from `zooscope invite`.\n"
     } else {
         ""
     };

@@ -162,7 +162,7 @@ impl AuthTable {
             mode,
             loopback_role: self.loopback_role.unwrap_or(Role::Admin),
             trust_local_users: self.trust_local_users.unwrap_or_default(),
-            print_links: self.print_links.unwrap_or(true),
+            print_links: self.print_links,
             users,
             tokens,
             proxy: self.proxy.map(parse_proxy).transpose()?,

@@ -32,7 +32,7 @@ fn settings(mode: AuthMode) -> Auth {
         mode,
         loopback_role: Role::Admin,
         trust_local_users: false,
-        print_links: true,
+        print_links: None,
         users: if mode == AuthMode::Static {
             users
         } else {
