@@ -168,7 +168,7 @@ pub(crate) mod tests {
     pub(super) fn headers(pairs: &[(&str, &str)]) -> HeaderMap {
         pairs
             .iter()
-            .map(|(name, value)| (name.parse().unwrap(), value.parse().unwrap()))
+            .map(|(name, value)| (name.parse().unwrap(), value.as_bytes().try_into().unwrap()))
             .collect()
     }
 }

@@ -90,7 +90,9 @@ impl ApiClient {
 
     /// A client that authenticates with these headers.
     pub fn with_headers(&self, headers: &[(&str, &str)]) -> Self {
-        let parse = |(name, value): &(&str, &str)| (name.parse().unwrap(), value.parse().unwrap());
+        let parse = |(name, value): &(&str, &str)| {
+            (name.parse().unwrap(), value.as_bytes().try_into().unwrap())
+        };
         Self {
             credentials: headers.iter().map(parse).collect(),
             ..self.clone()
