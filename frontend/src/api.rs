@@ -1,7 +1,9 @@
 //! The frontend's client for the HTTP API of the console.
 
 use std::cell::Cell;
+use std::time::Duration;
 
+use leptos::prelude::{ArcRwSignal, GetUntracked as _, Set as _};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use wasm_bindgen::{JsCast, JsValue};
@@ -14,22 +16,28 @@ use zooscope_protocol::api::request::{
     AuditRequest, ClustersRequest, Download, OperationRequest, ProblemRequest, Request,
     SelectionExport,
 };
-use zooscope_protocol::api::{CSRF_HEADER, ErrorResponse, ExecuteRequest, StepUpRequest, UserBody};
+use zooscope_protocol::api::{
+    CSRF_HEADER, ErrorResponse, ExecuteRequest, LoginRequest, StepUpRequest, UserBody,
+};
 use zooscope_protocol::tree::compare::{TreeSource, Upload};
 use zooscope_protocol::{ClusterInfo, Declaration, RefusalCode, ZnodePath};
 
-use crate::router::{console_url, redirect_to_sign_in};
+use crate::browser::sleep;
+use crate::router::console_url;
 use crate::text;
 
 type Result<T, E = ApiError> = std::result::Result<T, E>;
 
 const API: &str = "/api/v1";
 const JSON_ANSWERS: &str = "application/json, application/problem+json";
+const SIGN_IN_POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 thread_local! {
-    // A step-up or a sign-out ends the current session, so an overlapping request may be refused
-    // for its outdated cookie. These counters detect such an overlap, so that the refusal does not
-    // redirect to the sign-in page.
+    static IS_SIGNED_OUT: ArcRwSignal<bool> = ArcRwSignal::new(false);
+
+    // A sign-in, a step-up or a sign-out replaces the cookie, so an overlapping request may be
+    // refused for its outdated one. These counters detect such an overlap, so that the refusal does
+    // not count as the end of the session.
     static STARTED_SESSION_CHANGES: Cell<u32> = const { Cell::new(0) };
     static FINISHED_SESSION_CHANGES: Cell<u32> = const { Cell::new(0) };
 }
@@ -39,6 +47,8 @@ pub(crate) enum ApiError {
     Refused(Box<ErrorResponse>),
     /// An error with a code that this version of the frontend does not know.
     UnknownRefusal(String),
+    /// A reverse proxy has answered with 401, or with a redirect to its sign-in page.
+    SignedOutAtProxy,
     /// The server did not answer, or the response was not understood.
     Unreachable(String),
 }
@@ -48,6 +58,9 @@ impl ApiError {
         match self {
             Self::Refused(response) => text::as_sentence(&response.detail),
             Self::UnknownRefusal(detail) => text::as_sentence(detail),
+            Self::SignedOutAtProxy => {
+                "Your session at the proxy has ended. Sign in again.".to_owned()
+            }
             Self::Unreachable(cause) => {
                 format!("The console did not answer ({cause}). Check that it runs and try again.")
             }
@@ -57,7 +70,7 @@ impl ApiError {
     pub(crate) fn code(&self) -> Option<RefusalCode> {
         match self {
             Self::Refused(response) => Some(response.code),
-            Self::UnknownRefusal(_) | Self::Unreachable(_) => None,
+            Self::UnknownRefusal(_) | Self::SignedOutAtProxy | Self::Unreachable(_) => None,
         }
     }
 
@@ -81,15 +94,41 @@ struct ErrorBody {
     detail: String,
 }
 
+/// Returns the signal that a request sets when it finds that the session has ended. Reads wait
+/// until it is reset.
+pub(crate) fn signed_out() -> ArcRwSignal<bool> {
+    IS_SIGNED_OUT.with(ArcRwSignal::clone)
+}
+
 pub(crate) async fn read<R>(cluster: &str, request: &R) -> Result<R::Answer>
 where
     R: Request<Answer: DeserializeOwned>,
 {
-    from_json(
-        &send_json(Method::Get, &request.url(cluster), None)
-            .await?
-            .text,
-    )
+    from_json(&get_once_signed_in(&request.url(cluster)).await?.text)
+}
+
+/// Sends a `GET`, and repeats it after the next sign-in if the session has ended. An error would
+/// replace the forms that depend on the answer. Commands are never repeated like this, because the
+/// user may return hours later.
+async fn get_once_signed_in(url: &str) -> Result<Response> {
+    loop {
+        let response = send_json(Method::Get, url, None).await;
+        if response.is_ok() || !signed_out().get_untracked() {
+            return response;
+        }
+
+        while signed_out().get_untracked() {
+            sleep(SIGN_IN_POLL_INTERVAL).await;
+        }
+    }
+}
+
+/// Like [`read_console`], but fails if the session has ended, instead of waiting for a sign-in.
+pub(crate) async fn read_without_waiting<R>(request: &R) -> Result<R::Answer>
+where
+    R: Request<Answer: DeserializeOwned>,
+{
+    from_json(&send_json(Method::Get, &request.url(""), None).await?.text)
 }
 
 /// Like [`read`], for a request that is about the whole console.
@@ -311,6 +350,10 @@ pub(crate) async fn decide(
     Ok(())
 }
 
+pub(crate) async fn sign_in(body: &LoginRequest) -> Result<UserBody> {
+    change_session(write_console(command::SignIn {}, body)).await
+}
+
 pub(crate) async fn sign_out() -> Result<()> {
     change_session(send_console(command::SignOut {}, &())).await
 }
@@ -327,7 +370,7 @@ async fn change_session<T>(request: impl Future<Output = Result<T>>) -> Result<T
     let answer = request.await;
     FINISHED_SESSION_CHANGES.set(FINISHED_SESSION_CHANGES.get() + 1);
 
-    answer.inspect_err(redirect_if_signed_out)
+    answer.inspect_err(report_if_signed_out)
 }
 
 /// Saves the setting of a path, unless the saved one differs from `replaced`.
@@ -390,8 +433,8 @@ async fn request(method: Method, url: &str, body: Option<Body>, accept: &str) ->
     read_text(successful_response(method, url, body, accept).await?).await
 }
 
-/// Sends a request, and fails unless the status is 2xx. Redirects to the sign-in page if the
-/// session has ended.
+/// Sends a request, and fails unless the status is 2xx. Sets [`signed_out`] if the session has
+/// ended.
 async fn successful_response(
     method: Method,
     url: &str,
@@ -408,20 +451,25 @@ async fn successful_response(
     // The counts are equal only if no change of the session was running when this request began,
     // and none has started since.
     if STARTED_SESSION_CHANGES.get() == earlier_changes {
-        redirect_if_signed_out(&error);
+        report_if_signed_out(&error);
     }
     Err(error)
 }
 
-fn redirect_if_signed_out(error: &ApiError) {
-    if error.code() == Some(RefusalCode::NotSignedIn) {
-        redirect_to_sign_in();
+fn report_if_signed_out(error: &ApiError) {
+    if error.code() == Some(RefusalCode::NotSignedIn) || *error == ApiError::SignedOutAtProxy {
+        signed_out().set(true);
     }
 }
 
 fn parse_error(response: &Response) -> ApiError {
     if let Ok(refusal) = serde_json::from_str::<ErrorResponse>(&response.text) {
         return ApiError::Refused(Box::new(refusal));
+    }
+
+    // A redirect that the browser has not followed has the status 0.
+    if matches!(response.status, 0 | 401) {
+        return ApiError::SignedOutAtProxy;
     }
 
     match serde_json::from_str::<ErrorBody>(&response.text) {
@@ -450,6 +498,9 @@ async fn fetch(
     }
 
     options.set_headers(&headers);
+    // Only a proxy redirects a request of the API. Following it to another site would look like a
+    // network error.
+    js_sys::Reflect::set(&options, &"redirect".into(), &"manual".into())?;
 
     let request = web_sys::Request::new_with_str_and_init(&api_url(url), &options)?;
     let response = JsFuture::from(leptos::prelude::window().fetch_with_request(&request)).await?;

@@ -13,6 +13,7 @@ mod navigation;
 mod nearby_changes;
 mod opening;
 mod outage;
+mod session_end;
 mod shortcuts;
 mod time_bar;
 mod top_bar;
@@ -166,6 +167,7 @@ fn App() -> impl IntoView {
         {when(move || dialogs.invite.get(), move || invite::invite_dialog(dialogs.invite))}
         {opening::moment_progress()}
         <ToastList/>
+        {session_end::session_end()}
         {hatch_pattern()}
     }
 }
@@ -192,7 +194,7 @@ fn provide_state() {
 
     let operations = Operations::follow(user, clock);
     provide_context(operations);
-    let drafts = Drafts::new(router, user);
+    let drafts = Drafts::new(router);
     provide_context(drafts);
     let reviews = Reviews::new(stream, router, toasts, drafts);
     provide_context(reviews);

@@ -47,6 +47,7 @@ mod remedies;
 mod search;
 mod secrets;
 mod selection;
+mod session_end;
 mod sessions;
 mod settings;
 mod sign_in;

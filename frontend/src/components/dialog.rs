@@ -149,7 +149,7 @@ fn dialog_element(
 }
 
 /// Opens the dialog when it is mounted, and restores the focus when it is removed.
-fn open_on_mount() -> NodeRef<DialogElement> {
+pub(crate) fn open_on_mount() -> NodeRef<DialogElement> {
     let dialog = NodeRef::<DialogElement>::new();
     // Browsers restore the focus only when a dialog is closed, not when it is removed.
     let before = StoredValue::new_local(document().active_element());

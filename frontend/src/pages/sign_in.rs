@@ -7,7 +7,7 @@ use zooscope_protocol::access::auth::SignInError;
 use zooscope_protocol::access::invitation::{InvitationKey, KEY_FRAGMENT};
 use zooscope_protocol::api::command;
 use zooscope_protocol::api::request::{CurrentUserRequest, LoginMethodRequest};
-use zooscope_protocol::api::{LoginMethod, LoginRequest};
+use zooscope_protocol::api::{LoginMethod, LoginRequest, UserBody};
 
 use crate::api::ApiError;
 use crate::browser::set_focus;
@@ -72,8 +72,11 @@ pub(crate) fn SignIn() -> impl IntoView {
 }
 
 async fn load_visitor() -> Result<Visitor, ApiError> {
-    if api::read_console(&CurrentUserRequest {}).await.is_err() {
-        let method = api::read_console(&LoginMethodRequest {}).await?;
+    if api::read_without_waiting(&CurrentUserRequest {})
+        .await
+        .is_err()
+    {
+        let method = api::read_without_waiting(&LoginMethodRequest {}).await?;
         return Ok(Visitor::Anonymous(method));
     }
     if sign_in_error().is_some() {
@@ -94,7 +97,7 @@ fn method_view(method: &LoginMethod, try_again: impl Fn() + 'static) -> AnyView 
         (AuthMode::Oidc, Some(start)) => provider_link(start),
         (AuthMode::Proxy, _) => NO_PROXY_USER.view(try_again),
         (AuthMode::None, _) => KEY_REQUIRED.view(try_again),
-        _ => password_form().into_any(),
+        _ => password_form(|_| leave_sign_in_page()).into_any(),
     }
 }
 
@@ -142,7 +145,8 @@ fn invitation_form(key: String) -> AnyView {
     .into_any()
 }
 
-fn password_form() -> impl IntoView {
+/// Renders the form for a user name and a password. `done` gets the user who has signed in.
+pub(crate) fn password_form(done: impl Fn(UserBody) + Copy + 'static) -> impl IntoView {
     let user = NodeRef::<Input>::new();
     let password = NodeRef::<Input>::new();
     let submission = Submission::default();
@@ -172,10 +176,8 @@ fn password_form() -> impl IntoView {
         }
 
         submission.send(async move {
-            api::write_console(command::SignIn {}, &body)
-                .await
-                .inspect_err(|_| reset_password_field(password))?;
-            leave_sign_in_page();
+            let response = api::sign_in(&body).await;
+            done(response.inspect_err(|_| reset_password_field(password))?);
             Ok(())
         });
     };

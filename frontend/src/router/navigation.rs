@@ -4,7 +4,7 @@ use leptos::prelude::*;
 use wasm_bindgen::{JsCast, JsValue};
 
 use crate::browser::closest_target;
-use crate::router::{Page, Route, SIGN_IN_PATH, console_url, sign_in_url};
+use crate::router::{Page, Route, sign_in_url};
 
 /// One choice for a query parameter.
 pub(crate) struct UrlOption<T> {
@@ -192,13 +192,6 @@ fn current_route() -> Option<Route> {
 /// Opens the sign-in page, which returns to the current page. Reloading the document removes all
 /// data from memory.
 pub(crate) fn redirect_to_sign_in() {
-    let location = window().location();
-    let Ok(path) = location.pathname() else {
-        return;
-    };
-
-    if path != console_url(SIGN_IN_PATH) {
-        let back = current_route().map(|route| route.href());
-        let _ = location.replace(&sign_in_url(back.as_deref()));
-    }
+    let back = current_route().map(|route| route.href());
+    let _ = window().location().replace(&sign_in_url(back.as_deref()));
 }

@@ -9,7 +9,6 @@ use zooscope_protocol::Node;
 
 use crate::format::Draft;
 use crate::router::Router;
-use crate::state::CurrentUser;
 
 /// The unsaved edit of one znode.
 #[derive(Clone)]
@@ -64,25 +63,23 @@ pub(crate) struct Drafts {
 
 impl Drafts {
     /// Creates the store of drafts. While there are drafts, the browser asks before it closes or
-    /// reloads the page. All drafts are discarded when another user signs in.
-    pub(crate) fn new(router: Router, user: CurrentUser) -> Self {
+    /// reloads the page.
+    pub(crate) fn new(router: Router) -> Self {
         let drafts = Self {
             router,
             slots: RwSignal::default(),
         };
 
         let _ = window_event_listener_untyped("beforeunload", move |event| {
-            if drafts.slots.read_untracked().values().any(Slot::has_edit) {
+            if drafts.has_any() {
                 event.prevent_default();
             }
         });
-
-        let subject = Memo::new(move |_| user.with(|session| session.subject.clone()));
-        Effect::new(move || {
-            subject.with(|_| ());
-            drafts.clear();
-        });
         drafts
+    }
+
+    pub(crate) fn has_any(self) -> bool {
+        self.slots.read_untracked().values().any(Slot::has_edit)
     }
 
     fn key(self, path: &str) -> Key {

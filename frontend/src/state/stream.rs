@@ -169,6 +169,13 @@ impl Stream {
         }
     }
 
+    /// Skips the wait before the next attempt, if the connection is lost.
+    pub(crate) fn reconnect_now(self) {
+        if self.connection.get_untracked() == ConnectionState::Lost {
+            self.retry_after(0);
+        }
+    }
+
     /// Subscribes to a view of a cluster. `at` selects a moment in the past, and `None` selects the
     /// present.
     pub(crate) fn subscribe(

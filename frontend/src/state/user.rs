@@ -2,12 +2,16 @@
 
 use leptos::prelude::*;
 use wasm_bindgen::JsCast;
+use wasm_bindgen_futures::spawn_local;
 use zooscope_protocol::Role;
 use zooscope_protocol::api::UserBody;
 use zooscope_protocol::api::request::CurrentUserRequest;
 
 use crate::api;
-use crate::state::{Clock, ConnectionState, Stream, browser_time_ms, use_fetch};
+use crate::state::{Clock, ConnectionState, Fetch, Stream, browser_time_ms, use_fetch};
+
+/// The shortest time between two requests that report typing. The shortest `auth.idle` is a minute.
+const ACTIVITY_INTERVAL_MS: i64 = 10_000;
 
 #[derive(Clone, Copy)]
 pub(crate) struct CurrentUser {
@@ -15,6 +19,7 @@ pub(crate) struct CurrentUser {
     /// When `session` was received, by the browser's clock.
     received_at: RwSignal<i64>,
     version: RwSignal<u64>,
+    request: Fetch<UserBody>,
     clock: Clock,
 }
 
@@ -22,21 +27,22 @@ impl CurrentUser {
     /// Loads the user, and reloads it when permissions may have changed. It also reloads it when
     /// the stream is lost, because browsers don't tell why a connection was refused.
     pub(crate) fn follow(stream: Stream) -> Self {
-        let user = Self {
-            session: RwSignal::new(None),
-            received_at: RwSignal::new(browser_time_ms()),
-            version: RwSignal::new(0),
-            clock: stream.clock,
-        };
-
         let connected = Memo::new(move |_| stream.connection.get() == ConnectionState::Open);
         let session = use_fetch(
             move || {
                 let version = stream.permissions_version.get();
                 Some((connected.get(), version, stream.connection_losses.get()))
             },
-            |_| api::read_console(&CurrentUserRequest {}),
+            |_| api::read_without_waiting(&CurrentUserRequest {}),
         );
+
+        let user = Self {
+            session: RwSignal::new(None),
+            received_at: RwSignal::new(browser_time_ms()),
+            version: RwSignal::new(0),
+            request: session,
+            clock: stream.clock,
+        };
 
         Effect::new(move || {
             if let Some(session) = session.value(UserBody::clone) {
@@ -52,7 +58,12 @@ impl CurrentUser {
             }
         });
 
+        report_typing();
         user
+    }
+
+    pub(crate) fn reload(self) {
+        self.request.refetch();
     }
 
     pub(crate) fn set_session(self, session: UserBody) {
@@ -98,5 +109,24 @@ impl CurrentUser {
     /// Returns a number that changes whenever the user's permissions may have changed. Reactive.
     pub(crate) fn version(self) -> u64 {
         self.version.get()
+    }
+}
+
+/// Keeps the session from becoming idle while the user types. Only requests count as activity on
+/// the server, and an editor sends none.
+fn report_typing() {
+    let reported_at = StoredValue::new(browser_time_ms());
+
+    // Dictation and a paste with the mouse press no key.
+    for event in ["keydown", "input"] {
+        let _ = window_event_listener_untyped(event, move |_| {
+            let now = browser_time_ms();
+            if (now - reported_at.get_value()).abs() >= ACTIVITY_INTERVAL_MS {
+                reported_at.set_value(now);
+                spawn_local(async {
+                    let _ = api::read_without_waiting(&CurrentUserRequest {}).await;
+                });
+            }
+        });
     }
 }

@@ -8,6 +8,8 @@ use zooscope_protocol::{AuthMode, Environment, Role};
 pub const SIGN_IN_PROXY_BODY: &str = "This console expects its reverse proxy to sign users in. Open it through the proxy and try again.";
 pub const KEY_REQUIRED_BODY: &str =
     "The user who started this console can print a link with the key: `zooscope link`.";
+pub const SESSION_ENDED_BODY: &str =
+    "Sign in again to keep your unsaved changes. They are discarded if another user signs in.";
 
 // Texts of the user menu.
 pub const STEP_UP_BODY: &str =
