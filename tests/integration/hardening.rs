@@ -393,7 +393,7 @@ async fn slow_or_long_headers_do_not_block_others() {
     // These requests have no host, two hosts, and a foreign host in the target. The last two are
     // the first bytes of HTTP/2 and of TLS.
     for request in [
-        &b"GET / HTTP/1.1\r\n\r\n"[..],
+        &b"GET / HTTP/1.1\r\nConnection: close\r\n\r\n"[..],
         b"GET / HTTP/1.1\r\nHost: localhost\r\nHost: localhost\r\nConnection: close\r\n\r\n",
         b"GET http://evil.example/ HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n",
         b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n",
