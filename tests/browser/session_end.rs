@@ -13,7 +13,7 @@ use crate::appearance::check_appearance;
 use crate::editor::{REVIEW, TEXT, edit, save, wait_for_data, wait_for_shown};
 use crate::helpers::{
     SIGN_IN_FORM, confirm_plan, open_as, open_screen, short_pause, sign_in, start_with_users,
-    wait_until_live,
+    wait_for_input_plan, wait_until_live,
 };
 
 const PATH: &str = "/config";
@@ -81,6 +81,7 @@ async fn forms_survive_and_other_pages_are_left() {
     let (fixture, browser) = open_znode().await;
     browser.click("create-button").await;
     browser.fill("create-name", "/config/child").await;
+    wait_for_input_plan(&browser, &["Creates a znode"]).await;
 
     end_session(&fixture, &browser).await;
     for _ in 0..3 {
@@ -88,6 +89,7 @@ async fn forms_survive_and_other_pages_are_left() {
     }
     sign_in(&browser, "bob").await;
     wait_until_live(&browser).await;
+    wait_for_input_plan(&browser, &["Creates a znode"]).await;
     confirm_plan(&browser, "a test", "").await;
     wait_for_data(&fixture.client().await, "/config/child", "").await;
 
@@ -116,7 +118,8 @@ async fn forms_survive_and_other_pages_are_left() {
 async fn sign_in_at_provider(browser: &Browser, console: &Console, idp: &IdentityProvider) {
     let start = HTTP.get(console.url("/oidc/start")).send().await.unwrap();
     let header = |name: &str| start.headers()[name].to_str().unwrap().to_owned();
-    let cookie = Cookie::parse(header("set-cookie")).unwrap();
+    let mut cookie = Cookie::parse(header("set-cookie")).unwrap();
+    cookie.set_domain("127.0.0.1");
     browser.client().add_cookie(cookie).await.unwrap();
 
     let request = AuthorizationRequest::parse(&header("location"));
