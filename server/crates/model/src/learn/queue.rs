@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use zooscope_protocol::{DeadLetterOrigin, Item, QueueKind, SessionId, Timestamp, ZnodePath, Zxid};
 
+use self::claims::EndedClaim;
 use self::growth::QueueGrowth;
 use self::rhythm::{QueueRhythm, QueueTick};
 use super::lock::record::ALWAYS;
@@ -15,6 +16,7 @@ use crate::tree::{Tree, names_by_parent};
 use crate::{saturating_u32, set_entry};
 
 pub(super) mod backlog;
+mod claims;
 pub(super) mod growth;
 pub(super) mod returning_items;
 pub(super) mod rhythm;
@@ -34,6 +36,8 @@ pub(crate) struct QueueRecord {
     /// The claims whose items do not exist, each with the time at which it was first seen.
     pub(crate) orphans: Vec<(OrphanedClaim, Timestamp)>,
     pub(crate) returning_items: ReturningItems,
+    /// The claims whose items may turn out to be finished, the newest first.
+    pub(crate) ended_claims: Vec<EndedClaim>,
     /// The time at which each session last had an item. A session is forgotten once that time is
     /// outside the window for the rates.
     pub(crate) consumers: HashMap<SessionId, Timestamp>,
@@ -287,6 +291,7 @@ impl Observations {
                 flow: None,
                 orphans: Vec::new(),
                 returning_items: ReturningItems::default(),
+                ended_claims: Vec::new(),
                 consumers: HashMap::new(),
             })
         }));
@@ -359,9 +364,7 @@ impl Observations {
 
         let names = names_by_parent(change.differences);
         for (path, queue) in queues {
-            if let Some(changed_items) = names.get(&queue.items) {
-                self.learn_claims(path, &queue, changed_items, change);
-            }
+            self.learn_claims(path, &queue, &names, change);
 
             // Returning items are not tracked in the queues of applications, which requeue at their
             // own pace: each launcher of Nodepool locks a request before it declines it. Nor are

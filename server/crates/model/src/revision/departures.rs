@@ -61,6 +61,8 @@ pub struct PastClaim {
 struct EndedClaims {
     claims: Vec<PastClaim>,
     left_out: u32,
+    /// The latest transaction in which the last of the claims can have ended.
+    ended_by: Zxid,
 }
 
 /// Compares the number of deletions in the stat of a directory with the number of deletions that
@@ -116,6 +118,7 @@ impl Departures {
                     let consumer = items
                         .claim(&item.name)
                         .and_then(|(claim, _)| before.visible_consumer(&claim));
+                    self.withdraw_return(&child, &directory, after);
                     let departure = self.departure(before, &path, item, consumer, at);
                     self.pending.push_back(Departure {
                         is_observed,
@@ -200,10 +203,22 @@ impl Departures {
             && (self.returned.len() < MAX_RETURNED_ITEMS || self.returned.contains_key(&item))
             && let Some(consumer) = before.visible_consumer(claim)
         {
-            self.returned
-                .entry(item)
-                .or_default()
-                .add(consumer, Some(at));
+            let ended = self.returned.entry(item).or_default();
+            ended.add(consumer, Some(at));
+            ended.ended_by = (claim.parent())
+                .and_then(|claims| last_child_change(&claims, after))
+                .unwrap_or_default();
+        }
+    }
+
+    /// Corrects the last claim of a deleted item if it has not ended before the item. The mirror
+    /// may show the end of the claim first, although one transaction has deleted both.
+    fn withdraw_return(&mut self, item: &ZnodePath, directory: &ZnodePath, after: &Revision) {
+        if let Some(ended) = self.returned.get_mut(item)
+            && last_child_change(directory, after).is_some_and(|zxid| zxid <= ended.ended_by)
+            && let Some(last) = ended.claims.last_mut()
+        {
+            last.ended = None;
         }
     }
 
@@ -289,6 +304,10 @@ impl DeletionCounter {
         self.surplus = unexplained - certain;
         certain
     }
+}
+
+fn last_child_change(directory: &ZnodePath, revision: &Revision) -> Option<Zxid> {
+    Some(revision.tree.get(directory)?.stat().pzxid)
 }
 
 /// The number of children that were created, and are not in the mirror.

@@ -329,6 +329,7 @@ impl<R: TreeRules> Restriction<'_, R> {
             // No view uses these fields.
             is_idle: _,
             has_had_private_items: _,
+            ended_claims: _,
         } = record.as_ref();
 
         self.visible(path, record)

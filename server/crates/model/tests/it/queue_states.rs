@@ -571,3 +571,34 @@ mod heavy {
         }
     }
 }
+
+/// Returns the limit for a claim after two claims of 90 seconds. The mirror shows the end of each
+/// claim before the deletion of its item, which is `later_zxids` transactions later.
+fn limit_after_big_items(later_zxids: i64) -> u64 {
+    let mut run = Run::new(LOCKING);
+    for _ in 0..2 {
+        run.work(10, 1);
+        let (item, claim) = run.claim();
+        run.wait(90);
+
+        run.zk.delete(&claim);
+        run.now = run.zk.after(&run.now);
+        run.zk.zxid += later_zxids - 1;
+        run.zk.delete(&item);
+        run.wait(1);
+        run.put(1);
+    }
+
+    run.work(10, 1);
+    run.queue().claim_limit.unwrap().warn_ms
+}
+
+#[test]
+fn claim_is_learned_if_the_mirror_shows_its_end_first() {
+    assert_eq!(limit_after_big_items(0), 180_000);
+}
+
+#[test]
+fn claim_is_not_learned_if_its_item_is_finished_later() {
+    assert_eq!(limit_after_big_items(3), 30_000);
+}

@@ -1,14 +1,13 @@
-//! Learns how long the claims and the pauses of each queue usually last, and whether it drains in
+//! Learns how long the pauses of each queue usually last, and whether it drains in
 //! batches.
 
 use zooscope_protocol::{Timestamp, ZnodePath, Zxid};
 
+use super::Sample;
 use super::growth::MIN_GROWTH;
-use super::{Change, Observations, Sample};
 use crate::learn::baseline::{BaselineKey, Example, Measure, Uses};
 use crate::learn::endings::Endings;
 use crate::learn::lessons::Lessons;
-use crate::recognize::queue_items::QueueItems;
 use crate::recognize::recipes::DetectedQueue;
 use crate::tree::Tree;
 use crate::tree::thresholds::Thresholds;
@@ -307,41 +306,6 @@ impl QueueRhythm {
             let key = BaselineKey::of_queue(tick.path, Measure::Claim);
             let claim = Example::new(0, tick.at, Zxid(0));
             endings.learn(&key, claim, Uses::ALL, tick.thresholds, lessons);
-        }
-    }
-}
-
-impl Observations {
-    /// Learns the duration of the claim of each item that has left the queue. Items that were put
-    /// back are ignored, because they do not show how long the work takes.
-    pub(super) fn learn_claims(
-        &mut self,
-        path: &ZnodePath,
-        queue: &DetectedQueue,
-        changed_items: &[&str],
-        change: &Change<'_>,
-    ) {
-        let before = QueueItems::of(change.old_tree, &change.old_catalog.member_indexes, queue);
-        let Some(before) = before.filter(|_| change.is_complete) else {
-            return;
-        };
-        let Some(after) = change.tree.get(&queue.items) else {
-            return;
-        };
-
-        let finished = changed_items
-            .iter()
-            .filter(|name| after.child(name).is_none());
-        let claims = finished.filter_map(|name| change.old_tree.get(&before.claim(name)?.0));
-        for claim in claims {
-            let duration_ms = claim.stat().ctime.millis_until(change.at);
-            self.endings.learn(
-                &BaselineKey::of_queue(path, Measure::Claim),
-                Example::new(duration_ms, change.at, claim.stat().czxid),
-                Uses::ALL,
-                change.thresholds,
-                &mut self.lessons,
-            );
         }
     }
 }
