@@ -23,7 +23,7 @@ const MAX_MONTHLY_RUNS: u32 = 10;
 /// A moment at which a scheduled job may be due.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Slot {
-    /// A possible next run. The earlier runs alone must show that the job is due at this time.
+    /// The start of a duration that has not ended yet, and so is no evidence for the schedule.
     Next(Timestamp),
     /// The start of the latest run, which itself counts as evidence for the schedule.
     Last(Timestamp),
@@ -48,9 +48,21 @@ impl Slot {
         }
     }
 
-    /// Returns the subset of `runs` that follows a schedule on which this slot lies. A schedule
-    /// counts if three of its last four runs took place.
+    /// Returns the subset of `runs` that follows a schedule on which this slot lies.
+    ///
+    /// One run of a job may have several long durations. After the first of them, today's run has
+    /// taken place, and is evidence that the job is due for the others.
     pub(super) fn scheduled_runs(self, runs: u128) -> u128 {
+        match self {
+            Self::Next(time) if runs & 1 != 0 => {
+                self.regular_runs(runs) | Self::Last(time).regular_runs(runs)
+            }
+            _ => self.regular_runs(runs),
+        }
+    }
+
+    /// Returns the runs of each schedule of whose last four runs at least three took place.
+    fn regular_runs(self, runs: u128) -> u128 {
         if runs.count_ones() < MIN_RUNS {
             return 0;
         }
