@@ -1,6 +1,6 @@
 //! Items that keep coming back: their findings, and actions that follow them.
 
-use zooscope_model::{Input, Revision, is_item_away, is_item_free, plan_following};
+use zooscope_model::{Departures, Input, Revision, is_item_away, is_item_free, plan_following};
 use zooscope_protocol::action::{DeadLetter, Requeue};
 use zooscope_protocol::tree::recipe::DeclaredKind;
 use zooscope_protocol::{
@@ -70,6 +70,7 @@ fn requeued_item_is_reported_after_five_returns() {
         (Severity::Warn, &vec![at(&queue.path())])
     );
     assert_contains(&finding.statement.to_string(), "likely");
+    assert_contains(&finding.statement.to_string(), "A producer that repeats");
 
     assert_eq!(
         find(&after_seconds(queue.now, 700), CODE),
@@ -460,5 +461,141 @@ fn items_that_are_done_after_a_retry_are_not_reported() {
     for queue in ClaimedQueue::all() {
         let now = queue.after_claims(&[0, 0, 1, 2, 2, 3, 4, 5, 6, 7, 7, 8]);
         assert_eq!(find(&now, CODE), None, "{}", queue.claim);
+    }
+}
+
+/// One step of a consumer that has claimed an item.
+#[derive(Debug, Clone, Copy)]
+enum Turn {
+    DeleteItem,
+    DeleteClaim,
+    /// Creates another item with the same data.
+    Put,
+    /// The next step is part of the same transaction as the previous one.
+    Atomically,
+    /// The mirror reads the tree.
+    Read,
+}
+
+impl ClaimedQueue {
+    /// The layouts of kazoo and Curator, with data that can identify an item.
+    fn with_equal_items() -> Vec<Self> {
+        let mut queues = Self::all();
+        queues.truncate(2);
+        queues[0].data = b"refresh".to_vec();
+        queues[1].data = framed(b"refresh");
+        queues
+    }
+
+    /// Returns the revision after a consumer has claimed 20 items, and taken these steps for each.
+    /// Hardly any time passes.
+    fn after_turns(&self, steps: &[Turn]) -> Revision {
+        let path = |pattern: &str, number: u32| pattern.replace("{n}", &format!("{number:010}"));
+        let mut zk = TestTree::default();
+        zk.clock = Some(zk.now());
+        zk.create(&path(self.item, 0), 0, &self.data);
+        let mut now = zk.revision();
+
+        for number in 0..20 {
+            zk.ephemeral(&path(self.claim, number), 7);
+            now = zk.after(&now);
+
+            for step in steps {
+                match step {
+                    Turn::DeleteItem => zk.delete(&path(self.item, number)),
+                    Turn::DeleteClaim => zk.delete(&path(self.claim, number)),
+                    Turn::Put => zk.create(&path(self.item, number + 1), 0, &self.data),
+                    Turn::Atomically => zk.zxid -= 1,
+                    Turn::Read => now = zk.after(&now),
+                }
+            }
+            now = zk.after(&now);
+        }
+        now
+    }
+}
+
+#[test]
+fn equal_data_after_the_claim_has_ended_is_a_new_item() {
+    use Turn::*;
+
+    for queue in ClaimedQueue::with_equal_items() {
+        for steps in [
+            &[DeleteItem, Atomically, DeleteClaim, Read, Put][..],
+            &[DeleteItem, Atomically, DeleteClaim, Put],
+            &[DeleteItem, Read, DeleteClaim, Put],
+        ] {
+            let now = queue.after_turns(steps);
+            assert_eq!(find(&now, CODE), None, "{} {steps:?}", queue.claim);
+        }
+    }
+}
+
+#[test]
+fn equal_data_under_the_claim_is_a_return() {
+    use Turn::*;
+
+    for queue in ClaimedQueue::with_equal_items() {
+        for steps in [
+            &[DeleteItem, Atomically, Put, Read, DeleteClaim][..],
+            &[DeleteItem, Atomically, Put, DeleteClaim],
+            &[DeleteItem, Read, Put, Read, DeleteClaim],
+            &[DeleteItem, Read, Put, DeleteClaim],
+            &[DeleteItem, Atomically, DeleteClaim, Atomically, Put],
+            &[DeleteItem, Atomically, DeleteClaim, Read, Atomically, Put],
+        ] {
+            let finding = find(&queue.after_turns(steps), CODE);
+            let finding = finding.unwrap_or_else(|| panic!("{} {steps:?}", queue.claim));
+            assert_eq!(finding.severity, Severity::Warn);
+            assert_contains(&finding.statement.to_string(), "claim has ended");
+        }
+    }
+}
+
+#[test]
+fn item_that_fails_faster_than_the_mirror_reads_is_reported() {
+    let item = |number: u32| format!("/q/queue-{number:010}");
+    let claim = |number: u32| format!("/q-locks/queue-{number:010}");
+    let mut zk = TestTree::default();
+    zk.create(&item(0), 0, &framed(b"poison"));
+    zk.ephemeral(&claim(0), 7);
+    let mut now = zk.revision();
+
+    for number in 0..60 {
+        zk.delete(&item(number));
+        zk.create(&item(number + 1), 0, &framed(b"poison"));
+        zk.delete(&claim(number));
+        zk.ephemeral(&claim(number + 1), 7);
+        if number % 10 == 9 {
+            now = zk.after(&now);
+        }
+    }
+
+    assert_eq!(expect_finding(&now, CODE).members, [at(&item(60))]);
+}
+
+#[test]
+fn claim_that_is_deleted_with_its_item_is_no_return() {
+    let (item, claim) = (
+        "/q/entries/entry-100-0000000000",
+        "/q/taken/entry-100-0000000000",
+    );
+    for is_atomic in [true, false] {
+        let mut zk = TestTree::default();
+        zk.create(item, 0, b"job");
+        zk.ephemeral(claim, 7);
+        let claimed = zk.revision();
+
+        zk.delete(claim);
+        let released = zk.after(&claimed);
+        zk.zxid -= i64::from(is_atomic);
+        zk.delete(item);
+        let finished = zk.after(&released);
+
+        let mut departures = Departures::default();
+        departures.update(&claimed, &released, released.at, true);
+        departures.update(&released, &finished, finished.at, true);
+        let left = departures.take(&finished, finished.at);
+        assert_eq!(left[0].claims[0].ended.is_none(), is_atomic);
     }
 }

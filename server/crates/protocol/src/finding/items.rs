@@ -32,7 +32,8 @@ impl FindingType for TakenLong {
         default). It is slow or hung, or has forgotten the item. Meanwhile, other consumers skip \
         it. If the backlog has grown, this is critical after three times the ordinary time, and \
         at least a minute. Until five claims are known, it takes at least 5 minutes, and is only \
-        a warning. To change the limits, set `thresholds.waiting_s` and `thresholds.taken_s`.";
+        a warning. The limits are higher where claims vary widely. To change them, set \
+        `thresholds.waiting_s` and `thresholds.taken_s`.";
     const FIX: &str = "\
         Restart the consumer if it hangs. If no other one takes the item then, start another. \
         You can also requeue the item, but it may be processed twice.";
@@ -327,8 +328,9 @@ impl FindingType for PoisonLoop {
     const MEANING: &str = "\
         An item was taken and returned at least 5 times (by default) within ten minutes, so its \
         consumers are probably failing on it. In a queue without claims, the console recognises \
-        the item by its data, so a producer that keeps sending the same data looks the same. To \
-        change the limit, set `thresholds.returns`.";
+        the item by its data, so a producer that keeps sending the same data looks the same. With \
+        claims, equal data counts only if it comes back before the claim has ended. To change the \
+        limit, set `thresholds.returns`.";
     const FIX: &str = "\
         Check the item's data and the consumer's log. If the item cannot be processed, move it to \
         the dead-letter queue. You can put it back once the bug is fixed.";
@@ -339,9 +341,14 @@ impl FindingType for PoisonLoop {
         } = *self;
         let (verdict, reason) = match self.evidence {
             RetryEvidence::Claims | RetryEvidence::ClaimsBesideItem => ("is", ""),
+            RetryEvidence::SameDataUnderClaim => (
+                "is likely",
+                " The same data comes back each time, before its consumer's claim has ended.",
+            ),
             RetryEvidence::SameDataAtOnce => (
                 "is likely",
-                " The same data comes back each time it leaves.",
+                " The same data comes back each time it leaves. A producer that repeats the same \
+                 data would look the same.",
             ),
             RetryEvidence::SameDataLater => (
                 "may be",
@@ -364,34 +371,27 @@ impl FindingType for PoisonLoop {
     }
 
     fn summary(&self, tense: Tense) -> impl Into<Summary> {
-        match tense {
-            Tense::Present => {
-                let min_retries = self.min_retries;
-                match self.evidence {
-                    RetryEvidence::Claims | RetryEvidence::ClaimsBesideItem => format!(
-                        "{} has been retried at least {min_retries} times.",
-                        self.item.name()
-                    ),
-                    RetryEvidence::SameDataAtOnce | RetryEvidence::SameDataLater => {
-                        format!(
-                            "An item with the same data has come back at least {min_retries} times."
-                        )
-                    }
-                }
+        let (item, min_retries) = (self.item.name(), self.min_retries);
+        match (self.evidence.is_by_data(), tense) {
+            (false, Tense::Present) => {
+                format!("{item} has been retried at least {min_retries} times.")
             }
-            Tense::Past => format!(
-                "{} was retried at least {} times.",
-                self.item.name(),
-                self.min_retries
-            ),
+            (false, Tense::Past) => format!("{item} was retried at least {min_retries} times."),
+            (true, Tense::Present) => {
+                format!("An item with the same data has come back at least {min_retries} times.")
+            }
+            (true, Tense::Past) => {
+                format!("An item with the same data came back at least {min_retries} times.")
+            }
         }
     }
 
     fn past_sentence(&self) -> Option<String> {
-        Some(format!(
-            "An item was retried at least {} times.",
-            self.min_retries
-        ))
+        let event = match self.evidence.is_by_data() {
+            true => "An item with the same data came back",
+            false => "An item was retried",
+        };
+        Some(format!("{event} at least {} times.", self.min_retries))
     }
 
     fn blocker(&self) -> Option<String> {
@@ -416,6 +416,7 @@ impl FindingType for PoisonLoop {
             example(RetryEvidence::ClaimsBesideItem),
             example(RetryEvidence::SameDataAtOnce),
             example(RetryEvidence::SameDataLater),
+            example(RetryEvidence::SameDataUnderClaim),
         ]
     }
 }
@@ -429,12 +430,23 @@ fact!(
         /// The same znode was claimed again, in a queue that stores its claims in the directory of
         /// the items. The console does not move the items of such a queue.
         ClaimsBesideItem,
-        /// An item with the same data was added right after the item had left the queue.
+        /// An item with the same data was added right after the item had left a queue without
+        /// claims.
         SameDataAtOnce,
-        /// An item with the same data was added some time after the item had left the queue.
+        /// An item with the same data was added some time after the item had left a queue without
+        /// claims.
         SameDataLater,
+        /// An item with the same data was added in the transaction that deleted the item, or while
+        /// the item's claim still existed.
+        SameDataUnderClaim,
     }
 );
+
+impl RetryEvidence {
+    fn is_by_data(self) -> bool {
+        !matches!(self, Self::Claims | Self::ClaimsBesideItem)
+    }
+}
 
 fact!(
     /// Curator has appended another sequence number to the name of an item (CURATOR-56).

@@ -557,6 +557,7 @@ fn retry_evidence(item: &ReturningItem) -> (RetryEvidence, Severity) {
     match item.data {
         None if item.has_claims_beside => (RetryEvidence::ClaimsBesideItem, Severity::Warn),
         None => (RetryEvidence::Claims, Severity::Warn),
+        Some(_) if item.is_under_claim => (RetryEvidence::SameDataUnderClaim, Severity::Warn),
         Some(_) if item.is_quick() => (RetryEvidence::SameDataAtOnce, Severity::Warn),
         Some(_) => (RetryEvidence::SameDataLater, Severity::Info),
     }

@@ -2,7 +2,9 @@
 //!
 //! If a consumer returns an item by deleting its claim, the item's znode stays. Other consumers
 //! delete the item and create a new one, which is recognised by its data, unless two items had the
-//! same data at the same time.
+//! same data at the same time, or the queue's claims show that the consumer had finished.
+
+mod claims;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
@@ -11,6 +13,7 @@ use std::sync::Arc;
 use imbl::OrdMap;
 use zooscope_protocol::{Timestamp, ZnodePath, Zxid};
 
+use self::claims::ClaimedChange;
 use crate::recognize::members::MemberKind;
 use crate::recognize::queue_items::item_data;
 use crate::recognize::recipes::DetectedQueue;
@@ -23,8 +26,8 @@ use crate::tree::{Name, Tree, Znode};
 pub(crate) struct ReturningItems {
     returned: OrdMap<ItemKey, Arc<ReturningItem>>,
     /// The data that recently left the queue, keyed by its hash. Each entry has the time of the
-    /// deletion and the [number](ZnodeId::number) of the deleted znode.
-    departures: OrdMap<u64, (Timestamp, u64)>,
+    /// deletion and the deleted znode.
+    departures: OrdMap<u64, (Timestamp, ZnodeId)>,
     /// The entries of `departures`, the oldest first.
     departure_order: imbl::Vector<(Timestamp, u64)>,
 }
@@ -54,6 +57,8 @@ pub(crate) struct ReturningItem {
     /// Whether the item's claims were in the same directory as the item. The queue shows this only
     /// while a claim exists.
     pub(crate) has_claims_beside: bool,
+    /// Whether the item's data came back before the claim on its previous znode had ended.
+    pub(crate) is_under_claim: bool,
     /// The most recent znodes that the item has had.
     znodes: VecDeque<ZnodeId>,
     /// An id that stays the same across all znodes of the item: the [number](ZnodeId::number) of
@@ -61,7 +66,7 @@ pub(crate) struct ReturningItem {
     pub(crate) chain: Option<u64>,
     /// How often the item has come back. `last` is the time of its latest return.
     pub(crate) times: u32,
-    /// How often the item came back within [`QUICK_RETURN_MS`].
+    /// How often the item came back under its claim, or within [`QUICK_RETURN_MS`].
     quick_returns: u32,
     /// The time at which the item first came back.
     pub(crate) since: Timestamp,
@@ -132,8 +137,14 @@ impl ReturningItems {
             created.extend(new);
         }
 
+        let claimed = queue.claims.as_ref().map(|claims| ClaimedChange {
+            queue,
+            claims,
+            before,
+            after,
+        });
         for (id, data) in created {
-            self.item_created(queue.item_kind, id, data, at);
+            self.item_created(queue.item_kind, id, data, claimed.as_ref(), at);
         }
 
         let Some(claims) = &queue.claims else { return };
@@ -246,34 +257,43 @@ impl ReturningItems {
             self.returned.remove(&key);
         }
 
-        self.departures.insert(hash, (at, id.number()));
+        self.departures.insert(hash, (at, id.clone()));
         self.departure_order.push_back((at, hash));
         if self.departure_order.len() > MAX_DEPARTURES {
             self.forget_first();
         }
     }
 
-    fn item_created(&mut self, kind: MemberKind, id: ZnodeId, data: Arc<[u8]>, at: Timestamp) {
+    fn item_created(
+        &mut self,
+        kind: MemberKind,
+        id: ZnodeId,
+        data: Arc<[u8]>,
+        claimed: Option<&ClaimedChange<'_>>,
+        at: Timestamp,
+    ) {
         let Some(hash) = hash(kind, &data) else {
             return;
         };
 
         let key = ItemKey::Data(hash);
-        let away = match self.returned.get(&key) {
+        let departure = match self.returned.get(&key) {
             Some(item) if item.data.as_deref() != Some(&*data) => None,
-            Some(item) => item.away_since.zip(item.chain),
+            Some(item) => item.away_since.map(|away| (away, item.znode.clone())),
             None => self.departures.remove(&hash),
         };
+        let Some((away, old)) =
+            departure.filter(|(_, old)| claimed.is_none_or(|change| change.may_requeue(old, &id)))
+        else {
+            self.returned.remove(&key);
+            return;
+        };
 
-        match away {
-            Some((away, chain)) => {
-                let is_quick = away.millis_until(at) <= QUICK_RETURN_MS;
-                self.item_returned(key.clone(), id, Some(data), at, is_quick);
-                if let Some(item) = self.returned.get_mut(&key) {
-                    Arc::make_mut(item).chain = Some(chain);
-                }
-            }
-            None => drop(self.returned.remove(&key)),
+        let is_quick = claimed.is_some() || away.millis_until(at) <= QUICK_RETURN_MS;
+        self.item_returned(key.clone(), id, Some(data), at, is_quick);
+        if let Some(item) = self.returned.get_mut(&key).map(Arc::make_mut) {
+            item.chain.get_or_insert(old.number());
+            item.is_under_claim = claimed.is_some();
         }
     }
 
