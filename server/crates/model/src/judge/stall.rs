@@ -66,6 +66,8 @@ pub(super) struct Past {
     /// The ordinary time in milliseconds, and where it comes from. `None` if no long duration is
     /// ordinary at this path.
     pub(super) ordinary: Option<(u64, LimitBasis)>,
+    /// The time that replaces a shorter ordinary time, if the durations vary widely.
+    spread_ms: Option<u64>,
 }
 
 #[derive(Debug, Clone)]
@@ -119,7 +121,17 @@ impl Past {
                 true => (time.ms, LimitBasis::TimeOfDay),
                 false => (time.ms, LimitBasis::Ordinary),
             }),
+            spread_ms: baseline.and_then(|baseline| baseline.spread_ms(key, state.at)),
         }
+    }
+
+    /// Returns the time of which the limits are multiples, and where it comes from.
+    fn learned(&self) -> Option<(u64, LimitBasis)> {
+        let spread = self.spread_ms.map(|ms| (ms, LimitBasis::Spread));
+        spread
+            .into_iter()
+            .chain(self.ordinary)
+            .max_by_key(|(ms, _)| *ms)
     }
 
     /// Returns a multiple of the ordinary time in milliseconds, or 0 if there is no ordinary time.
@@ -151,7 +163,7 @@ impl Stall {
     /// Returns the lengths at which the stall becomes a warning and critical, assuming that it has
     /// had victims from its start.
     ///
-    /// A stated limit wins. Otherwise each length is a multiple of the ordinary time, but at least
+    /// A stated limit wins. Otherwise each length is a multiple of the learned time, but at least
     /// the minimum for the victims. The minimum comes first in both cases, because it decides
     /// whether the stall can become critical at all.
     pub(crate) fn limit(&self, thresholds: &Thresholds) -> TimeLimit {
@@ -177,15 +189,17 @@ impl Stall {
             };
         }
 
-        let learned_warn_ms = self.past.ordinary_ms_times(WARN_FACTOR);
-        let learned_critical_ms = self.past.ordinary_ms_times(CRITICAL_FACTOR);
+        let learned = self.past.learned();
+        let learned_ms = learned.map_or(0, |(ms, _)| ms);
+        let learned_warn_ms = learned_ms.saturating_mul(WARN_FACTOR);
+        let learned_critical_ms = learned_ms.saturating_mul(CRITICAL_FACTOR);
 
         let warn_ms = minimum.warn_s.saturating_mul(1_000).max(learned_warn_ms);
         let critical_ms = minimum.critical_s.map(|seconds| {
             let minimum_ms = seconds.saturating_mul(1_000);
             minimum_ms.max(learned_critical_ms).max(warn_ms)
         });
-        let basis = match self.past.ordinary {
+        let basis = match learned {
             Some((_, basis)) if warn_ms == learned_warn_ms => basis,
             _ if self.past.is_known => LimitBasis::Minimum,
             _ => LimitBasis::Default,

@@ -9,6 +9,8 @@
 //!   *ordinary time*. To find it, the baseline keeps long durations as *examples*. A length becomes
 //!   ordinary once durations of that length have ended by themselves on two separate occasions.
 //!
+//! Where durations vary widely, a few examples give too short an ordinary time; see [`spread`].
+//!
 //! An outage must not teach the baseline that long durations are normal. So a duration that exceeds
 //! both times begins an *incident*, and the long durations that follow belong to the same incident.
 //! A whole incident counts as one example, counts only after it is over, and does not change the
@@ -16,6 +18,7 @@
 
 mod examples;
 mod schedule;
+mod spread;
 #[cfg(test)]
 mod tests;
 

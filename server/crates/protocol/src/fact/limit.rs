@@ -43,6 +43,9 @@ pub enum LimitBasis {
     Estimate,
     /// The limit comes from a setting for the path.
     Stated,
+    /// The limit is twenty times the mean of the last durations, because they vary widely. It
+    /// applies while it is higher than the `ordinary` one.
+    Spread,
 }
 
 /// A time limit that the console raises because of an incident. The long holds, claims or pauses of
@@ -250,6 +253,9 @@ impl TimeLimit {
             }
             LimitBasis::TimeOfDay => {
                 format!("A scheduled job is due around this time, and it takes up to {ordinary}.")
+            }
+            LimitBasis::Spread => {
+                "Their times vary widely, so the limit leaves room for longer ones.".to_owned()
             }
             LimitBasis::Stated => "A setting says so.".to_owned(),
             LimitBasis::Estimate => {

@@ -34,8 +34,9 @@ impl FindingType for HeldLong {
         the hold has taken twice its ordinary time and has blocked a client for 30 seconds (by \
         default), and critical after three times and 1 minute. Before that it is an info. \
         Clients that give up count while they keep trying. It is never critical if they do not \
-        wait or cannot be seen, or if the lock is a guess or may be shared. The lock's page shows its limit. To \
-        change the minimum, set `thresholds.waiting_s` and `thresholds.held_s`.";
+        wait or cannot be seen, or if the lock is a guess or may be shared. The lock's page \
+        shows its limit, which is higher where holds vary widely. To change the minimum, \
+        set `thresholds.waiting_s` and `thresholds.held_s`.";
     const FIX: &str = "\
         Check the holder's process, and stop it if it is hung. Release the lock only if you cannot \
         stop it, because the holder may keep running.";

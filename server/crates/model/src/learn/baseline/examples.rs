@@ -91,7 +91,7 @@ impl Example {
 
     /// Whether the example is too old to count. Days on which the path was not used do not age an
     /// example of normal work, but they do age an example from an incident.
-    fn has_expired(&self, at: Timestamp) -> bool {
+    pub(super) fn has_expired(&self, at: Timestamp) -> bool {
         let idle_ms = self.incident.map_or(self.idle_ms, |_| 0);
         self.until().millis_until(at).saturating_sub(idle_ms) >= LIFETIME_MS
     }

@@ -80,6 +80,28 @@ fn recurring_batch_alarms_twice_at_any_interval() {
 }
 
 #[test]
+fn batch_of_several_holds_is_quiet_once_it_is_learned() {
+    // A daily batch is ordinary in its second run. A rarer one has expired by then, and needs the
+    // first hold of its third run to show a schedule.
+    for (days, expected) in [
+        (1, [2, 0, 0, 0, 0]),
+        (2, [2, 0, 0, 0, 0]),
+        (7, [2, 2, 1, 0, 0]),
+    ] {
+        for (holds, interval) in [(3, 45), (5, 20), (7, 30)] {
+            let mut lock = Lock::new();
+            let alarms = [0, 1, 2, 3, 4].map(|run| {
+                (0..days).for_each(|day| lock.hold_once((run * days + day) * DAY, 0));
+                let night = (run + 1) * days * DAY - 4 * HOUR;
+                let starts = (0..holds).map(|hold| night + hold * interval);
+                starts.filter(|start| lock.hold(*start, 5)).count()
+            });
+            assert_eq!(alarms, expected, "{holds} holds every {days} days");
+        }
+    }
+}
+
+#[test]
 fn nightly_job_counts_only_at_night_until_two_stray() {
     for (strays, at_noon) in [(&[][..], 2), (&[444], 2), (&[444, 469], 20)] {
         let mut lock = Lock::new();
@@ -138,4 +160,54 @@ fn old_outage_becomes_one_example() {
     assert_eq!(saved(&[0, 5 * HOUR]).ordinary(DAY), Some(15));
     assert_eq!(saved(&[0, 5 * HOUR]).ordinary(4 * DAY), None);
     assert_eq!(saved(&[0, 7 * DAY, 14 * DAY]).ordinary(21 * DAY), Some(15));
+}
+
+/// Returns the spread in seconds of a baseline that was saved with these durations in seconds.
+fn spread_s(lock: &str, recent_s: &[u32], examples: &[(&str, u64)]) -> Option<u64> {
+    let key = |lock: &str| BaselineKey::of_lock(&ZnodePath::parse(lock).unwrap());
+    let example = |(lock, seconds): &(&str, u64)| Example {
+        sibling: key(lock).sibling,
+        ..Example::new(seconds * 1_000, minute(0), Zxid(0))
+    };
+
+    let baseline = Baseline {
+        recent_ms: recent_s.iter().map(|seconds| seconds * 1_000).collect(),
+        examples: Arc::new(examples.iter().map(example).collect()),
+        siblings_with_past: Arc::new(key("/locks/tenant-1").sibling.into_iter().collect()),
+        ..Baseline::default()
+    };
+    Some(baseline.spread_ms(&key(lock), minute(1))? / 1_000)
+}
+
+#[test]
+fn only_one_kind_of_work_with_a_long_tail_has_a_spread() {
+    let ranged = [2, 4, 6, 8, 10].repeat(3);
+    for (recent_s, example_s, expected) in [
+        (vec![2, 4, 6, 20], None, None),
+        (vec![2, 4, 6, 8, 20], None, Some(80)),
+        ([5, 6, 7, 8, 9].repeat(3), Some(25), None),
+        ([1, 1, 2, 90, 90].repeat(3), None, None),
+        ([0, 0, 0, 5, 9].repeat(3), None, None),
+        (ranged.clone(), None, None),
+        (ranged.clone(), Some(25), Some(60)),
+        (ranged.clone(), Some(900), None),
+    ] {
+        let examples = Vec::from_iter(example_s.map(|seconds| ("/lock", seconds)));
+        let spread_s = spread_s("/lock", &recent_s, &examples);
+        assert_eq!(spread_s, expected, "{recent_s:?} {example_s:?}");
+    }
+}
+
+#[test]
+fn lock_with_a_past_does_not_get_the_spread_of_one_sibling() {
+    let [known, busy, other] = ["/locks/tenant-1", "/locks/tenant-2", "/locks/tenant-3"];
+    for (lock, examples, expected) in [
+        (known, &[(busy, 30), (busy, 20)][..], None),
+        (known, &[(busy, 30), (other, 20)], Some(80)),
+        (known, &[(known, 20)], Some(80)),
+        (other, &[(busy, 30)], Some(80)),
+    ] {
+        let spread_s = spread_s(lock, &[2, 4, 6, 8, 20].repeat(3), examples);
+        assert_eq!(spread_s, expected, "{lock} {examples:?}");
+    }
 }
