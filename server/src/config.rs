@@ -588,7 +588,7 @@ mod tests {
             ] {
                 let error = merge(&flags(zookeeper), &toml(pattern)).expect_err(pattern);
                 assert!(
-                    error.starts_with(&format!("{table}.cluster of `/a`")),
+                    error.starts_with(&format!("{table}.cluster of `/a")),
                     "{error}"
                 );
             }

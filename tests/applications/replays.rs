@@ -392,7 +392,10 @@ fn missing_leader_is_reported_until_one_is_elected() {
 
 /// Ends all sessions at once. Returns the next revision, and the znodes that they owned.
 fn without_sessions(revision: &Revision) -> (Revision, Vec<(ZnodePath, Zxid)>) {
-    let owned = revision.tree.walk().filter(|(_, it)| it.is_ephemeral());
+    let owned = revision
+        .tree
+        .walk()
+        .filter(|(_, it)| it.stat().owner().is_some());
     let owned: Vec<_> = owned.map(|(path, it)| (path, it.stat().czxid)).collect();
 
     let mut tree = revision.tree.clone();

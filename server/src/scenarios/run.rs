@@ -45,6 +45,8 @@ pub(super) struct Run {
     next_read: Option<i64>,
     /// The znodes whose expiry the servers report once the console has read their deletion.
     expired: Vec<(ZnodePath, Zxid)>,
+    /// Ticks go on until this time, even if no client acts. A problem can follow an expiry late.
+    watch_until: i64,
     next_tick: i64,
     /// The time at which a gap last started or ended.
     gap_at: Option<i64>,
@@ -82,6 +84,7 @@ impl Run {
             is_connected: true,
             next_read: None,
             expired: Vec::new(),
+            watch_until: 0,
             next_tick: 0,
             gap_at: None,
             verdicts: BTreeMap::new(),
@@ -184,6 +187,7 @@ impl Run {
             console.cluster.publish(tree);
             for (znode, czxid) in expired {
                 console.cluster.mirror.record_expiry(&znode, czxid);
+                self.watch_until = self.now + MINUTE;
             }
         }
 
@@ -230,6 +234,7 @@ impl Run {
         }
 
         let is_quiet = !has_cause
+            && self.now >= self.watch_until
             && !self.has_queue()
             && self.verdicts.is_empty()
             && self.receivers.are_quiet();

@@ -56,9 +56,7 @@ impl ClusterState {
                 member(0).is_some() && self.is_unconsumed(path, fact.since)
             }
             FindingFact::StuckHead(_) | FindingFact::PoisonLoop(_) => member(0).is_some(),
-            FindingFact::QueueGrows(_) => flow.is_some_and(|flow| {
-                flow.growth.rising().is_some() && flow.growth.steady().is_none()
-            }),
+            FindingFact::QueueGrows(_) => flow.is_some_and(|flow| flow.growth.is_unconfirmed()),
             FindingFact::NoLeader(_) => {
                 lacks_leader(&self.tree, &self.catalog.applications, path, self.at)
                     || self.symptom_persists(path, finding)

@@ -284,9 +284,10 @@ async fn only_the_returns_of_one_item_are_joined() {
     for (number, data) in (0..).zip(["first", "poison", "poison", "poison", "last"]) {
         run.create(&item(number), 0, data);
         run.publish(400);
+        // The next item is created in the same change, as by a consumer that requeues.
         run.delete(&item(number));
-        run.publish(20);
     }
+    run.publish(20);
     run.settle();
 
     let chains = Vec::from_iter(run.waits().await.dots.iter().map(|dot| dot.chain));
