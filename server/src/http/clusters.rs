@@ -11,7 +11,7 @@ use zooscope_protocol::cluster::connection_test::ConnectionTest;
 use zooscope_protocol::cluster::memory::AcceptedPatterns;
 
 use super::HttpError;
-use super::extractors::{Body, Query};
+use super::extractors::{Body, QueryString};
 use crate::access::Principal;
 use crate::clusters::{ClusterManager, Edit};
 
@@ -45,7 +45,7 @@ pub(super) async fn change(
     Extension(clusters): Manager,
     principal: Principal,
     Path(name): Path<String>,
-    Query(precondition): Query<Precondition>,
+    QueryString(precondition): QueryString<Precondition>,
     Body(form): Body<ClusterForm>,
 ) -> Result<StatusCode, HttpError> {
     clusters

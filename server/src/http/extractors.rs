@@ -143,6 +143,18 @@ impl<T: DeserializeOwned> FromRequestParts<App> for Query<T> {
     }
 }
 
+/// Unlike [`Query`], this reads only the query string, without the parameters of the route.
+pub(super) struct QueryString<T>(pub(super) T);
+
+impl<T: DeserializeOwned> FromRequestParts<App> for QueryString<T> {
+    type Rejection = HttpError;
+
+    async fn from_request_parts(parts: &mut Parts, _: &App) -> Result<Self, HttpError> {
+        let query = parts.uri.query().unwrap_or_default();
+        Parameters(query.to_owned()).parse().map(Self)
+    }
+}
+
 impl Parameters {
     pub(super) fn parse<T: DeserializeOwned>(&self) -> Result<T, HttpError> {
         let Self(query) = self;

@@ -23,7 +23,7 @@ use zooscope_protocol::cluster::files::Certainty;
 
 use super::HttpError;
 use super::body::BodyLimit;
-use super::extractors::{Body, Parameters, Query};
+use super::extractors::{Body, Parameters, Query, QueryString};
 use crate::access::Principal;
 use crate::actions::{Reviews, Runner};
 use crate::app::read::{ConsoleRead, Read, read_console};
@@ -414,6 +414,12 @@ impl<T: QuerySchema> Describe for Query<T> {
     }
 }
 
+impl<T: QuerySchema> Describe for QueryString<T> {
+    fn describe(operation: &mut Operation<'_>) {
+        Query::<T>::describe(operation);
+    }
+}
+
 /// Removes `null` from the schema of a query parameter. A query string cannot express null: an
 /// optional parameter is left out instead. The schema of an `Option` lists the real type first and
 /// `null` second, in either `type` or `anyOf`.
@@ -460,6 +466,7 @@ impl Takes<command::File> for Request {}
 impl Takes<()> for Principal {}
 impl<T> Takes<()> for Extension<T> {}
 impl<T> Takes<()> for Path<T> {}
+impl<T> Takes<()> for QueryString<T> {}
 impl<T> Takes<()> for Query<T> {}
 
 /// Marks the types that a handler may return if its command has the answer `T`. A plain `Response`

@@ -18,7 +18,7 @@ use zooscope_protocol::tree::recipe::RecipeTrial;
 use zooscope_protocol::{Declaration, Refusal, ZnodePath};
 
 use super::HttpError;
-use super::extractors::{Body, Query};
+use super::extractors::{Body, QueryString};
 use crate::access::{Permission, Principal};
 use crate::app::read::{invalid_path, read_console};
 use crate::app::{App, ClusterContext};
@@ -65,7 +65,7 @@ fn validate(declaration: &Declaration) -> Result<String, HttpError> {
 pub(super) async fn create(
     State(app): State<App>,
     principal: Principal,
-    Query(precondition): Query<Precondition>,
+    QueryString(precondition): QueryString<Precondition>,
     Body(mut wanted): Body<Declaration>,
 ) -> Result<Json<RecipesBody>, HttpError> {
     let _changing = begin_change(&app, &principal).await?;
@@ -99,7 +99,7 @@ pub(super) async fn replace(
     State(app): State<App>,
     principal: Principal,
     Path(name): Path<String>,
-    Query(precondition): Query<Precondition>,
+    QueryString(precondition): QueryString<Precondition>,
     Body(mut wanted): Body<Declaration>,
 ) -> Result<Json<RecipesBody>, HttpError> {
     let _changing = begin_change(&app, &principal).await?;
@@ -120,7 +120,7 @@ pub(super) async fn delete(
     State(app): State<App>,
     principal: Principal,
     Path(name): Path<String>,
-    Query(precondition): Query<Precondition>,
+    QueryString(precondition): QueryString<Precondition>,
 ) -> Result<Json<RecipesBody>, HttpError> {
     let _changing = begin_change(&app, &principal).await?;
     let earlier = find_saved(&app, &principal, &name)?;
