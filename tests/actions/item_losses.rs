@@ -199,6 +199,15 @@ async fn single_items_stay_ahead_of_new_ones() {
         .await;
     assert_eq!(enqueue(client, "/second", "new").await, 501);
 
+    fill(client, "/empty", &[]).await;
+    for queue in ["/empty", "/missing"] {
+        let target = second.replace("/jobs", queue);
+        console
+            .perform(&transfer("copy", &second, &target, json!({})))
+            .await;
+        assert_eq!(enqueue(client, queue, "new").await, 502);
+    }
+
     // The application creates its queue again between a deletion and its undo.
     let undo = console.run(&console.review_deletion(&second).await).await;
     client

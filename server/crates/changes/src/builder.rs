@@ -284,13 +284,18 @@ impl<'a, P: Probe> TreeBuilder<'a, P> {
         }
     }
 
-    /// Records that the next item of an existing queue must be numbered after the new znode at
-    /// `path`. Call it if that znode got its number from another directory.
+    /// Records that the next item of a queue must be numbered after the new znode at `path`. Call
+    /// it if that znode got its number from another directory.
     pub(crate) fn want_counter_after(&mut self, path: &ZnodePath) {
         let parent = path.parent().unwrap_or_default();
         let directory = self.directories.get(&parent);
+        let is_queue = directory.is_some_and(|directory| directory.is_consumed);
 
-        if self.creates(path) && directory.is_some_and(|directory| directory.is_consumed) {
+        // Most queues are recognized only by their items, so any empty directory may be one.
+        let mirrored = self.side.revision.tree.get(&parent);
+        let is_empty = mirrored.is_none_or(|znode| znode.stat().num_children == 0);
+
+        if self.creates(path) && (is_queue || is_empty) {
             self.want_counter(&parent, counter_after(path.name()));
         }
     }
