@@ -44,6 +44,7 @@ async fn items_of_the_same_name_are_merged_only_on_request() {
     fill(&clusters.other.client, "/equal", &["a", "b", "c"]).await;
     fill(client, "/equal", &["a", "b", "c"]).await;
     fill(client, "/other", &["x", "y", "z"]).await;
+    fill(client, "/longer", &["w", "x", "y", "z"]).await;
     fill(client, "/jobs", &["a", "b", "c"]).await;
     let upload = console.upload(console.export("test", "/other").await).await;
 
@@ -55,6 +56,8 @@ async fn items_of_the_same_name_are_merged_only_on_request() {
         transfer_from_other("move", "/equal", "/jobs"),
         transfer("move", "/other", "/jobs", replace()),
         transfer("copy", "/other", "/jobs", replace()),
+        transfer("move", "/longer", "/jobs", json!({})),
+        transfer("copy", "/longer", "/jobs", json!({})),
         import(&upload, "/jobs", replace()),
     ] {
         assert_refused(console, &request, WouldMerge, "3 items would be lost").await;

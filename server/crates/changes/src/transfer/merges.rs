@@ -6,15 +6,17 @@ use std::collections::{BTreeSet, HashSet};
 
 use zooscope_protocol::ZnodePath;
 use zooscope_protocol::action::refusal::TreeRefusal;
-use zooscope_protocol::action::{SurplusZnodes, Transfer, Warning};
+use zooscope_protocol::action::{DifferentZnodes, SurplusZnodes, Transfer, Warning};
+use zooscope_protocol::tree::compare::DifferenceKind;
 
 use super::ComparedTrees;
 use crate::change::{Change, ChangeKind};
 use crate::counters::is_sequential;
 use crate::to_u32;
 
-/// Returns a warning if items are merged, or fails unless the request allows that. `writes` are the
-/// changes in the target, and `moved` the deletions at the source of a move.
+/// Fails if items are merged or dropped, unless the request allows that. Returns the warning about
+/// the merged ones. `writes` are the changes in the target, and `moved` the deletions at the source
+/// of a move.
 pub(super) fn check_merges(
     request: &Transfer,
     compared: ComparedTrees<'_>,
@@ -45,12 +47,27 @@ pub(super) fn check_merges(
     merged.extend(copies.filter(|copy| !created.contains(copy)));
 
     let count = to_u32(merged.len());
-    match merged.first() {
-        None => Ok(None),
-        Some(_) if request.merge_items => Ok(Some(Warning::EqualItemsMerge { count })),
-        Some(&first) => Err(TreeRefusal::ItemsWouldMerge {
+    let warning = (count > 0).then_some(Warning::EqualItemsMerge { count });
+
+    // An item whose name is taken by a different one is left out, and the items behind it would
+    // arrive without it. A plan without changes is refused for that reason instead.
+    let mut lost = merged;
+    let has_changes = !writes.is_empty() || !moved.is_empty();
+    if has_changes && request.different == DifferentZnodes::Keep {
+        let dropped = compared.differences.iter().filter(|difference| {
+            matches!(
+                difference.kind,
+                DifferenceKind::Data | DifferenceKind::DataAndAcl
+            ) && is_sequential(compared.target, &difference.path)
+        });
+        lost.extend(dropped.map(|difference| &difference.path));
+    }
+
+    match lost.first() {
+        Some(&first) if !request.merge_items => Err(TreeRefusal::ItemsWouldMerge {
             first: first.into(),
-            count,
+            count: to_u32(lost.len()),
         }),
+        _ => Ok(warning),
     }
 }
