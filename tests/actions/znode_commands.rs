@@ -201,6 +201,8 @@ async fn set_never_overwrites_a_change(shell: &Shell) {
 
     let broken = "zooscope get /missing | sed s/1/2/ | zooscope set /config - --yes";
     shell.expect(broken, 2, "add --allow-empty").await;
+    let named = "true | zooscope set /config --file /dev/stdin --yes";
+    shell.expect(named, 2, "add --allow-empty").await;
     assert_eq!(shell.data("/config").await.unwrap(), NEW);
     shell
         .expect("zooscope create /copy - --yes", 2, "add --allow-empty")

@@ -171,10 +171,12 @@ impl DataFlags {
         };
         let data = data.map_err(|error| Failure::usage(format!("cannot read {name}: {error}")))?;
 
-        if data.is_empty() && is_standard_input && !self.allow_empty {
-            return Err(Failure::usage(
-                "nothing was changed, because the standard input is empty; to write empty data, add --allow-empty",
-            ));
+        // A pipe can also have a path, such as `/dev/stdin` or the shell's `<(…)`.
+        let is_pipe = is_standard_input || !file.is_file();
+        if data.is_empty() && is_pipe && !self.allow_empty {
+            return Err(Failure::usage(format!(
+                "nothing was changed, because {name} is empty; to write empty data, add --allow-empty"
+            )));
         }
         if data.len() > SetData::MAX_DATA {
             return Err(Failure::usage(format!(
