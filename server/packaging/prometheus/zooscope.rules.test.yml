@@ -3,7 +3,7 @@ rule_files:
   - zooscope.rules.yml
 evaluation_interval: 15s
 tests:
-  - name: an incident pages once, also across a restart
+  - name: an incident pages once, and neither its escalation nor a restart resolves it
     interval: 15s
     input_series:
       - series: zooscope_build_info{version="1"}
@@ -22,7 +22,8 @@ tests:
       - eval_time: 15s
         alertname: ZooKeeperProblem
         exp_alerts:
-          - exp_labels:
+          - &warning
+            exp_labels:
               cluster: prod
               problem: lock:/a
               lock: /a
@@ -34,6 +35,7 @@ tests:
       - eval_time: 30s
         alertname: ZooKeeperProblem
         exp_alerts: &page
+          - *warning
           - exp_labels:
               cluster: prod
               problem: lock:/a
@@ -57,6 +59,46 @@ tests:
         exp_alerts: []
       - eval_time: 10m
         alertname: ZooscopeDown
+        exp_alerts: []
+  - name: only the console that has an alert ends it, or another one that sees the cluster
+    interval: 15s
+    input_series:
+      - series: zooscope_console_info{instance="a", url="https://a.example"}
+        values: 1x4 stale
+      - series: zooscope_incident{instance="a", cluster="prod", problem="lock:/a", severity="critical"}
+        values: 3x4 stale
+      - series: zooscope_incident{instance="a", cluster="shared", problem="lock:/a", severity="critical"}
+        values: 4x4 stale
+      - series: zooscope_live{instance="b", cluster="prod"}
+        values: 0x239 1x40
+      - series: zooscope_live{instance="b", cluster="shared"}
+        values: 1x280
+    alert_rule_test:
+      - eval_time: 9m
+        alertname: ZooKeeperProblem
+        exp_alerts:
+          - &unseen
+            exp_labels:
+              cluster: prod
+              problem: lock:/a
+              severity: critical
+            exp_annotations:
+              summary: "Critical problem in prod: lock:/a"
+              description: The page of the incident shows its cause and its fix.
+              runbook_url: https://a.example/c/prod/incident?id=3
+          - exp_labels:
+              cluster: shared
+              problem: lock:/a
+              severity: critical
+            exp_annotations:
+              summary: "Critical problem in shared: lock:/a"
+              description: The page of the incident shows its cause and its fix.
+              runbook_url: https://a.example/c/shared/incident?id=4
+      - eval_time: 59m
+        alertname: ZooKeeperProblem
+        exp_alerts: [*unseen]
+      - eval_time: 61m
+        alertname: ZooKeeperProblem
         exp_alerts: []
   - name: a scan and a reported problem are not unreachable
     interval: 15s

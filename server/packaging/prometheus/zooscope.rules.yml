@@ -3,15 +3,19 @@
 groups:
   - name: zooscope
     rules:
-      # The console decides when an alert opens, escalates and ends. It also lasts for ten minutes without metrics, so that a restart
-      # of the console does not page again. There is no `for`, because the console has waited already.
+      # The console decides when an alert opens, escalates and ends. There is no `for`, because the console has waited already.
+      # A missing console has not ended its alerts. They last for ten minutes without its metrics, so that a restart does not page again, and
+      # for a day if no other console sees the cluster.
       - alert: ZooKeeperProblem
         expr: |
           max without (instance, pod, service) (
             zooscope_incident{severity="critical"}
             or
-            (last_over_time(zooscope_incident[10m]) unless on (job, cluster) zooscope_live)
-              and on (job, cluster, problem, severity) ALERTS{alertname="ZooKeeperProblem", severity="critical"}
+            (
+              last_over_time(zooscope_incident[10m]) unless on (job, instance, cluster) zooscope_live
+              or
+              last_over_time(zooscope_incident[1d]) unless on (job, instance) zooscope_build_info unless on (job, cluster) zooscope_live == 1
+            ) and on (job, cluster, problem, severity) ALERTS{alertname="ZooKeeperProblem", severity="critical"}
           )
         labels:
           severity: critical
@@ -20,16 +24,22 @@ groups:
           description: The page of the incident shows its cause and its fix.
           # Each console numbers its own incidents, so the address and the number come from one series. A running console is preferred.
           runbook_url: &incident >-
-            {{ $incident := printf "zooscope_incident{job=%q, cluster=%q, problem=%q, severity=%q}" $labels.job $labels.cluster $labels.problem $labels.severity -}}
-            {{ with printf "(%s or on () last_over_time(%s[10m])) * on (instance) group_left (url) topk by (instance) (1, last_over_time(zooscope_console_info[10m]))" $incident $incident | query | sortByLabel "url" -}}
+            {{ $incident := printf "zooscope_incident{job=%q, cluster=%q, problem=%q}" $labels.job $labels.cluster $labels.problem -}}
+            {{ with printf "(%s or on () max by (instance) (last_over_time(%s[1d]))) * on (instance) group_left (url) topk by (instance) (1, zooscope_console_info or on (instance) last_over_time(zooscope_console_info[1d]))" $incident $incident | query | sortByLabel "url" -}}
             {{ . | first | label "url" }}/c/{{ $labels.cluster }}/incident?id={{ . | first | value | printf "%.0f" }}{{ end }}
+      # A warning that becomes critical stays open beside the critical alert, because Alertmanager would otherwise report it as resolved.
       - alert: ZooKeeperProblem
         expr: |
-          max without (instance, pod, service) (
+          max without (instance, pod, service, severity) (
             zooscope_incident{severity="warning"}
             or
-            (last_over_time(zooscope_incident[10m]) unless on (job, cluster) zooscope_live)
-              and on (job, cluster, problem, severity) ALERTS{alertname="ZooKeeperProblem", severity="warning"}
+            (
+              zooscope_incident
+              or
+              last_over_time(zooscope_incident[10m]) unless on (job, instance, cluster) zooscope_live
+              or
+              last_over_time(zooscope_incident[1d]) unless on (job, instance) zooscope_build_info unless on (job, cluster) zooscope_live == 1
+            ) and on (job, cluster, problem) ALERTS{alertname="ZooKeeperProblem", severity="warning"}
           )
         labels:
           severity: warning
