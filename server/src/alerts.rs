@@ -606,6 +606,22 @@ mod tests {
     }
 
     #[test]
+    fn wait_that_becomes_a_deadlock_keeps_its_problem_key() {
+        let wait = incident(Severity::Warn, true);
+        let mut deadlock = incident(Severity::Critical, false);
+        deadlock.finding.about = FindingScope::Sessions(Vec::new());
+        let ended = Alert {
+            incident: Arc::new(deadlock),
+            ..alert(&wait)
+        };
+
+        let ending = Notification::new("prod", &ended, &Unrestricted, Timestamp(20_000));
+        let message = json!(ending.message(&addresses()));
+        assert_eq!(message["problem"], "lock:/locks/a&b");
+        assert_eq!(ending.ended_problem().as_deref(), Some("lock:/locks/a&b"));
+    }
+
+    #[test]
     fn blind_console_needs_a_receiver_that_hears_of_it() {
         use FindingCode::{Deadlock, EnsembleDown, NoLiveData, ServerUnavailable};
         let of_type = |code: FindingCode| Receiver {

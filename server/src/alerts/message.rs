@@ -52,6 +52,9 @@ pub(super) struct Notification {
     pub(super) severity: Severity,
     /// The finding that caused the incident, or `None` if it is hidden from the receiver.
     pub(super) finding: Option<Finding>,
+    /// The finding with which the alert began, if the incident has since become another problem.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    first_finding: Option<Finding>,
     /// The symptom that explains the severity of the incident, if the cause alone does not.
     severity_reason: Option<Finding>,
     pub(super) clients: Vec<ProblemClient>,
@@ -85,7 +88,7 @@ pub(super) struct Message<'a> {
     event: Event,
     pub(super) cluster: &'a str,
     pub(super) incident: u64,
-    /// The key of the problem, which is the same for all of its incidents.
+    /// The key of the problem with which the alert began. It is the same in all its messages.
     problem: Option<ProblemKey>,
     /// In a group, the address of the console whose own problem this is. The same problem of
     /// another console has the same key.
@@ -127,6 +130,7 @@ impl Notification {
         let visible = alert.incident.redacted(reader);
         let incident = visible.as_ref().unwrap_or(&alert.incident);
         let holder = incident.holder().filter(|_| incident.finding.has_holders());
+        let first = alert.identity(reader).map(|(first, _)| first);
 
         let notification = Self {
             event: match incident.until {
@@ -144,6 +148,9 @@ impl Notification {
                 .identity(reader)
                 .map_or(alert.record.severity, |(_, severity)| severity),
             finding: Some(incident.finding.clone()),
+            first_finding: first
+                .filter(|first| ProblemKey::of(first) != incident.key())
+                .cloned(),
             severity_reason: incident.severity_reason.clone(),
             clients: incident.clients.iter().take(MAX_CLIENTS).cloned().collect(),
             holder: holder.cloned(),
@@ -172,6 +179,7 @@ impl Notification {
             code: None,
             severity,
             finding: None,
+            first_finding: None,
             severity_reason: None,
             clients: Vec::new(),
             holder: None,
@@ -199,9 +207,14 @@ impl Notification {
             && self.cluster == other.cluster
     }
 
+    /// Returns the finding whose key identifies the alert for a receiver.
+    fn identity(&self) -> Option<&Finding> {
+        self.first_finding.as_ref().or(self.finding.as_ref())
+    }
+
     /// Returns the key of the problem, if this is an ending that names one.
     pub(super) fn ended_problem(&self) -> Option<String> {
-        let finding = self.until.and(self.finding.as_ref())?;
+        let finding = self.until.and(self.identity())?;
         Some(ProblemKey::of(finding).0)
     }
 
@@ -210,6 +223,9 @@ impl Notification {
     /// ending.
     pub(super) fn redacted(mut self, reader: &dyn Reader) -> Self {
         self.finding = self.finding.and_then(|finding| finding.redacted(reader));
+        self.first_finding = self
+            .first_finding
+            .and_then(|finding| finding.redacted(reader));
         self.severity_reason = self
             .severity_reason
             .and_then(|finding| finding.redacted(reader));
@@ -274,7 +290,7 @@ impl Notification {
     pub(super) fn message(&self, addresses: &Addresses) -> Message<'_> {
         let finding = self.finding.as_ref();
         let about = finding.map(|finding| finding.about.clone());
-        let key = finding.map(ProblemKey::of);
+        let identity = self.identity();
         let event = self.event;
 
         let sentence = match finding {
@@ -301,8 +317,8 @@ impl Notification {
                 self.continued_by.unwrap_or(self.incident),
             ),
             links: self.links(&addresses.links),
-            problem: key,
-            console: (addresses.is_in_group && finding.is_some_and(is_own_problem))
+            problem: identity.map(ProblemKey::of),
+            console: (addresses.is_in_group && identity.is_some_and(is_own_problem))
                 .then(|| addresses.public_url.clone()),
             clients: &self.clients,
             about,

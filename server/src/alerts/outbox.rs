@@ -151,8 +151,12 @@ impl Outbox {
             }
 
             // An open alert is reported when its severity rises above the known one.
-            let problems = problem_keys(alert, reader);
-            let has_returned = problems.iter().any(|key| ended_problems.contains(key));
+            let problem = alert
+                .identity(reader)
+                .map(|(first, _)| ProblemKey::of(first).0);
+            let has_returned = problem
+                .as_ref()
+                .is_some_and(|key| ended_problems.contains(key));
             let may_page = alert.may_page && (!is_left_to_sender || has_returned);
             let severity = receiver.severity_of(alert, reader);
             if severity > known && may_page && has_room {
@@ -172,7 +176,7 @@ impl Outbox {
             }
             if known.is_some() {
                 open.insert(alert.record.id, known);
-                open_problems.extend(problems);
+                open_problems.extend(problem);
             }
         }
 
@@ -301,14 +305,6 @@ impl Outbox {
         let pages = self.pending.due().filter(|pending| pending.until.is_none());
         pages.map(|page| page.severity).max()
     }
-}
-
-/// Returns the keys under which a receiver may know an open alert: that of its first finding, and
-/// that of its present cause.
-fn problem_keys(alert: &Alert, reader: &dyn Reader) -> Vec<String> {
-    let first = alert.identity(reader).map(|(first, _)| first);
-    let findings = first.into_iter().chain([&alert.incident.finding]);
-    findings.map(|finding| ProblemKey::of(finding).0).collect()
 }
 
 /// Estimates the severity with which an alert was opened for a receiver. Version 4 of the file did
