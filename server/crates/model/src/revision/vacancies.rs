@@ -33,9 +33,10 @@ impl Revision {
         }
     }
 
-    /// Whether an expiry at a vacant election is a problem of its own. A crash empties all
-    /// elections of an application at once, so only the one nearest to its root stands for the
-    /// crash.
+    /// Whether an expiry at a vacant election can be a problem of its own. A crash empties all
+    /// elections of an application, so only the one nearest to its root stands for the crash. The
+    /// leader of the whole application, such as Kafka's controller, may expire before the other
+    /// processes do.
     fn is_reportable(&self, election: &ZnodePath) -> bool {
         let records = &self.observations.locks;
         let recipe = records
@@ -55,7 +56,8 @@ impl Revision {
                 && path.is_within(&root)
         });
         let main = vacant.map(|(path, _)| path).min_by_key(|path| path.depth());
-        main == Some(election) && self.is_application_stopped(election)
+        let leads_application = election.parent().as_ref() == Some(&root);
+        main == Some(election) && (leads_application || self.is_application_stopped(election))
     }
 
     pub(super) fn update_vacancies(

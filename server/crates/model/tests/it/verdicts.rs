@@ -664,6 +664,24 @@ fn expired_last_candidate_is_reported_for_an_hour() {
 }
 
 #[test]
+fn crash_is_reported_if_the_leader_expires_first() {
+    let mut run = Run::new();
+    run.change(|zk| {
+        zk.dir("/kafka/controller_epoch");
+        zk.ephemeral("/kafka/controller", 1);
+        zk.ephemeral("/kafka/brokers/ids/2", 2);
+    });
+
+    expire(&mut run, "/kafka/controller");
+    run.wait(30);
+    assert_eq!(find(&run.now, FindingCode::LeaderExpired), None);
+
+    expire(&mut run, "/kafka/brokers/ids/2");
+    run.wait(1);
+    assert!(find(&run.now, FindingCode::LeaderExpired).is_some());
+}
+
+#[test]
 fn expiry_is_harmless_with_a_standby_or_at_a_lock() {
     let mut run = Run::new();
     run.change(|zk| zk.ephemeral("/solr/overseer_elect/leader", 9));

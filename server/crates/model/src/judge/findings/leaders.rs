@@ -26,6 +26,11 @@ fn leader_expired(state: &ClusterState, found: &mut Vec<Finding>) {
             continue;
         }
 
+        // A running application has its own rules for a missing leader.
+        if record.detected.recipe.application.is_some() && !state.is_application_stopped(path) {
+            continue;
+        }
+
         let fact = LeaderExpired {
             leader: vacancy.leader.clone(),
             since: vacancy.since,
