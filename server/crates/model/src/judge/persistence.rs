@@ -27,7 +27,9 @@ impl ClusterState {
         match fact {
             // Nothing in ZooKeeper shows that the damage of a rollback has been repaired.
             FindingFact::ZxidWentBack(_) => true,
-            FindingFact::LeaderExpired(_) => !self.may_have_candidate(path),
+            FindingFact::LeaderExpired(fact) => {
+                !self.may_have_candidate(path) && !self.has_successor_left(path, fact.since)
+            }
             FindingFact::LeaderFlapping(_) => {
                 let record = self.observations.locks.records().get(path);
                 let terms = record.and_then(|record| record.short_terms);
@@ -75,6 +77,14 @@ impl ClusterState {
             // The other findings return by themselves for as long as their faults last.
             _ => false,
         }
+    }
+
+    /// Whether an election has had another leader after a time, which has left without an expiry.
+    /// The term of a job may be too short to end the incident.
+    fn has_successor_left(&self, election: &ZnodePath, since: Timestamp) -> bool {
+        let record = self.observations.locks.records().get(election);
+        let vacancy = record.and_then(|record| record.vacancy.as_ref());
+        vacancy.is_some_and(|vacancy| vacancy.since > since && !vacancy.has_expired)
     }
 
     /// Whether a holder still blocks clients, and the console has not seen its hold begin. Such a

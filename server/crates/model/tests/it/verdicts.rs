@@ -643,12 +643,15 @@ fn expired_last_candidate_is_reported_until_one_returns() {
     run.wait(1);
     assert_eq!(run.verdicts(), [NO_LEADER]);
     assert_contains(&run.sentence(), "its last candidate, api-2,");
+    let finding = find(&run.now, FindingCode::LeaderExpired).unwrap();
+    assert!(run.now.fault_persists(&finding));
 
     let next = run.join("/app/latch", LATCH, 3);
     assert_eq!(run.verdicts(), []);
     run.leave(&next);
     run.wait(60);
     assert_eq!(run.verdicts(), [], "this one has not expired");
+    assert!(!run.now.fault_persists(&finding));
 }
 
 #[test]
