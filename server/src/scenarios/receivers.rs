@@ -286,14 +286,8 @@ impl Endpoint {
             expected.remove(&format!("receiver_failing:{}", self.config.host));
         }
 
-        // Only the counts are compared for a receiver of critical alerts. It first hears of a
-        // problem at the escalation, when the problem may have another cause.
-        let is_equal = match self.config.min_severity {
-            Severity::Critical => open.len() == expected.len(),
-            _ => open == expected,
-        };
         assert!(
-            is_equal || self.is_behind,
+            open == expected || self.is_behind,
             "at {now} ms, {} has {open:?} and the metric {expected:?}",
             self.config.host
         );

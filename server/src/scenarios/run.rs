@@ -259,7 +259,8 @@ impl Run {
             match (incident.until, series) {
                 (None, _) if is_muted => {
                     let pages = |delivery: &Delivery| {
-                        delivery.is_page() && delivery.problem == incident.key().0
+                        delivery.is_page()
+                            && series.is_some_and(|it| it.labels["problem"] == delivery.problem)
                     };
                     assert!(
                         !deliveries.iter().any(pages),
