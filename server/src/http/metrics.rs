@@ -250,7 +250,7 @@ fn add_cluster(samples: &mut Samples, cluster: &VisibleCluster, paths: &[PathPat
     samples.add_mirror(cluster.stats());
     samples.add(Metric::Scanning, f64::from(u8::from(is_scanning)));
     samples.add_statistics(&revision.get(&StatisticsQuery));
-    samples.add_problems(cluster, &revision);
+    samples.add_problems(cluster, &revision, &incidents);
     samples.add(Metric::OpenIncidents, incidents.len() as f64);
     samples.add_alerts(cluster.alert_series());
     samples.add_contention(&cluster.contention_counters());
@@ -386,7 +386,12 @@ impl ClusterSamples<'_> {
         self.add(Metric::QueueItems, statistics.items as f64);
     }
 
-    fn add_problems(&mut self, cluster: &VisibleCluster, revision: &VisibleRevision) {
+    fn add_problems(
+        &mut self,
+        cluster: &VisibleCluster,
+        revision: &VisibleRevision,
+        incidents: &[Arc<IncidentRecord>],
+    ) {
         let deadlocks = revision.get(&DeadlocksQuery);
         let confirmed = deadlocks.iter().filter(|deadlock| deadlock.confirmed);
         self.add(Metric::Deadlocks, confirmed.count() as f64);
@@ -395,7 +400,11 @@ impl ClusterSamples<'_> {
         let mut counts: BTreeMap<_, _> = of_tree
             .map(|found| ((found.code, found.severity), found.count))
             .collect();
-        for finding in cluster.ensemble().findings {
+
+        // The model has stopped reporting the findings of persisting incidents.
+        let persisting = incidents.iter().filter(|incident| incident.is_persisting);
+        let persisting = persisting.map(|incident| incident.finding.clone());
+        for finding in cluster.ensemble().findings.into_iter().chain(persisting) {
             *counts
                 .entry((finding.code(), finding.severity))
                 .or_default() += 1;
