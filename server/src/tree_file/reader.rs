@@ -2,6 +2,7 @@
 
 mod flat;
 mod foreign;
+mod size;
 mod zoonavigator;
 
 use std::cell::Cell;
@@ -18,6 +19,7 @@ use zooscope_protocol::action::refusal::{FileDefect, FileRefusal};
 use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::{AclEntry, Stat, ZnodePath, Zxid};
 
+use self::size::{MAX_METADATA_BYTES, ZnodeSize};
 use super::format::{FORMAT, Header, Omission, Trailer, ZnodeLine};
 use super::{Entry, TreeFile};
 
@@ -83,7 +85,7 @@ struct Limited<R> {
 /// keeps a whole string in memory.
 struct ZnodeLimit<'a, R> {
     text: R,
-    znode_bytes: &'a Cell<u64>,
+    znode_size: &'a Cell<ZnodeSize>,
 }
 
 /// Reads an export of this console or of another tool, with or without gzip. This call blocks.
@@ -198,6 +200,14 @@ fn parse_header(line: &[u8]) -> Result<Header, FileDefect> {
 }
 
 fn parse<T: DeserializeOwned>(line: &[u8]) -> Result<T, FileDefect> {
+    if line.len() > MAX_METADATA_BYTES {
+        let mut size = ZnodeSize::default();
+        size.add(line);
+        if size.is_too_large() {
+            return Err(size.defect(line.len()));
+        }
+    }
+
     serde_json::from_slice(line).map_err(|error| match line.last() {
         Some(b'\n') => invalid_json(&error),
         _ => FileDefect::Truncated,
@@ -260,9 +270,11 @@ impl<R: Read> Read for Limited<R> {
 impl<R: Read> Read for ZnodeLimit<'_, R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let length = self.text.read(buffer)?;
-        self.znode_bytes.set(self.znode_bytes.get() + length as u64);
+        let mut size = self.znode_size.get();
+        size.add(&buffer[..length]);
+        self.znode_size.set(size);
 
-        if self.znode_bytes.get() > MAX_LINE_BYTES {
+        if size.is_too_large() {
             return Err(io::ErrorKind::InvalidData.into());
         }
         Ok(length)
@@ -454,12 +466,11 @@ fn record(line: &ZnodeLine, data: Data, number: Zxid) -> Result<Record, FileDefe
 }
 
 impl ReadError {
-    /// Converts an error of the JSON parser. `znode_bytes` is the number of bytes that a
-    /// [`ZnodeLimit`] has counted for the current znode.
-    fn of_json(error: serde_json::Error, znode_bytes: u64) -> Self {
-        if znode_bytes > MAX_LINE_BYTES {
-            let max_bytes = MAX_LINE_BYTES;
-            FileDefect::ZnodeTooLarge { max_bytes }.into()
+    /// Converts an error of the JSON parser. `znode_size` is the size that a
+    /// [`ZnodeLimit`] has measured for the current znode.
+    fn of_json(error: serde_json::Error, znode_size: ZnodeSize) -> Self {
+        if znode_size.is_too_large() {
+            znode_size.defect(error.column()).into()
         } else if error.is_io() || error.is_eof() {
             io::Error::from(error).into()
         } else {

@@ -184,6 +184,33 @@ fn endless_input_is_refused_early() {
 }
 
 #[test]
+fn only_the_data_of_a_znode_may_be_large() {
+    let long = "A".repeat(5 << 20);
+    let entries = r#"["a","a",0],"#.repeat(400_000);
+
+    for file in [
+        format!("{HEADER}\n{{\"null\":\"{long}\"}}\n"),
+        format!("{HEADER}\n{{\"acl\":[{entries}]}}\n"),
+        format!(r#"[{{"h":{{"data":"","acl":"{long}"}}}}]"#),
+        format!(r#"{{"/a\"content":"{long}"}}"#),
+    ] {
+        let refusal = zooscope_protocol::Refusal::from(parse(file).unwrap_err()).to_string();
+        assert!(refusal.contains("besides the znode's data"), "{refusal}");
+    }
+
+    let mut tree = zoonavigator_tree("/a", &[]);
+    tree["h"]["data"] = json!(long);
+    for file in [
+        text_of(&[with(znode("/a"), "text", json!(format!("\"{long}\\")))]),
+        text_of(&[json!({"path": "/a", "base64": long, "children_created": 0})]),
+        format!("{:#}", json!([tree])),
+        json!({"/a": {"content": long}}).to_string(),
+    ] {
+        assert!(parse(file).is_ok());
+    }
+}
+
+#[test]
 fn zoonavigator_export_gets_counters_and_one_top() {
     let items = ["/q/n-0000000041", "/q/n-0000000007"].map(|item| zoonavigator_tree(item, &[]));
     let queue = zoonavigator_tree("/q", &items);

@@ -16,6 +16,7 @@ use serde::{Deserialize, Deserializer};
 use zooscope_protocol::action::refusal::{FileDefect, FileRefusal};
 use zooscope_protocol::{AclEntry, Bytes, ZnodePath};
 
+use super::size::ZnodeSize;
 use super::{FileBuilder, Lines, ReadError, ZNODE_OVERHEAD_BYTES, ZnodeLimit};
 use crate::tree_file::format::{Omission, ZnodeLine};
 
@@ -58,7 +59,7 @@ struct ShellIdentity {
 
 struct ShellFile<'z, 'a, 'b> {
     znodes: &'z mut UnsortedZnodes<'a, 'b>,
-    znode_bytes: &'z Cell<u64>,
+    znode_size: &'z Cell<ZnodeSize>,
     /// The error that has stopped the parser. It is kept here, because serde can pass on a custom
     /// error only as text.
     error: &'z mut Option<ReadError>,
@@ -135,19 +136,19 @@ pub(super) fn read_zk_shell(
     builder: &mut FileBuilder<'_>,
 ) -> Result<(), FileRefusal> {
     let mut znodes = UnsortedZnodes::new(builder);
-    let znode_bytes = &Cell::new(0);
+    let znode_size = &Cell::new(ZnodeSize::default());
     let mut cause = None;
 
-    let mut json = serde_json::Deserializer::from_reader(ZnodeLimit { text, znode_bytes });
+    let mut json = serde_json::Deserializer::from_reader(ZnodeLimit { text, znode_size });
     let file = ShellFile {
         znodes: &mut znodes,
-        znode_bytes,
+        znode_size,
         error: &mut cause,
     };
 
     if let Err(error) = json.deserialize_map(file).and_then(|()| json.end()) {
         let line = error.line().max(1) as u64;
-        let cause = cause.unwrap_or_else(|| ReadError::of_json(error, znode_bytes.get()));
+        let cause = cause.unwrap_or_else(|| ReadError::of_json(error, znode_size.get()));
         return Err(cause.at(line));
     }
     znodes.finish().map_err(|error| error.at(1))
@@ -168,7 +169,7 @@ impl<'de> Visitor<'de> for ShellFile<'_, '_, '_> {
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<(), A::Error> {
         while let Some((path, znode)) = map.next_entry::<ZnodePath, ShellZnode>()? {
-            self.znode_bytes.set(0);
+            self.znode_size.set(ZnodeSize::default());
 
             let added = match znode.skipped {
                 true => self.znodes.skip(path),

@@ -12,6 +12,7 @@ use serde::{Deserialize, Deserializer};
 use zooscope_protocol::action::refusal::{FileDefect, FileRefusal};
 use zooscope_protocol::{AclEntry, Bytes, ZnodePath};
 
+use super::size::ZnodeSize;
 use super::{FileBuilder, ReadError, ZnodeLimit};
 use crate::tree_file::format::ZnodeLine;
 
@@ -43,7 +44,7 @@ enum AclPermission {
 
 struct Parser<'a, 'b> {
     builder: &'a mut FileBuilder<'b>,
-    znode_bytes: &'a Cell<u64>,
+    znode_size: &'a Cell<ZnodeSize>,
     /// The error that has stopped the parser. It is kept here, because serde can pass on a custom
     /// error only as text.
     error: Option<ReadError>,
@@ -62,11 +63,11 @@ pub(super) fn read(text: impl BufRead, builder: &mut FileBuilder<'_>) -> Result<
     builder.file.has_acls = true;
     builder.file.may_have_ephemerals = true;
 
-    let znode_bytes = &Cell::new(0);
-    let mut json = serde_json::Deserializer::from_reader(ZnodeLimit { text, znode_bytes });
+    let znode_size = &Cell::new(ZnodeSize::default());
+    let mut json = serde_json::Deserializer::from_reader(ZnodeLimit { text, znode_size });
     let mut parser = Parser {
         builder,
-        znode_bytes,
+        znode_size,
         error: None,
     };
     let trees = Siblings {
@@ -82,7 +83,7 @@ pub(super) fn read(text: impl BufRead, builder: &mut FileBuilder<'_>) -> Result<
         Err(error) => {
             let line = error.line().max(1) as u64;
             let cause = parser.error;
-            let cause = cause.unwrap_or_else(|| ReadError::of_json(error, znode_bytes.get()));
+            let cause = cause.unwrap_or_else(|| ReadError::of_json(error, znode_size.get()));
             Err(cause.at(line))
         }
     }
@@ -90,7 +91,7 @@ pub(super) fn read(text: impl BufRead, builder: &mut FileBuilder<'_>) -> Result<
 
 impl Parser<'_, '_> {
     fn add(&mut self, znode: ExportedZnode, parent: Option<&ZnodePath>) -> Result<(), ReadError> {
-        self.znode_bytes.set(0);
+        self.znode_size.set(ZnodeSize::default());
 
         let file = &mut self.builder.file;
         match parent {
