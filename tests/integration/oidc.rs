@@ -586,7 +586,8 @@ async fn only_provider_signs_users_out() {
     let invalid = invalid_logout_tokens(valid);
 
     for (number, (what, claims, signature)) in invalid.iter().enumerate() {
-        // The console limits the logout requests per second, so pause to stay below that limit.
+        // The console limits the invalid logout tokens per second, so pause to stay below that
+        // limit.
         if number % 10 == 9 {
             tokio::time::sleep(Duration::from_millis(1_100)).await;
         }
@@ -637,6 +638,22 @@ async fn only_provider_signs_users_out() {
     );
 
     assert_logout_flood_is_throttled(&fixture).await;
+}
+
+#[tokio::test]
+async fn burst_of_valid_logout_tokens_is_accepted() {
+    let fixture = OidcFixture::start().await;
+
+    let mut tokens = Vec::new();
+    for number in 0..50 {
+        let id = format!("burst-{number}");
+        let claims = fixture.idp.logout_claims("sub-1", &id);
+        tokens.push(fixture.idp.sign_logout(&claims, TokenSignature::Rsa));
+    }
+
+    for token in tokens {
+        assert_eq!(post_logout(&fixture, &token).await.status, 200);
+    }
 }
 
 async fn post_logout(fixture: &OidcFixture, token: &str) -> Reply {

@@ -24,8 +24,8 @@ use crate::clock;
 const LOGOUT_EVENT: &str = "http://schemas.openid.net/event/backchannel-logout";
 const MAX_TOKEN_BYTES: usize = 4 * 1024;
 const MAX_AGE_SECONDS: i64 = 300;
-/// The rate limit for logout tokens. Anyone can send tokens, and verifying their signatures is
-/// expensive.
+/// The rate limit for invalid logout tokens. Anyone can send tokens, and verifying their signatures
+/// is expensive.
 const MAX_TOKENS_PER_SECOND: u32 = 20;
 const MAX_REMEMBERED_TOKENS: usize = 10_000;
 
@@ -165,10 +165,15 @@ impl Provider {
             return Err(Error::Busy);
         }
 
-        match tokens.used.insert(sha256(id.as_bytes()), Instant::now()) {
-            None => Ok(()),
-            Some(_) => Err(invalid("used before")),
+        let earlier_use = tokens.used.insert(sha256(id.as_bytes()), Instant::now());
+        if earlier_use.is_some() {
+            return Err(invalid("used before"));
         }
+
+        // A valid token does not count against the rate limit. A provider may sign out all its
+        // users at once, and need not repeat a refused token.
+        tokens.tokens_in_window = tokens.tokens_in_window.saturating_sub(1);
+        Ok(())
     }
 }
 
