@@ -198,7 +198,7 @@ async fn single_items_stay_ahead_of_new_ones() {
     fill(client, "/second", &["x"]).await;
     let target = first.replace("/jobs", "/second");
     console
-        .perform(&transfer("move", &first, &target, json!({})))
+        .perform(&transfer("copy", &first, &target, json!({})))
         .await;
     assert_eq!(enqueue(client, "/second", "new").await, 501);
 

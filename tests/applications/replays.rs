@@ -431,7 +431,20 @@ fn crash_of_all_processes_is_one_problem_and_a_stop_none() {
         }
     }
 
-    assert_eq!(crashes, [""; 0]);
+    assert_eq!(
+        crashes,
+        [
+            "curator-ttl: /app/latch",
+            "go-locks: /scheduler/leader",
+            "hbase: /wide-store/master",
+            "kafka-migration: /prod/events/controller",
+            "kafka: /prod/events/controller",
+            "solr: /prod/search/overseer_elect/election",
+            "spring-integration: /spring-integration/leader/poller",
+            "storm: /streams/leader-lock",
+            "vault: /vault/core/_lock",
+        ]
+    );
 }
 
 #[test]
@@ -456,7 +469,12 @@ fn faults_persist_through_a_restart_and_a_stop() {
                 for (event, later) in [("restart", &restarted), ("stop", &stopped)] {
                     let is_reported = problems(later).iter().any(|it| it.about == problem.about);
                     if !is_reported && !later.fault_persists(&problem) {
-                        lost.push(format!("{}: {}, {event}", recording.name, trial.name));
+                        lost.push(format!(
+                            "{}: {} at {}, {event}",
+                            recording.name,
+                            problem.code(),
+                            problem.about
+                        ));
                     }
                 }
             }

@@ -81,8 +81,10 @@ async fn commands_show_any_moment_of_files() {
 async fn export_warns_if_fuzzy_and_refuses_gaps() {
     let fuzzy = data_directory("fuzzy-3.9");
     let folder = fuzzy.path().join("server");
-    let warning = run_on(&folder, "export / --at 0x8d0 --output all.gz", 0).await;
+    let warning = run_on(&folder, "export / --at 0x8d0 --output all.gz", 4).await;
     assert_has_line(&warning, &["Warning", "fuzzy snapshot"]);
+    // The snapshot refers to ACLs that were created after its table of ACLs was written.
+    assert_has_line(&warning, &["/busy/d03/n3", "ACL"]);
 
     // Only the other members have this transaction.
     let ensemble = data_directory("ensemble-3.9");

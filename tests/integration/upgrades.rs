@@ -15,9 +15,7 @@ use serde_json::{Value, json};
 use zooscope_protocol::Timestamp;
 use zooscope_protocol::api::LockBody;
 use zooscope_protocol::api::cluster_settings::ClusterList;
-use zooscope_protocol::history::{
-    ContentionMap, IncidentPage, LockTimeline, QueueHistory, RecordedPeriod,
-};
+use zooscope_protocol::history::{IncidentPage, LockTimeline, QueueHistory, RecordedPeriod};
 
 /// The folders of releases were recorded at this address. A cluster at another one would start a
 /// new recording.
@@ -147,8 +145,13 @@ async fn assert_history(console: &ApiClient) {
 
     let queue: QueueHistory = console.get_json(&url("queue?path=/queues/mail&")).await;
     assert!(queue.depth.contains(&Some(3.0)), "{queue:?}");
-    let contention: ContentionMap = console.get_json(&url("contention?")).await;
-    assert!(contention.row(LOCK).unwrap().blocked_ms > 10_000);
+    let profile: Value = console
+        .get_json(&url(&format!("profile?path={LOCK}&")))
+        .await;
+    assert!(
+        profile["figures"]["waiting_ms"].as_u64() > Some(10_000),
+        "{profile}"
+    );
 
     let incidents: IncidentPage = console.get_json("/clusters/test/incidents").await;
     let holder = first.session.unwrap();
