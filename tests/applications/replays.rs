@@ -449,7 +449,25 @@ fn crash_of_all_processes_is_one_problem_and_a_stop_none() {
 
 #[test]
 fn faults_persist_through_a_restart_and_a_stop() {
-    let mut lost = Vec::new();
+    const LOST: &[&str] = &[
+        // The stop frees the lock.
+        "go-locks: held_long, stop",
+        "spring-integration: held_long, stop",
+        "vitess: held_long, stop",
+        // These faults are repeated attempts. A stop ends them, and after a restart their incidents
+        // stay open until the console can have seen them again.
+        "hdfs: failed_takeover, stop",
+        "hdfs: leader_flapping, restart",
+        "hdfs: leader_flapping, stop",
+        "patroni: failed_member, restart",
+        // Brokers in KRaft mode have no ephemeral znodes, so the tree then looks like that of a
+        // finished migration.
+        "kafka-migration: no_leader, stop",
+        "kafka-migration: part_without_leader, stop",
+        "kafka-migration: second_leader, stop",
+    ];
+
+    let mut lost = BTreeSet::new();
 
     for recording in Recording::all() {
         recording.replay(|revision| {
@@ -469,19 +487,14 @@ fn faults_persist_through_a_restart_and_a_stop() {
                 for (event, later) in [("restart", &restarted), ("stop", &stopped)] {
                     let is_reported = problems(later).iter().any(|it| it.about == problem.about);
                     if !is_reported && !later.fault_persists(&problem) {
-                        lost.push(format!(
-                            "{}: {} at {}, {event}",
-                            recording.name,
-                            problem.code(),
-                            problem.about
-                        ));
+                        lost.insert(format!("{}: {}, {event}", recording.name, problem.code()));
                     }
                 }
             }
         });
     }
 
-    assert_eq!(lost, [""; 0]);
+    assert_eq!(lost, LOST.iter().map(ToString::to_string).collect());
 }
 
 #[test]
