@@ -395,7 +395,7 @@ async fn export_of_files_records_how_certain_its_moment_is() {
     ] {
         let file = files
             .download(&format!(
-                "/clusters/{FILES_CLUSTER}/export?path=/&zxid={zxid}"
+                "/clusters/{FILES_CLUSTER}/export?path=/&zxid={zxid}&allow_incomplete=true"
             ))
             .await;
         let upload = fixture.console.upload(file).await;

@@ -382,7 +382,10 @@ async fn export_and_opened_znode_see_hidden_changes_of_leaves() {
     console.node(&opened).await.unwrap();
     wait_for_children(&console, &opened, 1).await;
 
-    let export = console.request("GET", "/clusters/test/export?path=/large&acl=false");
+    let export = console.request(
+        "GET",
+        "/clusters/test/export?path=/large&acl=false&allow_incomplete=true",
+    );
     let lines = read_lines(export.send().await.unwrap()).await;
     let hidden = format!("{exported}/hidden");
     assert!(lines.iter().any(|line| line.contains(&hidden)));

@@ -59,8 +59,8 @@ async fn masked_or_unreadable_znode_refuses_export() {
     let private = ExactZnode::new("1").with_acl([digest_entry(OWNER, ALL)]);
     let tree = exact_tree([
         ("", ExactZnode::null()),
-        ("/private", private),
-        ("/private/child", ExactZnode::new("2")),
+        ("/private", private.clone()),
+        ("/private/child", private),
     ]);
     trees.write("/app", &tree).await;
 

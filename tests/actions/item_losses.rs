@@ -8,6 +8,7 @@ use harness::zookeeper::{PERSISTENT_SEQUENTIAL, create_sequential, options, put}
 use harness::{ApiClient, Fixture};
 use serde_json::{Value, json};
 use zookeeper_client::Client;
+use zooscope_protocol::Action;
 use zooscope_protocol::RefusalCode::{self, WouldMerge, WouldReorder};
 use zooscope_protocol::action::WarningCode;
 
@@ -54,14 +55,35 @@ async fn items_of_the_same_name_are_merged_only_on_request() {
         transfer("move", "/equal", "/jobs", replace()),
         transfer("move", "/equal", "/jobs", json!({"allow_reorder": true})),
         transfer_from_other("move", "/equal", "/jobs"),
-        transfer("move", "/other", "/jobs", replace()),
-        transfer("copy", "/other", "/jobs", replace()),
         transfer("move", "/longer", "/jobs", json!({})),
         transfer("copy", "/longer", "/jobs", json!({})),
-        import(&upload, "/jobs", replace()),
     ] {
         assert_refused(console, &request, WouldMerge, "3 items would be lost").await;
     }
+
+    // The items of a known queue are never overwritten.
+    for request in [
+        transfer("move", "/other", "/jobs", replace()),
+        transfer("copy", "/other", "/jobs", replace()),
+        import(&upload, "/jobs", replace()),
+    ] {
+        assert_refused(
+            console,
+            &request,
+            RefusalCode::NotAllowed,
+            "belongs to the queue",
+        )
+        .await;
+    }
+
+    // Other numbered znodes may be the items of a queue that the console does not know.
+    for (directory, data) in [("/these", "a"), ("/those", "b")] {
+        harness::zookeeper::put(client, directory, b"").await;
+        let prefix = format!("{directory}/v");
+        create_sequential(client, &PERSISTENT_SEQUENTIAL, &prefix, data.as_bytes()).await;
+    }
+    let overwrite = transfer("copy", "/these", "/those", replace());
+    assert_refused(console, &overwrite, WouldMerge, "1 item").await;
 
     // These lose no item: the first two write nothing, and the third keeps both sides.
     let same = transfer("copy", "/equal", "/jobs", json!({}));
@@ -73,7 +95,9 @@ async fn items_of_the_same_name_are_merged_only_on_request() {
 
     // The user has asked for a target that equals the source.
     let mirror = json!({"different": "replace", "surplus": "delete"});
-    let review = console.review(&import(&upload, "/jobs", mirror)).await;
+    let review = console
+        .review(&transfer("copy", "/these", "/those", mirror))
+        .await;
     assert!(!review.has_warning(WarningCode::EqualItemsMerge));
 
     // A timestamp is no sequence number.
@@ -212,11 +236,13 @@ async fn single_items_stay_ahead_of_new_ones() {
     }
 
     // The application creates its queue again between a deletion and its undo.
-    let undo = console.run(&console.review_deletion(&second).await).await;
+    let deletion = Action::Delete(console.wait_for_target(&second).await);
+    let undo = console.perform(&deletion).await;
     client
         .delete("/jobs/entry-100-0000000502", None)
         .await
         .unwrap();
+    client.delete(&first, None).await.unwrap();
     client.delete("/jobs", None).await.unwrap();
     fill(client, "/jobs", &["x"]).await;
     trees.wait_for_mirror(console).await;

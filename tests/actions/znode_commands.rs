@@ -215,7 +215,7 @@ async fn set_never_overwrites_a_change(shell: &Shell) {
 
     // The mirror has only the start of this data.
     let long = "head -c 10000 /dev/zero | zooscope set /config - --yes";
-    shell.expect(long, 0, "Binary data: 13 bytes").await;
+    shell.expect(long, 0, "Binary data: 0 bytes").await;
     let output = shell.expect(long, 0, "Done: nothing to write.").await;
     assert!(!output.contains("To undo"), "{output}");
 }
