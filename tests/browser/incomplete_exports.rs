@@ -32,8 +32,8 @@ async fn unreadable_znode_is_named_in_export_and_import() {
     let tree = exact_tree([
         ("", ExactZnode::null()),
         ("/open", ExactZnode::new("data")),
-        ("/private", private),
-        ("/private/child", ExactZnode::new("2")),
+        ("/private", private.clone()),
+        ("/private/child", private),
     ]);
     trees.write("/app", &tree).await;
     let url = "/clusters/test/export?path=/app&allow_incomplete=true";
@@ -65,10 +65,10 @@ async fn unreadable_znode_is_named_in_export_and_import() {
     check_appearance(&browser, "import-incomplete").await;
 
     // A selection has no dialog, so the refusal asks.
-    open_screen(&browser, console, "tree?path=/app").await;
+    open_screen(&browser, console, "search?q=path:/app").await;
     browser.script(CATCH_DOWNLOAD).await;
     browser
-        .click_selector(&format!("{} input", row_selector("tree", "/app")))
+        .click_selector(&format!("{} input", row_selector("search", "/app")))
         .await;
     browser.click("selection-export").await;
     browser.wait_for_text(TOASTS, omission).await;

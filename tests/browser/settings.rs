@@ -223,10 +223,8 @@ async fn save_outdated_form(browser: &Browser, console: &Console) {
             "has changed since you opened it",
         )
         .await;
-    browser
-        .wait_for_text(FORM, "Attempts that may give up")
-        .await;
-    check_appearance(browser, "settings-conflict").await;
+    let merged = "return document.querySelector('[data-testid=give_up_percent]')?.value";
+    browser.wait_for_script(merged, json!("30%")).await;
     save(browser).await;
 
     let saved = console.get_json::<Value>(url).await["saved"].take();

@@ -59,11 +59,13 @@ impl Form {
 
     /// Notes a refusal which shows that another user has changed or removed the setting.
     fn note_refusal(self, error: &ApiError) {
-        if matches!(
+        let is_conflict = matches!(
             error.code(),
             Some(RefusalCode::Changed | RefusalCode::NoRecipe)
-        ) {
-            self.is_outdated.try_set(true);
+        );
+        if is_conflict && !self.is_outdated.is_disposed() {
+            self.is_outdated.set(true);
+            self.facts.refetch();
         }
     }
 
