@@ -295,6 +295,8 @@ async fn eight_largest_bodies_fit_into_one_gib() {
     for action in [
         json!({"type": "create", "path": format!("/{}", "a".repeat(4_000)).repeat(250)}),
         json!({"type": "copy", "from": {"cluster": "test", "path": "/edited"}, "to": deep_paths(1, MIB)[0]}),
+        json!({"type": "create", "path": deep_paths(1, MIB)[0]}),
+        json!({"type": "delete", "path": deep_paths(1, MIB)[0], "czxid": "1", "version": 0}),
     ] {
         let statuses = send_eight(console, "POST", PLANS, action.to_string().into()).await;
         assert_eq!(statuses, [400; 8]);
@@ -312,6 +314,22 @@ async fn eight_largest_bodies_fit_into_one_gib() {
 
     console.wait_until_live(TIMEOUT).await;
     console.assert_no_panic();
+}
+
+#[tokio::test]
+async fn deep_path_of_a_viewer_takes_little_memory() {
+    let fixture = Fixture::start_with_rules("").await;
+    let vic = fixture.console.sign_in("vic").await;
+    let peak_mib = || fixture.console.peak_resident_kib().unwrap() / 1024;
+    let before_mib = peak_mib();
+
+    // All ancestors of this path together have 900 MiB.
+    let action = json!({"type": "create", "path": deep_paths(1, 60 * KIB)[0]});
+    assert_eq!(
+        send(&vic, "POST", PLANS, action.to_string()).await.status,
+        403
+    );
+    assert!(peak_mib() < before_mib + 100, "{before_mib} MiB before");
 }
 
 #[tokio::test]

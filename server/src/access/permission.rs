@@ -1,6 +1,7 @@
 //! The paths at which an action needs its permissions.
 
 use std::collections::BTreeSet;
+use std::ops::Bound;
 
 use zooscope_protocol::action::{
     Batch, Create, DeadLetter, GiveBack, Put, Requeue, Restore, SessionTarget, SetAcl, SetData,
@@ -154,17 +155,17 @@ fn step_paths(step: &Step) -> Vec<&ZnodePath> {
 /// affected.
 fn with_parents<'a>(paths: impl IntoIterator<Item = &'a ZnodePath>) -> BTreeSet<ZnodePath> {
     let mut paths: BTreeSet<ZnodePath> = paths.into_iter().cloned().collect();
-    let mut containers = BTreeSet::new();
-    for parent in parents_of(paths.iter()) {
-        let mut ancestor = Some(parent);
-        // The loop stops at an ancestor that is already in the set, because its own ancestors are
-        // then in the set too.
-        while let Some(container) = ancestor.filter(|path| containers.insert(path.clone())) {
-            ancestor = container.parent();
-        }
-    }
 
-    let parents = parents_of(paths.iter().filter(|path| !containers.contains(*path)));
+    // The descendants of a path sort directly after its text with a slash. Listing all ancestors
+    // instead would take memory quadratic in the length of a path, before any role is checked.
+    let texts: BTreeSet<&str> = paths.iter().map(ZnodePath::as_str).collect();
+    let has_descendant = |path: &ZnodePath| {
+        let prefix = [path.as_str(), "/"].concat();
+        let mut later = texts.range::<str, _>((Bound::Included(&*prefix), Bound::Unbounded));
+        later.next().is_some_and(|text| text.starts_with(&prefix))
+    };
+
+    let parents = parents_of(paths.iter().filter(|path| !has_descendant(path)));
     paths.extend(parents);
     paths
 }

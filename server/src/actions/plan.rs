@@ -21,7 +21,7 @@ use std::sync::Arc;
 
 use zooscope_changes::Payloads;
 use zooscope_cluster::Reread;
-use zooscope_model::{Revision, plan_following};
+use zooscope_model::{Revision, Tree, plan_following};
 use zooscope_protocol::action::job::{
     JobAction, JobRequest, LeftOverFilter, SelectedTree, SelectedTrees, Selection,
 };
@@ -89,7 +89,7 @@ pub(super) async fn plan_action(caller: &Caller, action: &Action) -> Result<Revi
     // The permission is checked first, so that a refusal reveals nothing about paths that the
     // caller cannot see.
     require_permission(caller, action).await?;
-    check_new_paths(action)?;
+    check_path_sizes(action)?;
 
     // The plan is made from the mirror, so the mirror must first catch up with ZooKeeper.
     catch_up(caller, znodes_to_reread(action)).await?;
@@ -267,16 +267,24 @@ async fn plan_by_selection(
     plan_item_job(caller, revision, request, sample.permissions()).await
 }
 
-/// Refuses to create a znode that could not be opened. The limit also bounds the plan, which has
-/// the path of each missing parent.
-fn check_new_paths(action: &Action) -> Result<(), Refusal> {
-    let path = match action {
-        Action::Create(create) => &create.path,
-        Action::Import(transfer) | Action::Copy(transfer) | Action::Move(transfer) => &transfer.to,
-        Action::Batch(batch) => return batch.actions.iter().try_for_each(check_new_paths),
-        _ => return Ok(()),
+/// Refuses to create a znode that could not be opened, and to act on such a path if it is too deep
+/// for the mirror. Planning visits each ancestor of a path, and a plan lists the missing ones.
+fn check_path_sizes(action: &Action) -> Result<(), Refusal> {
+    let new = match action {
+        Action::Create(create) => Some(&create.path),
+        Action::DeadLetter(letter) => letter.to.as_ref(),
+        Action::Import(transfer) | Action::Copy(transfer) | Action::Move(transfer) => {
+            Some(&transfer.to)
+        }
+        Action::Batch(batch) => return batch.actions.iter().try_for_each(check_path_sizes),
+        _ => None,
     };
-    Ok(path.check_openable().map_err(invalid_path)?)
+    let deep = action.path().filter(|path| path.depth() > Tree::MAX_DEPTH);
+
+    let mut paths = new.into_iter().chain(deep);
+    Ok(paths
+        .try_for_each(ZnodePath::check_openable)
+        .map_err(invalid_path)?)
 }
 
 /// Returns the znodes that the mirror must read again from ZooKeeper before the action is planned.
