@@ -15,7 +15,9 @@ use serde_json::{Value, json};
 use zooscope_protocol::Timestamp;
 use zooscope_protocol::api::LockBody;
 use zooscope_protocol::api::cluster_settings::ClusterList;
-use zooscope_protocol::history::{IncidentPage, LockTimeline, QueueHistory, RecordedPeriod};
+use zooscope_protocol::history::{
+    ContentionMap, IncidentPage, LockTimeline, QueueHistory, RecordedPeriod,
+};
 
 /// The folders of releases were recorded at this address. A cluster at another one would start a
 /// new recording.
@@ -121,7 +123,8 @@ async fn contenders_at(console: &ApiClient, at: Timestamp) -> [Vec<String>; 2] {
 async fn assert_history(console: &ApiClient) {
     let period: RecordedPeriod = console.get_json("/clusters/test/history").await;
     let from = period.since.unwrap();
-    let to = Timestamp(from.0 + 600_000);
+    // Sums of this age have columns of an hour, and this range stays within the recording's hour.
+    let to = Timestamp(from.0 + 300_000);
     let url = |view: &str| format!("/clusters/test/history/{view}from={from}&to={to}");
     assert_eq!(period.full_since, Some(from));
 
@@ -145,13 +148,8 @@ async fn assert_history(console: &ApiClient) {
 
     let queue: QueueHistory = console.get_json(&url("queue?path=/queues/mail&")).await;
     assert!(queue.depth.contains(&Some(3.0)), "{queue:?}");
-    let profile: Value = console
-        .get_json(&url(&format!("profile?path={LOCK}&")))
-        .await;
-    assert!(
-        profile["figures"]["waiting_ms"].as_u64() > Some(10_000),
-        "{profile}"
-    );
+    let contention: ContentionMap = console.get_json(&url("contention?")).await;
+    assert!(contention.row(LOCK).unwrap().blocked_ms > 10_000);
 
     let incidents: IncidentPage = console.get_json("/clusters/test/incidents").await;
     let holder = first.session.unwrap();
