@@ -48,8 +48,8 @@ pub(super) fn session_end() -> impl IntoView {
         }
     });
 
-    // This effect runs each time that the server names the user. Its value is the user for whom the
-    // page was loaded.
+    // The page belongs to the user who loaded it. If another user signs in, the page reloads, so
+    // that no draft reaches that user.
     Effect::new(move |owner: Option<Option<String>>| {
         let subject = user.with(|session| session.subject.clone())?;
         let owner = owner.flatten().unwrap_or_else(|| subject.clone());
