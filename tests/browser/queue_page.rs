@@ -6,7 +6,7 @@ use harness::console::CLUSTER;
 use harness::zookeeper::options;
 use harness::{Fixture, Peer};
 use serde_json::json;
-use zooscope_protocol::history::QueueHistory;
+use zooscope_protocol::history::queue::QueueHistory;
 
 use crate::appearance::check_appearance;
 use crate::helpers::{confirm_plan, open_screen, row_selector, wait_for_rows};

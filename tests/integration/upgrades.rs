@@ -15,9 +15,8 @@ use serde_json::{Value, json};
 use zooscope_protocol::Timestamp;
 use zooscope_protocol::api::LockBody;
 use zooscope_protocol::api::cluster_settings::ClusterList;
-use zooscope_protocol::history::{
-    ContentionMap, IncidentPage, LockTimeline, QueueHistory, RecordedPeriod,
-};
+use zooscope_protocol::history::queue::QueueHistory;
+use zooscope_protocol::history::{ContentionMap, IncidentPage, LockTimeline, RecordedPeriod};
 
 /// The folders of releases were recorded at this address. A cluster at another one would start a
 /// new recording.

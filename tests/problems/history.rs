@@ -16,9 +16,9 @@ use harness::{Console, Fixture, ObjectState, Peer, TIMEOUT, clock, eventually};
 use serde_json::json;
 use zookeeper_client::Client;
 use zooscope_protocol::api::{LockBody, STATUS_HEADER};
+use zooscope_protocol::history::queue::QueueHistory;
 use zooscope_protocol::history::{
-    FamilyStatistics, HistoryStep, LockTimeline, NearbyChanges, QueueHistory, RecordedPeriod,
-    RecordingGap,
+    FamilyStatistics, HistoryStep, LockTimeline, NearbyChanges, RecordedPeriod, RecordingGap,
 };
 use zooscope_protocol::{Content, Lock, RefusalCode, Timestamp, View, ZnodePath};
 

@@ -10,7 +10,7 @@ use serde::de::DeserializeOwned;
 use zooscope_protocol::ZnodePath;
 use zooscope_protocol::api::request::{QueueHistoryRequest, Request};
 use zooscope_protocol::cluster::ensemble::{EnsembleMark, MarkKind};
-use zooscope_protocol::history::QueueHistory;
+use zooscope_protocol::history::queue::QueueHistory;
 
 use crate::components::{
     ChartMark, Plot, Quantity, Trend, dynamic, prose, trend_chart, trend_shapes,

@@ -6,12 +6,14 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 
 use tempfile::TempDir;
+use zooscope_cluster::Scope;
 use zooscope_cluster::{IncidentRecord, Problems, SimulatedCluster};
 use zooscope_host::clock::Clock;
-use zooscope_model::contention::ProfileQuery;
+use zooscope_model::contention::profile;
 use zooscope_model::views::{self, Query as _};
 use zooscope_model::{Declarations, DeclaredRecipe};
 use zooscope_protocol::access::redact::Unrestricted;
+use zooscope_protocol::api::request::ContentionProfileRequest;
 use zooscope_protocol::fact::limit::{Lesson, LessonState, TimeLimit};
 use zooscope_protocol::history::contention::ContentionProfile;
 use zooscope_protocol::history::problem::{CausesQuery, Caveats, ProblemRow, ProblemState};
@@ -458,13 +460,12 @@ impl Run {
                 let path = ZnodePath::parse(path).unwrap();
                 let range = (timestamp(self.now - length), timestamp(self.now));
                 let summary = self.cluster().summary();
-                let query = ProfileQuery {
-                    path: Some(&path),
-                    limit: 10,
-                    ..ProfileQuery::default()
+                let request = ContentionProfileRequest {
+                    path: Some(path.clone()),
+                    ..ContentionProfileRequest::default()
                 };
-                let profile = summary.profile(&query, range, &Unrestricted);
-                let text = describe_profile(&profile.unwrap());
+                let sums = summary.read_sums(range, Scope::LocksSinceRecorded, &Unrestricted);
+                let text = describe_profile(&profile(&sums.unwrap(), &request, 10));
                 self.lines.push((self.now, format!("{path}: {text}")));
             }
             Command::MarkFault => {

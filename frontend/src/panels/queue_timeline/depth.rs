@@ -1,7 +1,7 @@
 //! The chart of a queue's depth, and the figures at its right end.
 
 use leptos::prelude::*;
-use zooscope_protocol::history::QueueHistory;
+use zooscope_protocol::history::queue::QueueHistory;
 use zooscope_protocol::{QueueState, Timestamp};
 
 use crate::components::{percent, time_shapes, when};

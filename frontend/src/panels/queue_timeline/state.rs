@@ -3,9 +3,9 @@
 
 use leptos::prelude::*;
 use zooscope_protocol::api::request::{ItemWaitsRequest, QueueHistoryRequest};
-use zooscope_protocol::history::QueueHistory;
 use zooscope_protocol::history::item_history::ItemWaits;
 use zooscope_protocol::history::problem::ProblemRow;
+use zooscope_protocol::history::queue::QueueHistory;
 use zooscope_protocol::stream::view::QueueDetail;
 use zooscope_protocol::tree::queue::Claim;
 use zooscope_protocol::{FindingCode, Queue, Timestamp, ZnodePath};

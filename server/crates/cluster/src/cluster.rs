@@ -22,10 +22,12 @@ use crate::memory::MemoryBudget;
 use crate::mirror::{self, Mirror};
 use crate::options::{HistoryLimits, Options};
 use crate::problems::{AlertListener, AuditStatus, Monitor, StorageCheck};
-use crate::recorder::{Recorder, Summary};
+use crate::recorder::Recorder;
 use crate::recordings::{ActiveRecording, Recordings};
 use crate::replay_recorder::ReplayRecorder;
 use crate::servers::{self, QueryCounts, SessionPoller};
+use crate::summary::Summary;
+use crate::sums::Sums;
 
 /// How long a caller waits for session details.
 const SESSION_INFO_TIMEOUT: Duration = Duration::from_millis(1_500);
@@ -97,7 +99,8 @@ impl Cluster {
                 .clone()
                 .follow_landmarks(mirror.clone(), stop.clone()),
         );
-        let recorder = Recorder::start(&options, &mirror, &demand, retention, tasks, stop);
+        let sums = Sums::open(&options, &services.clock, Some(retention.clone()))?;
+        let recorder = Recorder::start(&options, &mirror, &demand, sums, tasks, stop);
 
         // The session poller and the ensemble watcher share one budget for their queries to the
         // servers.
@@ -112,7 +115,7 @@ impl Cluster {
         tasks.spawn_until_stop("sessions", poller.run());
 
         let ensemble = EnsembleWatcher::default();
-        let summary = Summary::open(&options, &mirror, &recorder, &ensemble)?;
+        let summary = Summary::open(&options, &mirror, &recorder, &ensemble);
         tasks.spawn_lasting("summary", summary.clone().run(stop.clone()));
 
         let monitor = Arc::new(Monitor::open(
@@ -275,7 +278,7 @@ impl Cluster {
     /// Returns whether the cluster started without its `summary.db`, for example on a full disk,
     /// and could open it now. If so, stop the cluster, close its incidents, and start it again.
     pub fn needs_reopening(&self) -> bool {
-        self.summary.database.needs_reopening()
+        self.summary.database().needs_reopening()
     }
 
     /// Ends the incidents of a stopped cluster, and switches it to the recording of the ensemble
@@ -283,7 +286,8 @@ impl Cluster {
     pub fn change_recording(&self) {
         self.monitor.close_incidents();
         if let Some(recording) = &self.recording {
-            self.summary.close();
+            // Windows refuses to rename a folder while a file in it is open.
+            self.summary.database().close();
             recording.hand_over();
         }
     }
@@ -372,10 +376,12 @@ impl Cluster {
         files: Option<Arc<FilesReader>>,
         listener: Option<Arc<dyn AlertListener>>,
     ) -> rusqlite::Result<Self> {
-        let recorder = Recorder::open(options, &mirror, &services.retention, files);
+        let retention = files.is_none().then(|| services.retention.clone());
+        let sums = Sums::open(options, mirror.clock(), retention)?;
+        let recorder = Recorder::open(options, &mirror, sums, files);
         let demand = Demand::default();
         let ensemble = EnsembleWatcher::default();
-        let summary = Summary::open(options, &mirror, &recorder, &ensemble)?;
+        let summary = Summary::open(options, &mirror, &recorder, &ensemble);
         let monitor = Monitor::open(
             options,
             mirror.clone(),

@@ -2,6 +2,7 @@
 
 mod cluster;
 mod connection_test;
+mod database;
 mod demand;
 mod ensemble;
 mod files;
@@ -14,6 +15,8 @@ mod recordings;
 mod replay_recorder;
 mod servers;
 mod simulated;
+mod summary;
+mod sums;
 pub mod zookeeper;
 
 pub use cluster::{Cluster, Services};
@@ -31,10 +34,9 @@ pub use problems::{
     Alert, AlertListener, AlertRecord, AlertState, AuditStatus, IncidentRecord, MERGED_TYPES,
     Monitor, MuteScope, ProblemHistory, Problems, upgrade_findings,
 };
-pub use recorder::{
-    ChangesQuery, ContentionCounters, ContentionQuery, ItemsQuery, LockCounters, LockRecords,
-    Recorder, Summary, SummedRange,
-};
+pub use recorder::{ChangesQuery, ItemsQuery, LockRecords, Recorder};
 pub use recordings::Recordings;
 pub use servers::{QueryCounts, WATCHES_INTERVAL};
 pub use simulated::SimulatedCluster;
+pub use summary::Summary;
+pub use sums::{ContentionCounters, LockCounters, Scope};

@@ -7,34 +7,29 @@
 //! before it. When space runs short, old files can therefore be deleted, or *thinned out*:
 //! rewritten without their short holds.
 //!
-//! A time in which nothing was recorded is a *gap*. Statistics and other small data are kept
-//! longer, in a separate database: see [`Summary`].
+//! A time in which nothing was recorded is a *gap*. Sums and other small data are kept
+//! longer, in a separate database: see [`Summary`](crate::Summary).
 
 mod block;
 mod budget;
 mod changes;
-pub(crate) mod contention;
 mod durations;
 mod ends;
 mod file;
 #[cfg(test)]
 mod fortnight;
+mod gaps;
 mod item_rows;
 mod items;
-mod lessons;
 mod lock_filter;
-mod marks;
+mod moments;
 mod periods;
-mod queues;
+mod queue_samples;
 mod reader;
-mod released_holders;
 mod removals;
-mod servers;
+mod sample_upgrade;
 #[cfg(test)]
 mod stored_bytes;
-pub(crate) mod summary;
-pub(crate) mod summary_database;
-mod summed_range;
 #[cfg(test)]
 mod tests;
 mod thinned_copy;
@@ -54,37 +49,30 @@ use tokio_util::sync::CancellationToken;
 use zooscope_host::clock::Clock;
 use zooscope_host::error_chain;
 use zooscope_host::file::escape_name;
-use zooscope_host::retention::RetentionClock;
 use zooscope_host::schema::VersionError;
 use zooscope_host::slow_disk::WriteTimer;
 use zooscope_host::tasks::{Tasks, run_blocking};
-use zooscope_model::{RecordedMoment, Revision};
+use zooscope_model::Revision;
 use zooscope_protocol::action::ActionKind;
 use zooscope_protocol::action::refusal::ReadRefusal;
-use zooscope_protocol::fact::gap::{GapCause, KeptHolds};
-use zooscope_protocol::fact::mirror_error::MirrorError;
 use zooscope_protocol::history::item_history::ItemAction;
-use zooscope_protocol::history::{Direction, RecordedPeriod, RecordingGap, ThinnedPeriod};
-use zooscope_protocol::{ClusterInfo, ClusterStatus, Refusal, Timestamp, ZnodePath, Zxid};
+use zooscope_protocol::history::{Direction, RecordedPeriod};
+use zooscope_protocol::{Refusal, Timestamp, ZnodePath, Zxid};
 
 use self::budget::Growth;
-use self::contention::Collector;
-use self::periods::{
-    Periods, RecordedFile, folder_bytes, is_damage, remove_files, without_overlaps,
-};
+use self::periods::{Periods, RecordedFile, folder_bytes, remove_files};
 use self::removals::Removals;
+use crate::database::{self, is_damage};
 use crate::demand::Demand;
 use crate::files::FilesReader;
 use crate::mirror::Mirror;
 use crate::options::{HistoryLimits, Options};
+use crate::sums::{ContentionCounters, Sums};
 
 pub use changes::ChangesQuery;
-pub use contention::{ContentionCounters, ContentionQuery, LockCounters};
 pub(crate) use ends::EndedHold;
 pub use items::ItemsQuery;
 pub(crate) use periods::is_period_file;
-pub use summary::Summary;
-pub use summed_range::SummedRange;
 pub use timeline::LockRecords;
 pub(crate) use writer::RecordingThread;
 
@@ -100,12 +88,11 @@ pub struct Recorder {
     folder: PathBuf,
     limits: HistoryLimits,
     clock: Clock,
-    retention: Arc<RetentionClock>,
     periods: Arc<Mutex<Periods>>,
     growth: Mutex<Growth>,
     readers: Arc<Semaphore>,
-    /// The contention statistics. The recording thread adds to them, and the summary saves them.
-    pub(crate) sums: Mutex<Collector>,
+    /// The recording thread also passes each revision to the sums.
+    pub(crate) sums: Arc<Sums>,
     /// The recording thread adds the holds whose session expired, and the monitor takes them for
     /// its incidents.
     pub(crate) expired: Mutex<Vec<EndedHold>>,
@@ -123,16 +110,16 @@ pub struct Recorder {
 
 impl Recorder {
     /// Records the revisions of a mirror from now on. If `keep_days` is 0, no recording files are
-    /// written, but the contention statistics are still collected.
+    /// written, but the sums are still collected.
     pub(crate) fn start(
         options: &Options,
         mirror: &Mirror,
         demand: &Demand,
-        retention: &Arc<RetentionClock>,
+        sums: Arc<Sums>,
         tasks: &Tasks,
         stop: &CancellationToken,
     ) -> Arc<Self> {
-        let recorder = Self::open(options, mirror, retention, None);
+        let recorder = Self::open(options, mirror, sums, None);
 
         let (sender, revisions) = sync_channel(MAX_QUEUED_REVISIONS);
         let writer =
@@ -159,7 +146,7 @@ impl Recorder {
     pub(crate) fn open(
         options: &Options,
         mirror: &Mirror,
-        retention: &Arc<RetentionClock>,
+        sums: Arc<Sums>,
         files: Option<Arc<FilesReader>>,
     ) -> Arc<Self> {
         let folder = options
@@ -173,15 +160,16 @@ impl Recorder {
             Periods::default()
         };
 
+        sample_upgrade::upgrade(&sums, &periods);
+
         Arc::new(Self {
             periods: Arc::new(Mutex::new(periods)),
             folder,
             limits: options.history,
             clock: mirror.clock().clone(),
-            retention: retention.clone(),
             growth: Mutex::default(),
             readers: Arc::new(Semaphore::new(MAX_READERS)),
-            sums: Mutex::new(Collector::new(options)),
+            sums,
             expired: Mutex::default(),
             removed: Mutex::default(),
             writes: WriteTimer::default(),
@@ -218,7 +206,7 @@ impl Recorder {
     /// Returns the contention counters since the cluster was started. They are up to a second old,
     /// and are not redacted.
     pub fn counters(&self) -> ContentionCounters {
-        self.sums.lock().counters()
+        self.sums.collector.lock().counters()
     }
 
     /// The time range of the recording, which may have gaps. It reads the disk, so call it outside
@@ -228,7 +216,7 @@ impl Recorder {
         let pending = self.pending_period().map(|gap| gap.since);
 
         let forecast = self.forecast();
-        let bytes = folder_bytes(&self.folder);
+        let bytes = self.bytes();
 
         let periods = self.periods.lock();
         RecordedPeriod {
@@ -245,132 +233,6 @@ impl Recorder {
             dropped: periods.dropped,
             gaps,
         }
-    }
-
-    /// Returns the revision at a past time, with the thresholds of the newest revision.
-    ///
-    /// # Errors
-    /// If `at` is in the future, before the recording, not written yet, or in a file that cannot be
-    /// read.
-    pub async fn revision_at(
-        &self,
-        at: Timestamp,
-        newest: &Revision,
-    ) -> Result<Arc<Revision>, Refusal> {
-        if let Some(files) = &self.files {
-            return self.replay_revision(files.clone(), at).await;
-        }
-
-        if newest.info.opening.is_some() {
-            return Err(ReadRefusal::FilesNotReadYet.into());
-        }
-
-        // The loop ends, because each failed attempt sets one damaged file aside.
-        loop {
-            if let Some(revision) = self.read_revision(at, newest).await? {
-                return Ok(revision);
-            }
-        }
-    }
-
-    async fn replay_revision(
-        &self,
-        files: Arc<FilesReader>,
-        at: Timestamp,
-    ) -> Result<Arc<Revision>, Refusal> {
-        let position = files.position_at(Some(at))?;
-        if let Some(cached) = self.cached(at) {
-            return Ok(cached);
-        }
-
-        // A data directory is opened in stages, and the recording of its earlier part is computed
-        // later. Until then, `gap_at` reports that part as a gap. The tree of such a moment is
-        // complete all the same, because it comes from the replay, so that gap is ignored.
-        let gap = if at >= files.recorded_since() {
-            self.gap_at(at)
-        } else {
-            None
-        };
-        let reader = files.clone();
-        let revision = self
-            .read(move |_| Ok(reader.revision_at(position, at, gap)))
-            .await?;
-        files.check()?;
-
-        self.add_to_cache(revision.clone());
-        Ok(revision)
-    }
-
-    fn cached(&self, at: Timestamp) -> Option<Arc<Revision>> {
-        let cache = self.cache.lock();
-        cache.iter().find(|revision| revision.at == at).cloned()
-    }
-
-    fn add_to_cache(&self, revision: Arc<Revision>) {
-        const MAX_CACHED: usize = 4;
-
-        let mut cache = self.cache.lock();
-        cache.truncate(MAX_CACHED - 1);
-        cache.push_front(revision);
-    }
-
-    /// Reads the revision at a past time. Returns `None` if the file for that time turns out to be
-    /// damaged.
-    async fn read_revision(
-        &self,
-        at: Timestamp,
-        newest: &Revision,
-    ) -> Result<Option<Arc<Revision>>, Refusal> {
-        let file = self.file_at(at).await?;
-        if let Some(cached) = self.cached(at) {
-            return Ok(Some(cached));
-        }
-
-        let gap = self.gap_at(at);
-        // Cache the result only if it cannot change any more: the moment must be within the written
-        // part of the file, or within a gap that has ended.
-        let is_final = gap
-            .as_ref()
-            .map_or(file.until >= at, |gap| gap.until.is_some());
-        let info = ClusterInfo {
-            status: if gap.is_some() {
-                ClusterStatus::Stale
-            } else {
-                ClusterStatus::Live
-            },
-            since: gap.as_ref().map_or(file.since, |gap| gap.since),
-            error: gap.map(|gap| MirrorError::RecordingGap { cause: gap.cause }.into()),
-            server_version: None,
-            session: None,
-            expected: 0,
-            fallback: None,
-            has_left_out_subtrees: !file.leave_out.is_empty(),
-            rollback: newest.info.rollback.filter(|rollback| rollback.at <= at),
-            ..newest.info.clone()
-        };
-
-        let thresholds = *newest.thresholds;
-        let lessons = newest.lessons().clone();
-        let revision = self.read(move |periods| {
-            let read = thinning::read_moment(&file.path, at, || periods.lock().kept_in(&file.path));
-            Ok(
-                unless_damaged(periods, &file, read)?.map(|(moment, thinned)| {
-                    let info = ClusterInfo { thinned, ..info };
-                    let moment = RecordedMoment { lessons, ..moment };
-                    Revision::recorded(info, at, moment).with_thresholds(thresholds)
-                }),
-            )
-        });
-
-        let Some(revision) = revision.await? else {
-            return Ok(None);
-        };
-        let revision = Arc::new(revision.with_families_of(newest));
-
-        if is_final {
-            self.add_to_cache(revision.clone());
-        }
-        Ok(Some(revision))
     }
 
     /// Returns the time of the next or previous change of `lock`, or of any lock if it is `None`.
@@ -471,29 +333,6 @@ impl Recorder {
         Ok(Some(records))
     }
 
-    /// Returns the gaps in the recording of one lock or queue, including the periods in which its
-    /// subtree was left out of the mirror.
-    pub fn gaps_of(
-        &self,
-        directory: &ZnodePath,
-        from: Timestamp,
-        to: Timestamp,
-    ) -> Vec<RecordingGap> {
-        let end = |gap: &RecordingGap| gap.until.unwrap_or(Timestamp(i64::MAX));
-        let mut left_out = self.periods.lock().left_out_gaps(directory);
-        left_out.retain(|gap| gap.since < to && end(gap) > from);
-
-        let mut gaps = self.gaps(from, to);
-        gaps.retain(|gap| {
-            let contains =
-                |outer: &RecordingGap| outer.since <= gap.since && end(gap) <= end(outer);
-            !left_out.iter().any(contains)
-        });
-
-        gaps.extend(left_out);
-        without_overlaps(gaps)
-    }
-
     /// Waits up to a few seconds for the writer, which commits once a second. Returns whether the
     /// recording has been written up to the time `at`.
     pub async fn wait_until_written(&self, at: Timestamp) -> bool {
@@ -514,31 +353,6 @@ impl Recorder {
         false
     }
 
-    /// Returns the file that covers the time `at`.
-    async fn file_at(&self, at: Timestamp) -> Result<RecordedFile, Refusal> {
-        if at > self.clock.now() {
-            return Err(ReadRefusal::TimeInFuture.into());
-        }
-        if !self.wait_until_written(at).await && !self.periods.lock().files.is_empty() {
-            return Err(ReadRefusal::MomentNotRecordedYet.into());
-        }
-
-        let periods = self.periods.lock();
-        let file = periods.file_at(at);
-        if file.is_some_and(RecordedFile::is_older_format) {
-            return Err(ReadRefusal::RecordingInOlderFormat.into());
-        }
-
-        file.cloned().ok_or_else(|| {
-            Refusal::from(match periods.files.iter().map(|file| file.since).min() {
-                Some(since) if since <= at => ReadRefusal::RecordingDamaged,
-                Some(since) => ReadRefusal::BeforeRecording { since },
-                None if self.limits.keep_days == 0 => ReadRefusal::RecordingDisabled,
-                None => ReadRefusal::RecordingEmpty,
-            })
-        })
-    }
-
     /// Deletes expired files. Returns whether the disk has room for new ones. The recording of a
     /// data directory is kept whole.
     fn make_room(&self) -> bool {
@@ -546,87 +360,13 @@ impl Recorder {
             || self.periods.lock().make_room(
                 &self.folder,
                 self.limits.keep_days,
-                self.retention_time(),
+                self.sums.retention_time(),
             )
     }
 
-    /// Returns the time from which the age of saved data is measured, to decide what has expired.
-    /// For a replayed data directory, it returns 1970, so that nothing expires.
-    pub(crate) fn retention_time(&self) -> Timestamp {
-        match self.files {
-            Some(_) => Timestamp::default(),
-            None => self.retention.now(),
-        }
-    }
-
-    /// Why nothing is recorded now. `None` while the recording runs, and before its first file.
-    pub fn open_gap_cause(&self) -> Option<GapCause> {
-        self.periods.lock().open_gap.as_ref()?.cause.fact().cloned()
-    }
-
-    /// Why nothing was recorded at this time. `None` if it was recorded, or is before the
-    /// recording.
-    pub fn gap_at(&self, at: Timestamp) -> Option<RecordingGap> {
-        self.all_gaps().into_iter().rfind(|gap| gap.contains(at))
-    }
-
-    /// Checks whether the setting `leave_out` kept the children of `directory` out of the mirror at
-    /// the time `at`. If so, returns the root of the subtree that was left out.
-    pub fn left_out_top(&self, directory: &ZnodePath, at: Timestamp) -> Option<ZnodePath> {
-        self.periods.lock().file_at(at)?.leave_out.top_of(directory)
-    }
-
-    /// Like [`Self::left_out_top`], for any part of a range.
-    pub fn left_out_top_between(
-        &self,
-        directory: &ZnodePath,
-        from: Timestamp,
-        to: Timestamp,
-    ) -> Option<ZnodePath> {
-        let periods = self.periods.lock();
-        let later = periods
-            .files
-            .iter()
-            .filter(|file| from < file.since && file.since < to);
-
-        let mut files = periods.file_at(from).into_iter().chain(later);
-        files.find_map(|file| file.leave_out.top_of(directory))
-    }
-
-    /// Returns which holds were kept when the recording of this time was thinned out, or `None` if
-    /// it has full detail.
-    pub fn kept_at(&self, at: Timestamp) -> Option<KeptHolds> {
-        self.periods.lock().file_at(at)?.kept
-    }
-
-    /// Returns whether any part of a time range was thinned out, and so lacks short holds.
-    pub fn is_thinned(&self, from: Timestamp, to: Timestamp) -> bool {
-        !self.thinned(from, to).is_empty()
-    }
-
-    fn thinned(&self, from: Timestamp, to: Timestamp) -> Vec<ThinnedPeriod> {
-        let mut periods = self.periods.lock().thinned();
-        periods.retain(|period| period.since < to && from < period.until);
-        periods
-    }
-
-    /// The times without a recording in a range, the oldest first.
-    pub fn gaps(&self, from: Timestamp, to: Timestamp) -> Vec<RecordingGap> {
-        let mut gaps = self.all_gaps();
-        gaps.retain(|gap| gap.since < to && gap.until.is_none_or(|until| from < until));
-        gaps
-    }
-
-    fn all_gaps(&self) -> Vec<RecordingGap> {
-        self.pending_period()
-            .into_iter()
-            .chain(self.periods.lock().gaps())
-            .collect()
-    }
-
-    /// Returns the part of a replayed data directory whose recording has not been computed yet.
-    fn pending_period(&self) -> Option<RecordingGap> {
-        self.files.as_ref()?.pending_period()
+    /// The size of the folder that counts towards its limit. The sums of queues have their own.
+    fn bytes(&self) -> u64 {
+        folder_bytes(&self.folder).saturating_sub(self.sums.queue_bytes())
     }
 
     /// Runs a query on a blocking thread, once fewer than [`MAX_READERS`] other queries are
@@ -664,7 +404,7 @@ impl Recorder {
 /// Fails if a file of a recording is newer than this program.
 pub(crate) fn check_file_version(path: &Path) -> Result<(), VersionError> {
     let checked = match path.extension() {
-        _ if path.ends_with(summary_database::FILE) => summary_database::SCHEMA.check_file(path),
+        _ if path.ends_with(database::FILE) => database::schema::SCHEMA.check_file(path),
         Some(extension) if extension == "db" => file::SCHEMA.check_file(path),
         _ => Ok(()),
     };

@@ -26,9 +26,9 @@ use zooscope_host::tasks::run_blocking;
 use zooscope_model::Tree;
 use zooscope_protocol::{ClusterStatus, Timestamp};
 
+use crate::database::KEEP_MS;
 use crate::mirror::{Likeness, Mirror, TreeCheck, TreeIdentity, existed_before};
 use crate::options::Options;
-use crate::recorder::summary_database::KEEP_MS;
 use crate::recorder::{check_file_version, is_period_file};
 use crate::zookeeper::{ConnectOptions, ConnectString};
 

@@ -16,8 +16,9 @@ use crate::files::{Ends, FilesReader, OpenFilesError, ReplayClock, ReplayEvent};
 use crate::mirror::Mirror;
 use crate::options::Options;
 use crate::problems::Monitor;
-use crate::recorder::summary_database::KEEP_MS;
-use crate::recorder::{Recorder, RecordingThread, Summary};
+use crate::recorder::{Recorder, RecordingThread};
+use crate::summary::Summary;
+use crate::sums::MAX_RANGE_MS;
 
 const EVENTS_PER_BATCH: usize = 32;
 const MAX_QUEUED_BATCHES: usize = 8;
@@ -59,7 +60,7 @@ impl ReplayRecorder {
 
         let writer =
             RecordingThread::new(recorder.clone(), mirror.clone(), Demand::default(), options);
-        recorder.sums.lock().replay_until(files.end());
+        recorder.sums.collector.lock().replay_until(files.end());
 
         Self {
             writer,
@@ -83,15 +84,15 @@ impl ReplayRecorder {
         self.writer.commit().map_err(OpenFilesError::recording)
     }
 
-    /// Adds the waiting time up to `at` to the sums from which the contention map is drawn.
+    /// Adds the time up to `at` to the sums.
     fn count_waits_until(&self, at: Timestamp) {
-        // Skip the minutes that are too old for the contention map.
+        // Skip the time that no reader will ask for.
         let oldest = match self.has_contention_map {
-            true => Timestamp(self.end.0 - KEEP_MS),
+            true => Timestamp(self.end.0 - MAX_RANGE_MS),
             false => self.end,
         };
 
-        let mut sums = self.recorder.sums.lock();
+        let mut sums = self.recorder.sums.collector.lock();
         if self.newest.at < oldest {
             sums.advance(at.min(oldest));
         }
@@ -209,7 +210,7 @@ impl ReplayRecorder {
 
         self.queues_sampled_at = time;
         self.writer
-            .sample_all_queues()
+            .sample_queues()
             .map_err(OpenFilesError::recording)
     }
 
@@ -217,8 +218,7 @@ impl ReplayRecorder {
     fn finish(mut self) -> Result<(), OpenFilesError> {
         self.clock.set(self.end);
         self.mirror.journal().list_all();
-        self.summary.save_sums(Duration::ZERO);
         self.monitor.save();
-        self.commit()
+        self.writer.finish().map_err(OpenFilesError::recording)
     }
 }

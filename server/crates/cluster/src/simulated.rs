@@ -6,17 +6,20 @@ use std::sync::Arc;
 use std::sync::mpsc::{Receiver, sync_channel};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use zooscope_host::clock::{Clock, ClockReading};
 use zooscope_host::retention::RetentionClock;
-use zooscope_model::{Revision, Tree};
-use zooscope_protocol::Timestamp;
+use zooscope_model::{ItemLedger, Revision, Tree};
+use zooscope_protocol::{ClusterStatus, Timestamp};
 
 use crate::demand::Demand;
 use crate::ensemble::EnsembleWatcher;
 use crate::mirror::{self, Mirror, Writer};
 use crate::options::Options;
 use crate::problems::{AlertListener, Monitor};
-use crate::recorder::{Recorder, Summary};
+use crate::recorder::Recorder;
+use crate::summary::Summary;
+use crate::sums::Sums;
 
 /// A cluster named `test`, with default thresholds. It records no holds, and its servers report no
 /// sessions or watches.
@@ -27,9 +30,11 @@ pub struct SimulatedCluster {
     writer: Writer,
     summary: Arc<Summary>,
     recorder: Arc<Recorder>,
-    /// The revisions that have yet to be added to the contention sums. It is `None` unless
+    /// The revisions that have yet to be added to the sums. It is `None` unless
     /// `add_up_turns` was called.
     revisions: Option<Receiver<Arc<Revision>>>,
+    /// The ledger of the items, with the last revision that it has seen.
+    items: Mutex<(ItemLedger, Arc<Revision>)>,
     start: ClockReading,
 }
 
@@ -52,8 +57,9 @@ impl SimulatedCluster {
         let ensemble = EnsembleWatcher::default();
 
         let (writer, mirror) = mirror::create(&options, clock.clone());
-        let recorder = Recorder::open(&options, &mirror, &retention, None);
-        let summary = Summary::open(&options, &mirror, &recorder, &ensemble)?;
+        let sums = Sums::open(&options, clock, Some(retention))?;
+        let recorder = Recorder::open(&options, &mirror, sums, None);
+        let summary = Summary::open(&options, &mirror, &recorder, &ensemble);
         let monitor = Monitor::open(
             &options,
             mirror.clone(),
@@ -65,6 +71,7 @@ impl SimulatedCluster {
         );
 
         Ok(Self {
+            items: Mutex::new((ItemLedger::default(), mirror.current())),
             mirror,
             monitor,
             writer,
@@ -84,13 +91,13 @@ impl SimulatedCluster {
         let (sender, revisions) = sync_channel(MAX_QUEUED_REVISIONS);
         self.mirror.record_to(sender);
         self.revisions = Some(revisions);
-        self.recorder.sums.lock().replay_until(first_read);
+        self.recorder.sums.collector.lock().replay_until(first_read);
     }
 
-    /// Returns the summary, after bringing its contention sums up to date.
+    /// Returns the summary, after bringing its sums up to date.
     pub fn summary(&self) -> &Summary {
         self.count_turns();
-        self.summary.save_sums(Duration::ZERO);
+        self.summary.sums.save(Duration::ZERO);
         &self.summary
     }
 
@@ -99,12 +106,24 @@ impl SimulatedCluster {
             return;
         };
 
-        let mut sums = self.recorder.sums.lock();
+        let mut sums = self.recorder.sums.collector.lock();
+        let (ledger, previous) = &mut *self.items.lock();
         for revision in revisions.try_iter() {
             sums.advance_by_columns(revision.at);
             sums.update(&revision, revision.at);
+
+            let before = std::mem::replace(previous, revision);
+            if [&before, &*previous]
+                .iter()
+                .all(|it| it.info.status == ClusterStatus::Live)
+            {
+                ledger.update(&before, previous, previous.at, true);
+            }
         }
-        sums.advance_by_columns(self.mirror.clock().now());
+
+        let now = self.mirror.clock().now();
+        sums.advance_by_columns(now);
+        sums.add_steps(&ledger.take(previous, now, |_, _| false), now);
     }
 
     /// Publishes this tree as live. `None` makes the mirror stale, which begins a gap.

@@ -1,22 +1,15 @@
-//! Adds up how long clients wait at each lock and which holders cause that, and explains the
-//! result.
-//!
-//! The [`Profiler`] turns revisions into [`LockSums`]. The cluster crate stores the sums in
-//! *columns*, which are time slots of equal width, and reads them back as a [`SumsRange`].
+//! Answers questions about the waiting at locks from a [`SumsRange`](crate::sums::SumsRange), and
+//! explains that waiting.
 
 mod change;
 mod chart;
 mod explanation;
-mod histogram;
-mod names;
+mod family;
+mod map;
 mod profile;
-mod profiler;
-mod range;
-mod sums;
+mod timeline;
 
-pub use histogram::Histogram;
-pub use names::ClientKey;
-pub use profile::{ProfileQuery, main_causes, profile};
-pub use profiler::Profiler;
-pub use range::{Cell, ClientName, Coverage, Place, SumsRange};
-pub use sums::{LockSums, TurnSums};
+pub use family::family_statistics;
+pub use map::contention_map;
+pub use profile::{main_causes, profile};
+pub use timeline::{detail_start, is_wide, widen_timeline};

@@ -39,7 +39,7 @@ mod missing_sessions;
 mod queue;
 mod queue_roles;
 pub(crate) mod rate_meter;
-mod recent;
+pub(crate) mod recent;
 pub(crate) mod released_holders;
 pub(crate) mod watch_analysis;
 mod zxid_ages;
@@ -55,10 +55,12 @@ pub(crate) use lock::turns::{Acquisitions, TurnEvent, has_turns};
 pub use lock::turns::{CountedTurn, TurnOutcome};
 pub(crate) use lock::{Labels, LockTrack, MAX_TENURES, StalledWaiter, Tenure, hold_key};
 pub(crate) use missing_sessions::MissingSessions;
-pub(crate) use queue::backlog::BacklogTrend;
+pub(crate) use queue::QueueRecord;
+pub(crate) use queue::backlog::{BacklogTrend, backlog};
+pub(crate) use queue::events::{Claim, ItemEnd, ItemEvent, ItemTracker, QueueEvents};
+pub(crate) use queue::flow::QueueFlow;
 pub(crate) use queue::returning_items::{ReturningItem, ReturningItems, ZnodeId};
 pub(crate) use queue::rhythm::Crawl;
-pub(crate) use queue::{QueueFlow, QueueRecord};
 use queue_roles::QueueRoles;
 use zxid_ages::ZxidAges;
 
@@ -82,6 +84,11 @@ pub(crate) struct Observations {
     /// The waits and holds that began or ended at each lock between the previous revision and this
     /// one.
     pub(crate) turns: Arc<Vec<(ZnodePath, Vec<TurnEvent>)>>,
+    /// What happened to the items of each queue between the previous revision and this one.
+    pub(crate) item_events: Arc<Vec<QueueEvents>>,
+    /// Whether the mirror has no recursive watch, whose events name even the znodes that are gone
+    /// before they are read.
+    pub(crate) lacks_events: bool,
     /// The reason why clients wait, for some of the overloaded locks.
     pub(crate) wait_causes: Arc<BTreeMap<ZnodePath, WaitCause>>,
     pub(crate) missing_sessions: Arc<MissingSessions>,
@@ -270,7 +277,7 @@ impl Observations {
         let queue = queue
             .or_else(|| Some(&self.queues.get(path).filter(|it| it.is_idle)?.detected))
             .map(|queue| queue.idle());
-        let queue = queue.filter(|_| znode.is_some_and(|znode| znode.child_count() == 0));
+        let queue = queue.filter(|queue| znode.is_some_and(|znode| queue.is_empty(znode)));
 
         // A setting can state the kind of a path. If that setting has just changed, the remembered
         // lock or queue is out of date, and the new setting decides.

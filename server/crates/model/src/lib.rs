@@ -8,6 +8,7 @@ mod recognize;
 mod revision;
 mod small_map;
 mod state;
+pub mod sums;
 mod tree;
 pub mod views;
 
@@ -35,8 +36,9 @@ pub use recognize::recipes::{
 };
 pub use recognize::roles::Role;
 pub use revision::{
-    Departure, Departures, Input, LockRecipe, Meanings, PastClaim, RecordedChanges, RecordedMoment,
-    RecordedZnode, Revision, ZnodeChange, ensemble_causes,
+    Departure, Input, ItemLedger, ItemOutcome, ItemStep, LockRecipe, Meanings, PastClaim,
+    RecordedChanges, RecordedMoment, RecordedZnode, Revision, StepKind, ZnodeChange,
+    ensemble_causes,
 };
 pub use state::locations::ClientAddress;
 pub use state::{ClusterState, RecordedName};

@@ -498,6 +498,16 @@ impl ClusterState {
         queue_at(directory.clone()).or_else(|| queue_at(outer_directory(directory)?))
     }
 
+    /// Whether a deleted znode was never read, and was a child of a queue but no item. The stat of
+    /// its directory would make it look like an item that left at once.
+    pub fn is_unread_other_child(&self, path: &ZnodePath) -> bool {
+        !self.observations.queues.is_empty()
+            && (path.parent())
+                .and_then(|directory| self.queue_of_items(&directory))
+                .is_some_and(|(_, queue)| queue.is_other_child(path.name()))
+            && self.tree.get(path).is_none()
+    }
+
     /// All queues, by path.
     pub(crate) fn queues(&self) -> impl Iterator<Item = (&ZnodePath, &DetectedQueue)> {
         let records = self.observations.queues.iter();

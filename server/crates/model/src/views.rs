@@ -41,7 +41,9 @@ pub use causes::causes;
 pub use frames::{ContentQuery, ContentSource};
 pub use hosts::NamedHostsQuery;
 pub use locks::{lock, lock_detection_reason, lock_member, lock_of, lock_paths};
-pub use queues::{item_count, items, items_after, queue, queue_detection_reason, queue_paths};
+pub use queues::{
+    all_queues, item_count, items, items_after, queue, queue_detection_reason, queue_paths,
+};
 pub use recipe_trial::{TrialQuery, trial};
 pub use remedies::remedies;
 pub use sessions::{session, sessions};

@@ -4,6 +4,7 @@ pub mod contention;
 pub mod event;
 pub mod item_history;
 pub mod problem;
+pub mod queue;
 
 use serde::{Deserialize, Serialize};
 
@@ -171,34 +172,6 @@ pub struct LockChange {
     pub note: Statement<EventNote>,
 }
 
-/// The history of a queue, divided into at most 120 columns of time.
-///
-/// Each list has one value for each column. A value is `null` if nothing was recorded, the queue
-/// did not exist, or its recipe does not reveal the value.
-///
-/// Queues that have changed are sampled every second in the console's first five minutes, and then
-/// every ten seconds, at most 50 queues at a time. A shorter peak may be missing.
-#[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
-pub struct QueueHistory {
-    /// The start of the first column.
-    pub from: Timestamp,
-    /// The width of a column.
-    pub column_ms: u64,
-    /// The highest number of items.
-    pub depth: Vec<Option<f64>>,
-    /// The highest age of the oldest item that a sample confirms. 0 while the queue is empty.
-    pub oldest_ms: Vec<Option<f64>>,
-    /// New items per second, on average.
-    pub in_rate: Vec<Option<f64>>,
-    /// Removed items per second, on average.
-    pub out_rate: Vec<Option<f64>>,
-    /// The highest number of sessions that had taken items.
-    pub consumers: Vec<Option<f64>>,
-    /// The gaps in the range.
-    pub gaps: Vec<RecordingGap>,
-}
-
 /// The holders and waiters of a lock, or the consumers of a queue.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
@@ -305,7 +278,7 @@ impl RecordedContender {
     }
 }
 
-/// The acquisitions of a lock in about 120 columns of time.
+/// The acquisitions of a lock in up to about 120 columns of time.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct LockThroughput {

@@ -3,8 +3,12 @@
 
 use std::sync::Arc;
 
-use zooscope_cluster::{ChangesQuery, ContentionQuery, ItemsQuery, SummedRange};
-use zooscope_model::contention::ProfileQuery;
+use zooscope_cluster::{ChangesQuery, ItemsQuery, Scope};
+use zooscope_model::contention::{
+    contention_map, detail_start, family_statistics, is_wide, profile, widen_timeline,
+};
+use zooscope_model::family_pattern;
+use zooscope_model::sums::{SumsRange, queue_figures, queue_history, widen_waits};
 use zooscope_protocol::action::refusal::{ReadRefusal, RequestRefusal};
 use zooscope_protocol::api::request::{
     ContentionProfileRequest, ContentionRequest, FamilyStatisticsRequest, HistoryStepRequest,
@@ -15,9 +19,10 @@ use zooscope_protocol::cluster::ensemble::{LoadHistory, MarkKind, Metric};
 use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::history::contention::ContentionProfile;
 use zooscope_protocol::history::item_history::{ItemWaits, LeftItems};
+use zooscope_protocol::history::queue::QueueHistory;
 use zooscope_protocol::history::{
     ContentionMap, Direction, FamilyStatistics, HistoryStep, LockTimeline, NearbyChanges,
-    QueueHistory, RecordedPeriod,
+    RecordedPeriod,
 };
 use zooscope_protocol::stream::view::{
     IsLockQuery, ItemStart, MemberQuery, ProblemFilter, QueueQuery,
@@ -141,35 +146,32 @@ impl Read for LockTimelineRequest {
             return Err(not_recorded(&source, &lock, from, to));
         }
 
-        let (cluster, path) = (source.unredacted.clone(), lock.clone());
-        let reader = Visibility::clone(&source.visible.visibility);
-        let sums = in_background(move || {
-            // An error in the sums is ignored, because the timeline of a narrow range can be shown
-            // without them.
-            let sums = cluster.summary().summed_range(&path, (from, to), &reader);
-            Ok(sums.ok())
+        // An error in the sums is ignored, because the timeline of a narrow range can be shown
+        // without them.
+        let is_present_queue = present_queue(&source, &lock).is_some();
+        let path = lock.clone();
+        let sums = with_sums(&source, move |read| match is_present_queue {
+            true => read((from, to), Scope::Queue(&path)),
+            false => read((from, to), Scope::Lock(&path)),
         });
-        let sums = sums.await?;
+        let sums = sums.await.ok();
 
         // A timeline has two sources: the records of single holds, and sums over periods. The
         // records alone are used if they can cover the whole range. If the range is too wide or has
         // too many clients, they cover only its end, from `start` on, and the sums fill in the
-        // rest. A queue never uses the sums.
-        let mut records = match sums.as_ref().is_some_and(SummedRange::is_wide) {
+        // rest.
+        let mut records = match sums.as_ref().is_some_and(|sums| is_wide(sums, &lock)) {
             true => None,
             false => recorder.lock_records(lock.clone(), from, to).await?,
         };
-        let sums = sums.filter(|_| records.is_none() && present_queue(&source, &lock).is_none());
-        let start = sums.as_ref().map_or(from, |sums| {
-            sums.detail_start(to.min(source.visible.now())).max(from)
-        });
-        if sums.is_some() {
+        let mut start = from;
+        if let Some(sums) = sums.as_ref().filter(|_| records.is_none()) {
+            start = detail_start(sums, &lock, to.min(source.visible.now())).max(from);
             records = recorder.lock_records(lock.clone(), start, to).await?;
         }
         let mut records = records.ok_or(ReadRefusal::TooManyClients)?;
 
-        let is_queue =
-            records.has_claims() || records.is_empty() && present_queue(&source, &lock).is_some();
+        let is_queue = records.has_claims() || records.is_empty() && is_present_queue;
 
         // Claims are named after their items, so the timeline of a queue would reveal hidden items.
         let sees_children = source.visible.visibility.can_see_children(&lock);
@@ -195,7 +197,7 @@ impl Read for LockTimelineRequest {
             let visible = |revision| {
                 VisibleRevisions::default().get(Arc::new(revision), &source.visible.visibility)
             };
-            let is_known = is_queue || sums.is_some();
+            let is_known = is_queue || start > from;
             if !is_known && !visible(records.revision()).get(&IsLockQuery(&lock)) {
                 return Err(not_recorded(&source, &lock, from, to));
             }
@@ -210,9 +212,13 @@ impl Read for LockTimelineRequest {
                 move |member: &ZnodePath| revision.get(&MemberQuery { lock, member })
             };
             let mut timeline = records.timeline(limit, members_of);
-            if let Some(sums) = &sums {
-                timeline = sums.widen(timeline, from);
-                timeline.gaps = source.unredacted.recorder().gaps_of(lock, from, to);
+
+            // The short claims of a queue are the first to be thinned out.
+            let is_thinned = is_queue && !timeline.thinned.is_empty();
+            if let Some(sums) = &sums
+                && (start > from || is_thinned && queue_figures(sums, lock).attempts.is_some())
+            {
+                timeline = widen_timeline(sums, timeline, from);
             }
 
             Ok(LockTimeline {
@@ -228,28 +234,27 @@ impl Read for LockTimelineRequest {
 
 impl Read for FamilyStatisticsRequest {
     async fn answer(self, source: Source) -> Result<FamilyStatistics, Refusal> {
-        let range = time_range(&source, self.from, self.to)?;
+        let times = time_range(&source, self.from, self.to)?;
+        let pattern = family_pattern(&self.path);
+        let reader = source.visible.visibility.clone();
 
-        in_background(move || {
-            let summary = source.unredacted.summary();
-            summary
-                .family_statistics(&self.path, range, &source.visible.visibility)
-                .map_err(|error| internal_error("cannot read the statistics of a family", &error))
-        })
-        .await
+        let answer = with_sums(&source, move |read| {
+            let sums = read(times, Scope::Family(&pattern))?;
+            Ok(family_statistics(&sums, &pattern, &reader))
+        });
+        answer.await
     }
 }
 
 impl Read for QueueHistoryRequest {
     async fn answer(self, source: Source) -> Result<QueueHistory, Refusal> {
-        let (from, to) = time_range(&source, self.from, self.to)?;
+        let times = time_range(&source, self.from, self.to)?;
 
-        // The samples count all items, so no values are returned if some items may be hidden.
-        let visibility = &source.visible.visibility;
-        let queue = Some(self.path).filter(|queue| visibility.can_see_children(queue));
-
-        let recorder = source.unredacted.recorder();
-        recorder.queue_history(queue, from, to).await
+        let answer = with_sums(&source, move |read| {
+            let sums = read(times, Scope::Queue(&self.path))?;
+            Ok(queue_history(&sums, &self.path))
+        });
+        answer.await
     }
 }
 
@@ -274,16 +279,43 @@ impl Read for LeftItemsRequest {
 
 impl Read for ItemWaitsRequest {
     async fn answer(self, source: Source) -> Result<ItemWaits, Refusal> {
+        /// The maximum number of items that are read one by one. It is lower than the limit of a
+        /// search, because an open page asks repeatedly.
+        const MAX_READ_ITEMS: usize = 50_000;
+
         let (from, to) = time_range(&source, self.from, self.to)?;
         if !shows_items(&source, &self.path) {
             return Ok(ItemWaits::default());
         }
 
-        source
-            .unredacted
-            .recorder()
-            .item_waits(self.path, from, to)
-            .await
+        let path = self.path.clone();
+        let figures = with_sums(&source, move |read| {
+            Ok(queue_figures(
+                &read((from, to), Scope::Queue(&path))?,
+                &path,
+            ))
+        });
+        let figures = figures.await.unwrap_or_default();
+
+        // If the range has too many items, only enough are read to draw its end.
+        let read_items = figures
+            .finished
+            .zip(figures.unread)
+            .map(|(all, unread)| all.saturating_sub(unread));
+        let max_rows = match read_items > Some(MAX_READ_ITEMS as u64) {
+            true => ItemWaits::MAX_DOTS,
+            false => MAX_READ_ITEMS,
+        };
+        let recorder = source.unredacted.recorder();
+        let waits = recorder.item_waits(self.path, from, to, max_rows).await?;
+
+        let is_whole = waits
+            .since
+            .is_some_and(|since| since <= from || Some(since) == recorder.first_recorded());
+        Ok(match is_whole {
+            true => waits,
+            false => widen_waits(waits, figures),
+        })
     }
 }
 
@@ -310,50 +342,48 @@ impl Read for LoadHistoryRequest {
 impl Read for ContentionRequest {
     async fn answer(self, source: Source) -> Result<ContentionMap, Refusal> {
         let limit = check_limit(self.limit, 50)?;
-        let (from, to) = time_range(&source, self.from, self.to)?;
-        let query = ContentionQuery {
-            from,
-            to,
-            by: self.by,
-            family: self.family,
-            limit,
-        };
+        let times = time_range(&source, self.from, self.to)?;
+        let reader = source.visible.visibility.clone();
 
-        in_background(move || {
-            let summary = source.unredacted.summary();
-            summary
-                .contention(&query, &source.visible.visibility)
-                .map_err(|error| internal_error("cannot read the contention map", &error))
-        })
-        .await
+        let answer = with_sums(&source, move |read| {
+            let sums = read(times, Scope::Locks)?;
+            Ok(contention_map(&sums, &self, limit, &reader))
+        });
+        answer.await
     }
 }
 
 impl Read for ContentionProfileRequest {
     async fn answer(self, source: Source) -> Result<ContentionProfile, Refusal> {
         let limit = check_limit(self.limit, 50)?;
-        let range = time_range(&source, self.from, self.to)?;
+        let times = time_range(&source, self.from, self.to)?;
 
-        in_background(move || {
-            let selection = (
-                self.selected_from.unwrap_or(range.0),
-                self.selected_to.unwrap_or(range.1),
-            );
-            let query = ProfileQuery {
-                path: self.path.as_ref(),
-                selection: self.selected_from.or(self.selected_to).map(|_| selection),
-                text: &self.q,
-                client: self.client.as_deref(),
-                with_chart: self.chart,
-                limit,
-            };
-            let summary = source.unredacted.summary();
-            summary
-                .profile(&query, range, &source.visible.visibility)
-                .map_err(|error| internal_error("cannot read the sums of contention", &error))
-        })
-        .await
+        let answer = with_sums(&source, move |read| {
+            let sums = read(times, Scope::LocksSinceRecorded)?;
+            Ok(profile(&sums, &self, limit))
+        });
+        answer.await
     }
+}
+
+/// Reads the sums of a time range, as far as the caller may see them.
+type ReadSums<'a> = &'a dyn Fn((Timestamp, Timestamp), Scope<'_>) -> Result<SumsRange, Refusal>;
+
+/// Makes an answer from the sums, on a thread that may wait for the disk.
+async fn with_sums<T: Send + 'static>(
+    source: &Source,
+    answer: impl FnOnce(ReadSums<'_>) -> Result<T, Refusal> + Send + 'static,
+) -> Result<T, Refusal> {
+    let cluster = source.unredacted.clone();
+    let reader = Visibility::clone(&source.visible.visibility);
+
+    in_background(move || {
+        answer(&|times, scope| {
+            let sums = cluster.summary().read_sums(times, scope, &reader);
+            sums.map_err(|error| internal_error("cannot read the sums", &error))
+        })
+    })
+    .await
 }
 
 fn present_queue(source: &Source, path: &ZnodePath) -> Option<Box<Queue>> {

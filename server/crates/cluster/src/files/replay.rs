@@ -293,6 +293,7 @@ impl<'a> Replay<'a> {
         let is_busy = self.state.revisions_since_tick >= WHOLE_REVISIONS_PER_TICK;
         let mut urgency = Urgency::NextTick;
         let mut ends = Ends::new();
+        let mut other_children = Vec::new();
 
         while let Some(change) = self.playback.next_change() {
             // A znode with a deferred change cannot be part of a lock: it was in none when it was
@@ -307,6 +308,9 @@ impl<'a> Replay<'a> {
 
             if let Effect::Deleted(cause) = change.kind {
                 self.remember_secrets(&change.path);
+                if self.state.revision.is_unread_other_child(&change.path) {
+                    other_children.push(change.path.clone());
+                }
                 ends.extend(
                     contender_end(cause, change.session).map(|end| (change.path.clone(), end)),
                 );
@@ -314,6 +318,12 @@ impl<'a> Replay<'a> {
             if self.timeline.is_in_journal(change.position) {
                 (self.observer)(ReplayEvent::Change(Box::new(change), self.state.changed_at));
             }
+        }
+
+        if !other_children.is_empty() {
+            let revision = &self.state.revision;
+            let next = revision.apply(Input::OtherChildren(other_children), revision.at);
+            self.set_revision(next, Ends::new());
         }
         (urgency, ends)
     }

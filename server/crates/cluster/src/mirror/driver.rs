@@ -18,7 +18,7 @@ use tokio_util::task::AbortOnDropHandle;
 use zooscope_host::failpoint;
 use zooscope_model::Tree;
 use zooscope_protocol::fact::mirror_error::MirrorError;
-use zooscope_protocol::{ClusterStatus, Timestamp, ZnodePath, Zxid};
+use zooscope_protocol::{ClusterStatus, EventKind, Timestamp, ZnodePath, Zxid};
 
 use super::Mirror;
 use super::callers::Call;
@@ -313,6 +313,9 @@ impl Driver {
         self.mirror
             .removals()
             .note_events(&changes, &self.mirror.current());
+
+        let deleted = changes.iter().filter(|it| it.kind == EventKind::Deleted);
+        self.mirror.skip_other_children(deleted.map(|it| &it.path));
 
         let journal = self.mirror.journal();
         for change in changes

@@ -539,6 +539,20 @@ impl Mirror {
         });
     }
 
+    /// Tells the model which of these deleted znodes it must not count as items of a queue. See
+    /// [`Input::OtherChildren`].
+    pub(super) fn skip_other_children<'a>(&self, deleted: impl Iterator<Item = &'a ZnodePath>) {
+        let current = self.current();
+        let others = deleted.filter(|path| current.is_unread_other_child(path));
+        let others = Vec::from_iter(others.cloned());
+
+        if !others.is_empty() {
+            self.publish(|newest| {
+                Some(newest.apply(Input::OtherChildren(others), self.clock().now()))
+            });
+        }
+    }
+
     /// Makes the model forget the long durations of an incident that an operator has marked as a
     /// fault, so that they no longer count as ordinary. See [`Input::Fault`].
     pub(crate) fn forget_examples(&self, stalls: &StallPeriod<'_>, lesson: Option<Lesson>) {

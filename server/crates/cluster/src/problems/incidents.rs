@@ -21,8 +21,8 @@ use zooscope_protocol::{Finding, FindingFact, FindingScope, Severity, Timestamp,
 
 use super::incident_record::{FLAP_WINDOW_MS, IncidentRecord, MAX_SAMPLE_GAP_MS, is_stall};
 use super::relearning::Relearning;
+use crate::database::KEEP_MS;
 use crate::recorder::EndedHold;
-use crate::recorder::summary_database::KEEP_MS;
 
 /// The time between two samples.
 pub(super) const INTERVAL: Duration = Duration::from_secs(1);

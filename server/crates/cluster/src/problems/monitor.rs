@@ -28,12 +28,13 @@ use super::incident_record::{IncidentRecord, MAX_SAMPLE_GAP_MS};
 use super::incidents::{INTERVAL, Incidents};
 use super::storage::StorageCheck;
 use super::store::{self, Changes};
+use crate::database::is_due;
 use crate::demand::Demand;
 use crate::ensemble::{EnsembleWatcher, has_no_evidence};
 use crate::mirror::Mirror;
 use crate::options::Options;
-use crate::recorder::summary::is_due;
-use crate::recorder::{Recorder, Summary};
+use crate::recorder::Recorder;
+use crate::summary::Summary;
 
 /// How often the incidents that are too old are removed.
 const EXPIRY_INTERVAL: Duration = Duration::from_secs(10);
@@ -111,7 +112,7 @@ impl Monitor {
         summary: Arc<Summary>,
         ensemble: EnsembleWatcher,
     ) -> Self {
-        let (records, alerts) = summary.read_or_log("incidents", store::read);
+        let (records, alerts) = summary.database().read_or_log("incidents", store::read);
         let incidents = Incidents::load(records, &options.thresholds, mirror.clock().read());
 
         Self {
@@ -251,7 +252,7 @@ impl Monitor {
         }
 
         if is_due(&mut sampling.expired_at, EXPIRY_INTERVAL, now.instant) {
-            let retention_time = self.recorder.retention_time();
+            let retention_time = self.recorder.sums.retention_time();
             self.incidents.lock().remove_old(retention_time);
         }
 
@@ -378,7 +379,7 @@ impl Monitor {
     /// Writes the changed incidents and alerts to the database. This call blocks.
     pub(crate) fn save(&self) {
         let _saving = self.saving.lock();
-        let database = &self.summary.database;
+        let database = self.summary.database();
         if database.take_replaced() {
             self.incidents.lock().save_all_again();
             self.alerts.lock().save_all_again();

@@ -13,7 +13,8 @@ use zooscope_protocol::finding::console::{AuditLogUnwritable, LowDiskSpace, Reco
 use zooscope_protocol::{Finding, FindingFact, FindingScope, Severity};
 
 use crate::options::Options;
-use crate::recorder::{Recorder, Summary};
+use crate::recorder::Recorder;
+use crate::summary::Summary;
 
 /// Below this much free space, the console warns. The recorder begins to delete old files at 576
 /// MiB. The texts of [`LowDiskSpace`] mention both limits.
@@ -67,7 +68,7 @@ impl StorageCheck {
     pub(super) fn findings(&self, recorder: &Recorder, summary: &Summary) -> Vec<Finding> {
         let hang = recorder.writes.error().or(self.readings.error());
         let recording = (self.recorder_error.lock().clone())
-            .or(summary.database.error())
+            .or(summary.database().error())
             .or(hang.map(Verbatim::new))
             .filter(|_| self.has_recording)
             .map(|error| RecordingFailed { error });

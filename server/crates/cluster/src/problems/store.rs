@@ -115,8 +115,8 @@ mod tests {
     use zooscope_protocol::{Finding, FindingCode, FindingScope, Severity, Timestamp};
 
     use super::*;
+    use crate::database::schema::ALERTS;
     use crate::problems::alerts::AlertState;
-    use crate::recorder::summary_database::ALERTS;
 
     #[test]
     fn upgrade_keeps_the_alerts_of_incidents() {

@@ -23,10 +23,9 @@ use zooscope_protocol::fact::gap::KeptHolds;
 use zooscope_protocol::history::RecordingForecast;
 
 use super::file::Error;
-use super::periods::{
-    DAY_MS, MIN_FREE_BYTES, RecordedFile, file_bytes, folder_bytes, is_damage, remove_file,
-};
-use super::{Recorder, summary_database, thinning};
+use super::periods::{DAY_MS, MIN_FREE_BYTES, RecordedFile, file_bytes, remove_file};
+use super::{Recorder, thinning};
+use crate::database::{self, is_damage};
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// Thinning begins when the free disk space is this far above the level at which files are deleted.
@@ -67,7 +66,7 @@ impl Recorder {
     /// Thins out or deletes closed files until the recording fits into its limit. This function
     /// blocks.
     pub(super) fn fit_into_limit(&self, stop: &CancellationToken) {
-        let bytes = folder_bytes(&self.folder);
+        let bytes = self.bytes();
         let periods = self.periods.lock();
         // The total that was written is the current size plus everything that was freed since the
         // start.
@@ -94,7 +93,7 @@ impl Recorder {
     }
 
     fn is_within_limit(&self) -> bool {
-        folder_bytes(&self.folder) <= self.usable_bytes()
+        self.bytes() <= self.usable_bytes()
     }
 
     fn has_room(&self) -> bool {
@@ -164,7 +163,7 @@ impl Recorder {
 
         let error = error_chain(error);
         tracing::error!(path = %path.display(), error, "cannot thin out a file of the recording");
-        folder_bytes(&self.folder) > self.max_bytes() && periods.delete_oldest()
+        self.bytes() > self.max_bytes() && periods.delete_oldest()
     }
 
     /// Forecasts how far back the recording will reach. Returns `None` until its growth has been
@@ -183,7 +182,8 @@ impl Recorder {
         let mut thinned = self.periods.lock().files.clone();
         thinned.retain(|file| file.kept.is_some());
         let thinned_bytes: u64 = thinned.iter().map(|file| file_bytes(&file.path)).sum();
-        let summary_bytes = file_bytes(&self.folder.join(summary_database::FILE));
+        let summary_bytes = file_bytes(&self.folder.join(database::FILE));
+        let summary_bytes = summary_bytes.saturating_sub(self.sums.queue_bytes());
         let full_detail_beside = |thinned_bytes: u64| {
             let others = thinned_bytes + summary_bytes;
             let room = self.usable_bytes().saturating_sub(others);

@@ -1,6 +1,7 @@
 //! The statistics of a lock's timeline: how long it was held and awaited, and how often it was
 //! acquired.
 
+use zooscope_model::sums::Grid;
 use zooscope_model::{CountedTurn, TurnOutcome};
 use zooscope_protocol::Timestamp;
 use zooscope_protocol::history::{
@@ -9,8 +10,8 @@ use zooscope_protocol::history::{
 
 use super::block::TurnCount;
 
-/// The approximate number of time columns in the throughput chart.
-const COLUMNS: u64 = 120;
+/// With this many columns in the throughput chart, an hour has columns of 30 seconds.
+const MAX_COLUMNS: u64 = 122;
 
 /// The times of one contender.
 #[derive(Debug, Clone, Copy)]
@@ -90,19 +91,12 @@ impl Observation<'_> {
     }
 
     pub(super) fn throughput(&self) -> LockThroughput {
-        let seconds = self.from.millis_until(self.to).div_ceil(COLUMNS * 1_000);
-        let column_ms = seconds.max(1) * 1_000;
-
-        // Columns are aligned to their width, so that their values stay stable while the range
-        // moves with the current time.
-        let offset = self.from.0.rem_euclid(column_ms.cast_signed());
-        let from = Timestamp(self.from.0.saturating_sub(offset));
+        let grid = Grid::fitting((self.from, self.to), 1_000, MAX_COLUMNS);
         let columns = |counts: Vec<(Timestamp, u64)>| {
-            let mut columns = vec![0; from.millis_until(self.to).div_ceil(column_ms) as usize];
+            let mut columns = vec![0; grid.count];
             for (at, count) in counts {
-                if let Some(column) = columns.get_mut((from.millis_until(at) / column_ms) as usize)
-                {
-                    *column += count;
+                if let Some(column) = grid.column_at(at) {
+                    columns[column] += count;
                 }
             }
             columns
@@ -122,8 +116,8 @@ impl Observation<'_> {
         acquired.extend(seen.map(|(_, at)| (at, 1)));
 
         LockThroughput {
-            from,
-            column_ms,
+            from: grid.from,
+            column_ms: grid.column_ms,
             acquisitions: columns(acquired),
             failed_attempts: columns(
                 [unrecorded.clone(), counts(CountedTurn::SeenGiveUp)].concat(),

@@ -13,7 +13,8 @@ use std::time::{Duration, Instant};
 use tokio_util::sync::CancellationToken;
 use zooscope_host::clock::{Clock, ClockReading};
 use zooscope_host::retention::RetentionClock;
-use zooscope_model::{Record, Revision, Tree, views};
+use zooscope_model::contention::family_statistics;
+use zooscope_model::{Record, Revision, Tree, family_pattern, views};
 use zooscope_protocol::access::redact::Unrestricted;
 use zooscope_protocol::fact::gap::KeptHolds;
 use zooscope_protocol::history::LockTimeline;
@@ -27,6 +28,7 @@ use crate::files::Ends;
 use crate::mirror;
 use crate::options::{HistoryLimits, Options};
 use crate::problems::Monitor;
+use crate::sums::{Scope, Sums};
 
 const START: i64 = 20_000 * DAY_MS;
 const END: i64 = START + 14 * DAY_MS;
@@ -57,7 +59,7 @@ struct Simulation {
     started: Instant,
     recorder: Arc<Recorder>,
     writer: RecordingThread,
-    summary: Arc<super::Summary>,
+    summary: Arc<crate::Summary>,
     monitor: Monitor,
     tree: Tree,
     revision: Arc<Revision>,
@@ -114,7 +116,8 @@ impl Simulation {
 
         let retention = Arc::new(RetentionClock::simulated(folder, clock.clone()));
         let (_, mirror) = mirror::create(&options, clock);
-        let recorder = Recorder::open(&options, &mirror, &retention, None);
+        let sums = Sums::open(&options, mirror.clock(), Some(retention)).unwrap();
+        let recorder = Recorder::open(&options, &mirror, sums, None);
         let writer = RecordingThread::new(
             recorder.clone(),
             mirror.clone(),
@@ -124,7 +127,7 @@ impl Simulation {
 
         let revision = mirror.current();
         let ensemble = EnsembleWatcher::default();
-        let summary = super::Summary::open(&options, &mirror, &recorder, &ensemble).unwrap();
+        let summary = crate::Summary::open(&options, &mirror, &recorder, &ensemble);
         let monitor = Monitor::open(
             &options,
             mirror,
@@ -392,10 +395,9 @@ impl Simulation {
 
     fn assert_family(&self) {
         let first_day = (Timestamp(START), Timestamp(START + DAY_MS));
-        let family = self
-            .summary
-            .family_statistics(&order(0), first_day, &Unrestricted);
-        let family = family.unwrap();
+        let pattern = family_pattern(&order(0));
+        let sums = (self.summary).read_sums(first_day, Scope::Family(&pattern), &Unrestricted);
+        let family = family_statistics(&sums.unwrap(), &pattern, &Unrestricted);
 
         let orders = self.order_at(START + DAY_MS);
         let waiters = orders / self.load.contended_every;

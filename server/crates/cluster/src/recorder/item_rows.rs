@@ -10,7 +10,7 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
-use zooscope_model::{Departure, PastClaim, Record};
+use zooscope_model::{Departure, ItemStep, PastClaim, Record, StepKind};
 use zooscope_protocol::access::redact::Reader;
 use zooscope_protocol::history::item_history::{ItemAction, ItemClaim, LeftItem};
 use zooscope_protocol::history::{RecordingGap, TimeBounds};
@@ -18,10 +18,6 @@ use zooscope_protocol::{PathPattern, SessionId, Stat, Timestamp, ZnodePath, Zxid
 
 use super::block::Row;
 use super::removals::Removals;
-
-/// The mirror may show the end of a claim this long before that of its item, although one
-/// transaction has deleted both.
-const MAX_CLAIM_LEAD_MS: u64 = 250;
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct ItemSummary {
@@ -51,22 +47,26 @@ pub(super) struct StoredClaim {
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct StoredAction(String);
 
+/// Returns the row for a step, if it is one that is recorded. The items of known applications are
+/// not.
+pub(super) fn step_row(step: &ItemStep, removals: &Removals, masks: &[PathPattern]) -> Option<Row> {
+    match &step.kind {
+        _ if step.is_of_application => None,
+        StepKind::Left(item) => Some(item_row(step, item, removals, masks)),
+        StepKind::Unread(missed) => Some(Row {
+            missed: *missed,
+            ..queue_row(&step.queue, step.at)
+        }),
+        StepKind::Arrived | StepKind::Taken { .. } | StepKind::Returned { .. } => None,
+    }
+}
+
 /// Converts an item that has left its queue into a row, without the names that come from masked
 /// znodes.
-pub(super) fn item_row(item: &Departure, removals: &Removals, masks: &[PathPattern]) -> Row {
+fn item_row(step: &ItemStep, item: &Departure, removals: &Removals, masks: &[PathPattern]) -> Row {
     let removed_by = StoredAction::of(removals, &item.path, item.czxid);
-    let stored = |claim: &PastClaim| StoredClaim::new(claim, item, removals, masks);
-    let mut claims = Vec::from_iter(item.claims.iter().map(stored));
-
-    // If the last claim ended just before the item left, and no console action was involved, the
-    // consumer has finished the item. That end is not stored as a return.
-    if let Some(last) = claims.last_mut()
-        && last.returned_by.is_none()
-        && removed_by.is_none()
-    {
-        last.returned
-            .take_if(|at| at.millis_until(item.left) <= MAX_CLAIM_LEAD_MS);
-    }
+    let stored = |claim| StoredClaim::new(claim, (item.added, step.at), removals, masks);
+    let claims = Vec::from_iter(item.claims.iter().map(stored));
 
     let summary = ItemSummary {
         wait_ms: item.wait_ms,
@@ -88,16 +88,8 @@ pub(super) fn item_row(item: &Departure, removals: &Removals, masks: &[PathPatte
             data: data.into(),
             ..Record::default()
         },
-        is_observed: item.is_observed,
-        ..queue_row(&item.queue, item.left)
-    }
-}
-
-/// Creates a row that counts the items that came and went before the mirror could read them.
-pub(super) fn missed_row(queue: &ZnodePath, at: Timestamp, missed: u32) -> Row {
-    Row {
-        missed,
-        ..queue_row(queue, at)
+        is_observed: step.is_observed,
+        ..queue_row(&step.queue, step.at)
     }
 }
 
@@ -176,7 +168,7 @@ pub(super) fn left_item(
 impl StoredClaim {
     fn new(
         claim: &PastClaim,
-        item: &Departure,
+        (added, left): (Timestamp, Timestamp),
         removals: &Removals,
         masks: &[PathPattern],
     ) -> Self {
@@ -187,8 +179,8 @@ impl StoredClaim {
             name: consumer.identity.clone(),
             name_sources: consumer.name_sources.paths().to_vec(),
             path: consumer.path.clone(),
-            taken_after_ms: item.added.millis_until(consumer.created),
-            returned: claim.ended.or(returned_by.is_some().then_some(item.left)),
+            taken_after_ms: added.millis_until(consumer.created),
+            returned: claim.ended.or(returned_by.is_some().then_some(left)),
             returned_by,
         };
 

@@ -22,9 +22,6 @@ use super::periods::Periods;
 use super::reader::{Scope, for_each_item, read_addresses};
 use super::{Recorder, unless_damaged};
 
-/// The maximum number of rows that one request for waiting times reads. It is lower than the limit
-/// for a search, because an open page requests the waiting times repeatedly.
-const MAX_ROWS_FOR_WAITS: usize = 50_000;
 const MAX_ROWS_FOR_SEARCH: usize = 500_000;
 /// An item is written a little after it has left, so it may be in the next file.
 const MAX_WRITE_DELAY_MS: i64 = 10_000;
@@ -102,7 +99,7 @@ impl Recorder {
     }
 
     /// Returns the waiting times of the items that left the queue between `from` and `to`. Hidden
-    /// items are included.
+    /// items are included. At most `max_rows` are read, the newest first.
     ///
     /// # Errors
     /// If a file cannot be read. A damaged file is set aside, and causes no error.
@@ -111,27 +108,28 @@ impl Recorder {
         queue: ZnodePath,
         from: Timestamp,
         to: Timestamp,
+        max_rows: usize,
     ) -> Result<ItemWaits, Refusal> {
         self.read(move |periods| {
             let mut count = 0;
             let mut missed = 0;
             let mut dots = Vec::new();
             let mut removals = Vec::new();
-            let since =
-                Scan::new(&queue, from, to, MAX_ROWS_FOR_WAITS).run(periods, |row, _| {
-                    count += u64::from(row.is_znode());
-                    missed += u64::from(row.missed);
-                    match dot_of(row) {
-                        Some(dot) => dots.push(dot),
-                        None => removals.extend(removal_of(row)),
-                    }
-                    ControlFlow::Continue(())
-                })?;
+            let since = Scan::new(&queue, from, to, max_rows).run(periods, |row, _| {
+                count += u64::from(row.is_znode());
+                missed += u64::from(row.missed);
+                match dot_of(row) {
+                    Some(dot) => dots.push(dot),
+                    None => removals.extend(removal_of(row)),
+                }
+                ControlFlow::Continue(())
+            })?;
 
             let (waited, waited_histogram) =
                 distribution(dots.iter().map(|dot: &ItemDot| dot.wait_ms));
             Ok(ItemWaits {
                 since,
+                is_summed: false,
                 count,
                 missed,
                 dots: choose_dots(dots),

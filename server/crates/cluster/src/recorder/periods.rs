@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::fs::read_dir;
 use std::path::{Path, PathBuf};
 
+use rusqlite::Connection;
 use rusqlite::types::Type;
-use rusqlite::{Connection, ErrorCode};
 use serde::de::DeserializeOwned;
 use zooscope_host::resources::free_bytes;
 use zooscope_host::schema::database_version;
@@ -17,6 +17,7 @@ use zooscope_protocol::{Timestamp, ZnodePath};
 
 use super::file::SCHEMA;
 use super::thinned_copy;
+use crate::database::is_damage;
 
 /// The disk space that the recording leaves free for the audit log, because actions fail if that
 /// log cannot be written.
@@ -432,21 +433,6 @@ fn parse_json<T: DeserializeOwned>(json: &str) -> rusqlite::Result<T> {
     serde_json::from_str(json).map_err(|error| {
         rusqlite::Error::FromSqlConversionFailure(COLUMN, Type::Text, error.into())
     })
-}
-
-/// Returns whether an error shows that the file is damaged. Other errors may be temporary, for
-/// example while the disk is full.
-pub(super) fn is_damage(error: &rusqlite::Error) -> bool {
-    matches!(error.sqlite_error_code(), Some(ErrorCode::DatabaseCorrupt | ErrorCode::NotADatabase))
-        // The tables are strict, so a value of the wrong type is damage too.
-        || matches!(
-            error,
-            rusqlite::Error::QueryReturnedNoRows
-                | rusqlite::Error::InvalidColumnType(..)
-                | rusqlite::Error::FromSqlConversionFailure(..)
-                | rusqlite::Error::IntegralValueOutOfRange(..)
-                | rusqlite::Error::Utf8Error(..)
-        )
 }
 
 /// The numbers of all files, also of those that cannot be read.

@@ -17,10 +17,11 @@ use zooscope_model::{
 use zooscope_protocol::history::Direction;
 use zooscope_protocol::history::event::ContenderEnd;
 use zooscope_protocol::tree::location::Location;
-use zooscope_protocol::{Declaration, Queue, SessionId, Timestamp, ZnodePath, Zxid};
+use zooscope_protocol::{Declaration, SessionId, Timestamp, ZnodePath, Zxid};
 
 use super::block::{self, Row, TurnCount};
 use super::lock_filter;
+use super::queue_samples::{nearest_depth_change, read_samples};
 
 /// A row of the recording, with its references to the table `value` resolved.
 #[derive(Debug, Clone)]
@@ -99,16 +100,7 @@ pub(super) fn read_moment(file: &Path, at: Timestamp) -> rusqlite::Result<Record
         moment.znodes.insert(record.path, znode);
     }
 
-    // SQLite takes `sample` from the row with the greatest `at`.
-    let sql = "SELECT sample, max(at) FROM queue_sample JOIN value ON id = queue WHERE at <= ? GROUP BY value";
-    let mut samples = file.prepare(sql)?;
-    let samples = samples.query_map([at.0], |row| row.get::<_, Option<String>>(0))?;
-    for sample in samples {
-        moment
-            .queues
-            .extend(sample?.and_then(|sample| serde_json::from_str::<Queue>(&sample).ok()));
-    }
-
+    moment.queues = read_samples(&file, at)?;
     Ok(moment)
 }
 
@@ -241,27 +233,6 @@ pub(super) fn nearest_change(
         times.extend(nearest_depth_change(&file, queue, from, direction)?);
     }
     Ok(times.into_iter().min_by_key(|at| at.0.abs_diff(from.0)))
-}
-
-/// Returns the time of the nearest sample in which a queue's depth differs from the previous
-/// sample.
-fn nearest_depth_change(
-    file: &Connection,
-    queue: &ZnodePath,
-    from: Timestamp,
-    direction: Direction,
-) -> rusqlite::Result<Option<Timestamp>> {
-    let sql = "
-        SELECT max(at) FILTER (WHERE at < ?2), min(at) FILTER (WHERE at > ?2) FROM (
-            SELECT at, sample ->> 'depth' != lag(sample ->> 'depth') OVER (ORDER BY rowid) AS has_changed
-            FROM queue_sample WHERE queue IN (SELECT id FROM value WHERE value = ?1)
-        ) WHERE has_changed";
-
-    let column = usize::from(direction == Direction::Next);
-    let at: Option<i64> = file.query_row(sql, (queue.as_str().as_bytes(), from.0), |row| {
-        row.get(column)
-    })?;
-    Ok(at.map(Timestamp))
 }
 
 /// Returns up to `count` times at which a visible contender joined or ended, the nearest first.

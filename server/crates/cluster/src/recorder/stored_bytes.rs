@@ -11,7 +11,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use zooscope_model::Record;
-use zooscope_model::contention::{ClientKey, LockSums};
+use zooscope_model::sums::{ClientKey, LockSums};
 use zooscope_protocol::history::event::ContenderEnd;
 use zooscope_protocol::{SessionId, Stat, Timestamp, ZnodePath, Zxid};
 

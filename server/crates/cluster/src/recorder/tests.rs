@@ -14,7 +14,6 @@ use super::block::TurnCount;
 use super::changes::{ChangesQuery, read_changes};
 use super::file::RecordingFile;
 use super::periods::{Periods, RecordedFile};
-use super::queues::QueueColumns;
 use super::reader::{Carryover, nearest_change, read_lock, read_moment};
 use super::thinning::thin_out;
 use super::timeline::LockRecords;
@@ -196,83 +195,6 @@ fn recorded_changes_are_steps_of_clients() {
     assert_eq!(
         read(0, Direction::Next, true)[..2],
         ["10.2.0.7:51234 acquired the lock", expected[1]]
-    );
-}
-
-#[test]
-fn queue_columns_keep_peaks_and_leave_gaps_empty() {
-    let folder = tempfile::tempdir().unwrap();
-    let db = folder.path().join("000001.db");
-    let mut file = RecordingFile::create(&db, Timestamp(0), None).unwrap();
-    for (at, depth, in_rate) in [(5_000, 9, 4.0), (15_000, 2, 2.0), (40_000, 0, 0.0)] {
-        let queue = Queue {
-            path: path("/q"),
-            depth,
-            oldest: (depth > 0).then_some(Timestamp(1_000)),
-            in_rate: Some(in_rate),
-            ..Queue::default()
-        };
-        file.add_sample(&queue.path, Timestamp(at), Some(&queue))
-            .unwrap();
-    }
-    file.add_sample(&path("/q"), Timestamp(50_000), None)
-        .unwrap();
-    file.commit(Timestamp(60_000)).unwrap();
-
-    let gap = RecordingGap {
-        since: Timestamp(20_000),
-        until: Some(Timestamp(30_000)),
-        cause: GapCause::Disconnected.into(),
-    };
-    let mut columns = QueueColumns::new(Timestamp(10_000), Timestamp(1_210_000), vec![gap]);
-    columns.read(&db, &path("/q"), Timestamp(60_000)).unwrap();
-    let history = columns.finish();
-
-    assert_eq!(
-        history.depth[..5],
-        [Some(9.0), None, Some(2.0), Some(0.0), None]
-    );
-    assert_eq!(
-        history.oldest_ms[..5],
-        [Some(19_000.0), None, Some(29_000.0), Some(0.0), None]
-    );
-    assert_eq!(
-        history.in_rate[..5],
-        [Some(3.0), None, Some(2.0), Some(0.0), None]
-    );
-    assert_eq!(history.out_rate[..5], [None; 5]);
-
-    let widest = QueueColumns::new(Timestamp(i64::MIN), Timestamp(i64::MAX), Vec::new());
-    assert_eq!(widest.finish().depth.len(), 120);
-
-    let young = QueueColumns::new(Timestamp(0), Timestamp(10_000), Vec::new());
-    assert_eq!(young.finish().column_ms, 1_000);
-}
-
-#[test]
-fn item_that_has_left_stops_ageing() {
-    let folder = tempfile::tempdir().unwrap();
-    let db = folder.path().join("000001.db");
-    let mut file = RecordingFile::create(&db, Timestamp(0), None).unwrap();
-    for (at, age) in [(10_000, 2_000), (20_000, 4_000), (50_000, 1_000)] {
-        let queue = Queue {
-            path: path("/q"),
-            depth: 1,
-            oldest: Some(Timestamp(at - age)),
-            out_rate: Some(1.0),
-            ..Queue::default()
-        };
-        file.add_sample(&queue.path, Timestamp(at), Some(&queue))
-            .unwrap();
-    }
-    file.commit(Timestamp(60_000)).unwrap();
-
-    let mut columns = QueueColumns::new(Timestamp(10_000), Timestamp(1_210_000), Vec::new());
-    columns.read(&db, &path("/q"), Timestamp(60_000)).unwrap();
-
-    assert_eq!(
-        columns.finish().oldest_ms[..5],
-        [2_000.0, 4_000.0, 4_000.0, 4_000.0, 1_000.0].map(Some)
     );
 }
 

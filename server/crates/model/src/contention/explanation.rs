@@ -15,9 +15,8 @@ use zooscope_protocol::fact::wait_cause::{ClientLabel, InnerLock, SlowerLocks, W
 use zooscope_protocol::history::contention::{WaitChange, WaitExplanation};
 
 use super::change::{Minimum, Sample, Series, highest_period, significance};
-use super::range::{Cell, ClientName, SumsRange};
-use super::sums::{LockSums, TurnSums};
 use crate::saturating_u32;
+use crate::sums::{Cell, ClientName, LockSums, SumsRange, TurnSums};
 
 /// The minimum number of turns for any explanation, and for the period before a change.
 const MIN_TURNS: u64 = 30;
@@ -232,7 +231,7 @@ impl<'a> History<'a> {
     }
 
     fn minimum(&self, weight: f64) -> Minimum {
-        let columns = MIN_PERIOD_MS.div_ceil(self.range.column_ms.max(1));
+        let columns = MIN_PERIOD_MS.div_ceil(self.range.grid.column_ms.max(1));
         Minimum {
             columns: columns as usize,
             weight,
@@ -504,8 +503,8 @@ impl<'a> History<'a> {
             range.figures(&sums, columns, self.subject.keys.is_none())
         };
         WaitChange {
-            since: range.column_start(start),
-            until: has_ended.then(|| range.column_start(end)),
+            since: range.grid.start_of(start),
+            until: has_ended.then(|| range.grid.start_of(end)),
             before: figures(self.offset..start),
             after: figures(start..end),
             clients: Vec::new(),

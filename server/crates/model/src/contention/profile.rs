@@ -4,34 +4,22 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::ops::Range;
 
+use zooscope_protocol::api::request::ContentionProfileRequest;
 use zooscope_protocol::fact::wait_cause::WaitCause;
 use zooscope_protocol::history::contention::{
     ClientFigures, ContentionProfile, RankedLock, TurnFigures, WaitChange,
 };
-use zooscope_protocol::{SessionId, Timestamp, ZnodePath};
+use zooscope_protocol::{SessionId, ZnodePath};
 
-use super::chart::Grid;
+use super::chart::Chart;
 use super::explanation::{Subject, explain};
-use super::range::{Cell, ClientName, Place, SumsRange};
-use super::sums::{LockSums, TurnSums};
 use crate::learn::MIN_FOLDED;
 use crate::saturating_u32;
+use crate::sums::{Cell, ClientName, LockSums, Place, SumsRange, TurnSums};
 
 const MAX_HOT_KEYS: usize = 5;
 
 type Places<'a> = Vec<(&'a Place, &'a Vec<Cell>)>;
-
-/// The parameters of a profile. The fields match those of `ContentionProfileRequest`.
-#[derive(Debug, Clone, Copy, Default)]
-pub struct ProfileQuery<'a> {
-    pub path: Option<&'a ZnodePath>,
-    pub selection: Option<(Timestamp, Timestamp)>,
-    pub text: &'a str,
-    pub client: Option<&'a str>,
-    pub with_chart: bool,
-    /// The maximum length of the list of locks, and of the list of clients.
-    pub limit: usize,
-}
 
 /// The columns for which the profile reports figures. Earlier columns are used only to detect a
 /// change.
@@ -40,17 +28,27 @@ struct Period<'a> {
     columns: Range<usize>,
 }
 
-/// Computes the profile of one lock, one family or all locks. The caller adds the gaps and marks.
+/// Computes the profile of one lock, one family or all locks. `limit` is the maximum length of the
+/// list of locks, and of the list of clients.
 ///
 /// `range` must contain all locks, because the explanation for one lock compares it with the
 /// others.
-pub fn profile(range: &SumsRange, query: &ProfileQuery<'_>) -> ContentionProfile {
-    let ProfileQuery { path, limit, .. } = *query;
-    let grid = Grid::of(range);
-    let selected = query.selection.map(|times| grid.bars_in(times));
+pub fn profile(
+    range: &SumsRange,
+    request: &ContentionProfileRequest,
+    limit: usize,
+) -> ContentionProfile {
+    let path = request.path.as_ref();
+    let client = request.client.as_deref();
+    let chart = Chart::of(range);
+    let selected = request.selected_from.or(request.selected_to).map(|_| {
+        let from = request.selected_from.unwrap_or(range.grid.from);
+        let to = request.selected_to.unwrap_or(range.until);
+        chart.bars.columns_in((from, to))
+    });
     let period = Period {
         range,
-        columns: (selected.as_ref()).map_or(range.all_columns(), |bars| grid.columns_of(bars)),
+        columns: (selected.as_ref()).map_or(range.all_columns(), |bars| chart.columns_of(bars)),
     };
 
     // Possible elections are kept out of the totals, because their waiters may be standbys, which
@@ -58,7 +56,7 @@ pub fn profile(range: &SumsRange, query: &ProfileQuery<'_>) -> ContentionProfile
     let (mut elections, mut wanted): (Places<'_>, Places<'_>) =
         (range.places.iter()).partition(|(place, _)| range.is_possible_election(place));
     let all = period.subjects(&wanted);
-    let text = query.text.to_lowercase();
+    let text = request.q.to_lowercase();
     for places in [&mut elections, &mut wanted] {
         places.retain(|(place, cells)| {
             path.map_or_else(|| matches(place, cells, &text), |it| place.belongs_to(it))
@@ -88,8 +86,8 @@ pub fn profile(range: &SumsRange, query: &ProfileQuery<'_>) -> ContentionProfile
         };
         &filtered
     };
-    let ranked = ranking(parts, query);
-    let locks = Vec::from_iter(ranked.iter().map(|it| period.row(it, &all, query.client)));
+    let ranked = ranking(parts, client, limit);
+    let locks = Vec::from_iter(ranked.iter().map(|it| period.row(it, &all, client)));
     let listed_ms: u64 = ranked.iter().map(|it| it.sums.total.waited_ms).sum();
 
     let mut explanation =
@@ -103,8 +101,8 @@ pub fn profile(range: &SumsRange, query: &ProfileQuery<'_>) -> ContentionProfile
         sums
     });
 
-    let chart = query.with_chart.then(|| {
-        let mut chart = grid.chart(
+    let chart = request.chart.then(|| {
+        let mut chart = chart.draw(
             &whole.cells,
             &ranked,
             changed.as_ref().unwrap_or(&whole.sums),
@@ -121,8 +119,8 @@ pub fn profile(range: &SumsRange, query: &ProfileQuery<'_>) -> ContentionProfile
     let (clients, other_clients) = clients(&whole.sums, limit);
     ContentionProfile {
         path: path.cloned(),
-        from: range.from,
-        to: range.column_start(range.columns.len()),
+        from: range.grid.from,
+        to: range.until,
         figures: period.whole_figures(&whole, path),
         may_be_election,
         is_partial: path.is_some_and(|path| {
@@ -136,12 +134,12 @@ pub fn profile(range: &SumsRange, query: &ProfileQuery<'_>) -> ContentionProfile
             true => 0,
             false => whole.sums.total.waited_ms.saturating_sub(listed_ms),
         },
-        possible_elections: (ranking(&possible_elections, query).into_iter())
+        possible_elections: (ranking(&possible_elections, client, limit).into_iter())
             .map(|election| period.unexplained_row(election))
             .collect(),
         clients,
         other_clients,
-        gaps: Vec::new(),
+        gaps: range.gaps.clone(),
         chart,
     }
 }
@@ -182,8 +180,8 @@ fn matches(place: &Place, cells: &[Cell], text: &str) -> bool {
 }
 
 fn changed_columns(range: &SumsRange, change: &WaitChange) -> Range<usize> {
-    let column = |at| (range.from.millis_until(at) / range.column_ms.max(1)) as usize;
-    column(change.since)..change.until.map_or(range.columns.len(), column)
+    let until = change.until.unwrap_or(range.grid.end());
+    range.grid.columns_in((change.since, until))
 }
 
 impl<'a> Period<'a> {
@@ -297,9 +295,13 @@ impl<'a> Period<'a> {
 
 /// Ranks the locks and families that have contention. A lock whose waiters cannot be seen may still
 /// have some, so it is listed last rather than left out.
-fn ranking<'a, 'b>(subjects: &'a [Subject<'b>], query: &ProfileQuery<'_>) -> Vec<&'a Subject<'b>> {
+fn ranking<'a, 'b>(
+    subjects: &'a [Subject<'b>],
+    client: Option<&str>,
+    limit: usize,
+) -> Vec<&'a Subject<'b>> {
     let weight = |sums: &LockSums<ClientName>| {
-        let Some(name) = query.client else {
+        let Some(name) = client else {
             let total = &sums.total;
             let is_ranked = total.waited_ms > 0 || total.gave_up > 0 || sums.has_unseen_waiters;
             return is_ranked.then_some((total.waited_ms, total.gave_up, sums.busy_ms));
@@ -310,7 +312,7 @@ fn ranking<'a, 'b>(subjects: &'a [Subject<'b>], query: &ProfileQuery<'_>) -> Vec
 
     let mut ranked = Vec::from_iter(subjects.iter().filter(|it| weight(&it.sums).is_some()));
     ranked.sort_by_key(|subject| Reverse(weight(&subject.sums)));
-    ranked.truncate(query.limit);
+    ranked.truncate(limit);
     ranked
 }
 

@@ -10,7 +10,7 @@ use crate::set_entry;
 /// New entries go into `current`. When that map is full, it replaces `earlier`, whose entries are
 /// dropped.
 #[derive(Debug, Clone)]
-pub(super) struct RecentMap<K: Ord, V, const KEPT: usize> {
+pub(crate) struct RecentMap<K: Ord, V, const KEPT: usize> {
     current: OrdMap<K, V>,
     earlier: OrdMap<K, V>,
 }
@@ -25,11 +25,11 @@ impl<K: Ord, V, const KEPT: usize> Default for RecentMap<K, V, KEPT> {
 }
 
 impl<K: Ord + Clone, V: Clone, const KEPT: usize> RecentMap<K, V, KEPT> {
-    pub(super) fn get(&self, key: &K) -> Option<&V> {
+    pub(crate) fn get(&self, key: &K) -> Option<&V> {
         self.current.get(key).or_else(|| self.earlier.get(key))
     }
 
-    pub(super) fn insert(&mut self, key: K, value: V) {
+    pub(crate) fn insert(&mut self, key: K, value: V) {
         if self.current.len() >= KEPT {
             self.earlier = std::mem::take(&mut self.current);
         }
@@ -38,7 +38,7 @@ impl<K: Ord + Clone, V: Clone, const KEPT: usize> RecentMap<K, V, KEPT> {
 
     /// Inserts an entry, unless the same entry was written recently. Skipping the write avoids
     /// copying a shared map.
-    pub(super) fn renew(&mut self, key: K, value: V)
+    pub(crate) fn renew(&mut self, key: K, value: V)
     where
         V: PartialEq,
     {
@@ -47,7 +47,7 @@ impl<K: Ord + Clone, V: Clone, const KEPT: usize> RecentMap<K, V, KEPT> {
         }
     }
 
-    pub(super) fn remove(&mut self, key: &K) {
+    pub(crate) fn remove(&mut self, key: &K) {
         set_entry(&mut self.current, key, None);
         set_entry(&mut self.earlier, key, None);
     }

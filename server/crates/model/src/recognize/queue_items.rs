@@ -5,7 +5,7 @@ use std::ops::Bound::{Excluded, Unbounded};
 
 use zooscope_protocol::tree::queue::MessageCount;
 use zooscope_protocol::{
-    Bytes, DeadLetterOrigin, Item, QueueKind, SessionId, Stat, Timestamp, ZnodePath,
+    Bytes, DeadLetterOrigin, Item, QueueKind, SessionId, Stat, Timestamp, ZnodePath, Zxid,
 };
 
 use crate::recognize::members::{
@@ -23,6 +23,17 @@ pub(crate) struct QueueItems<'a> {
     claims: Option<&'a Znode>,
     /// The same directory as the caller may see it, without hidden znodes and masked data.
     visible_directory: &'a Znode,
+}
+
+/// The properties of an item that its events carry.
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) struct ItemFacts {
+    pub(crate) path: ZnodePath,
+    pub(crate) czxid: Zxid,
+    pub(crate) added: Timestamp,
+    /// The time from which consumers may take the item.
+    pub(crate) due: Timestamp,
+    pub(crate) priority: Option<i64>,
 }
 
 impl<'a> QueueItems<'a> {
@@ -184,6 +195,20 @@ impl<'a> QueueItems<'a> {
             version: stat.version,
             dead_letter_origin: self.dead_letter_origin(visible),
             age_ms: None,
+        })
+    }
+
+    pub(crate) fn facts(&self, name: &str) -> Option<ItemFacts> {
+        let (name, znode) = self.directory.named_child(name)?;
+        let child = self.classify(name, znode)?;
+        let stat = znode.stat();
+
+        Some(ItemFacts {
+            path: self.queue.items.child(name).ok()?,
+            czxid: stat.czxid,
+            added: stat.ctime,
+            due: self.not_before(&child).unwrap_or_default().max(stat.ctime),
+            priority: self.priority(&child),
         })
     }
 

@@ -36,6 +36,9 @@ pub enum Input<'a> {
     /// need memory to list every deleted znode. The settings, the lessons and the released holders
     /// are kept.
     NoTree(Box<ClusterInfo>),
+    /// These znodes came and went before the mirror read them, and were
+    /// [no items](ClusterState::is_unread_other_child) of the queues around them.
+    OtherChildren(Vec<ZnodePath>),
     /// A second has passed. Queues are sampled, and old observations expire.
     Tick,
     /// The servers have reported their sessions. The watches in the report may show that a
@@ -81,7 +84,10 @@ impl Revision {
     /// 4. Reuse the wait analysis if nothing that it depends on has changed. Findings are never
     ///    reused.
     pub fn apply(&self, input: Input<'_>, at: Timestamp) -> Self {
-        let is_routine = matches!(input, Input::Tree(..) | Input::Tick);
+        let is_routine = matches!(
+            input,
+            Input::Tree(..) | Input::Tick | Input::OtherChildren(_)
+        );
         let mut next = self.successor(at);
 
         let mut changed = next.take_input(self, input);
@@ -136,10 +142,13 @@ impl Revision {
         };
         state.info.revision = state.id;
 
-        // The events for the waits and holds that began or ended describe only the step from one
-        // revision to the next, so they are not carried over.
+        // The events of turns and of items describe only the step from one revision to the next, so
+        // they are not carried over.
         if !state.observations.turns.is_empty() {
             state.observations.turns = Arc::default();
+        }
+        if !state.observations.item_events.is_empty() {
+            state.observations.item_events = Arc::default();
         }
 
         // Carry the deadlocks over, so that each keeps its start time.
@@ -163,6 +172,11 @@ impl Revision {
             Input::Tree(tree, info) => return self.take_tree(old, tree, *info),
             Input::Tick => return self.take_tick(old),
             Input::NoTree(info) => self.drop_tree(*info),
+            Input::OtherChildren(paths) => {
+                let directories = paths.iter().filter_map(ZnodePath::parent);
+                let queues = directories.filter_map(|it| Some(old.queue_of_items(&it)?.0));
+                self.state.observations.skip_children(queues);
+            }
             Input::Sessions(report) => self.take_report(old, report),
             Input::Declarations(declarations) => {
                 let changed = self.state.catalog.set_declarations(&old.tree, declarations);
@@ -218,6 +232,7 @@ impl Revision {
         }
         info.has_left_out_subtrees = tree.root().is_partial();
         info.revision = self.id;
+        self.state.observations.lacks_events = info.fallback.is_some();
         self.state.info = info;
         self.state.observations.observe_status(is_live, at);
 

@@ -204,6 +204,8 @@ impl<R: TreeRules> Restriction<'_, R> {
             symptoms,
             // No view uses these fields.
             turns: _,
+            item_events: _,
+            lacks_events,
             wait_causes: _,
             endings,
             handovers,
@@ -249,6 +251,8 @@ impl<R: TreeRules> Restriction<'_, R> {
             },
             change_counts: None,
             turns: Arc::default(),
+            item_events: Arc::default(),
+            lacks_events,
             wait_causes: Arc::default(),
             lessons,
             clients,
@@ -329,7 +333,9 @@ impl<R: TreeRules> Restriction<'_, R> {
             // No view uses these fields.
             is_idle: _,
             has_had_private_items: _,
-            ended_claims: _,
+            tracker: _,
+            counts: _,
+            is_interrupted: _,
         } = record.as_ref();
 
         self.visible(path, record)

@@ -130,12 +130,16 @@ pub fn queue(revision: &Revision, path: &ZnodePath) -> Option<Queue> {
         consumers,
         application: queue.recipe.application.map(str::to_owned),
         protection: super::protection(revision, path, &queue.recipe),
-        trend: flow.map(|flow| flow.trend.clone()).unwrap_or_default(),
+        trend: flow
+            .map(|flow| flow.trend.depths.clone())
+            .unwrap_or_default(),
+        as_of: None,
         findings,
     })
 }
 
-pub(super) fn all_queues(revision: &Revision) -> impl Iterator<Item = &ZnodePath> {
+/// The paths of all queues, including the backlogs of applications.
+pub fn all_queues(revision: &Revision) -> impl Iterator<Item = &ZnodePath> {
     let detected = revision.queues().map(|(path, _)| path);
     detected
         .chain(revision.queue_samples.keys())

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use zooscope_model::views::Query as _;
-use zooscope_model::{Departures, Input, RecordedChanges, RecordedMoment, Revision, views};
+use zooscope_model::{Input, ItemLedger, RecordedChanges, RecordedMoment, Revision, views};
 use zooscope_protocol::access::redact::Unrestricted;
 use zooscope_protocol::action::remedy::RemedyKind;
 use zooscope_protocol::stream::view::{ItemStart, QueueDetail, QueueQuery};
@@ -180,8 +180,8 @@ fn present_and_past_show_claims_unless_hidden() {
 }
 
 #[test]
-fn items_of_known_applications_are_not_recorded() {
-    for (queue, expected) in [("/solr/overseer/queue", 0), ("/jobs", 1)] {
+fn items_of_known_applications_are_marked() {
+    for (queue, expected) in [("/solr/overseer/queue", true), ("/jobs", false)] {
         let first = format!("{queue}/qn-0000000000");
         let mut zk = TestTree::default();
         zk.create(&first, 0, b"{}");
@@ -190,8 +190,9 @@ fn items_of_known_applications_are_not_recorded() {
 
         zk.delete(&first);
         let after = zk.after(&before);
-        let mut departures = Departures::default();
-        departures.update(&before, &after, after.at, true);
-        assert_eq!(departures.take(&after, after.at).len(), expected, "{queue}");
+        let mut ledger = ItemLedger::default();
+        ledger.update(&before, &after, after.at, true);
+        let steps = ledger.take(&after, after.at, |_, _| false);
+        assert_eq!(steps.last().unwrap().is_of_application, expected, "{queue}");
     }
 }

@@ -1,6 +1,8 @@
 //! Items that keep coming back: their findings, and actions that follow them.
 
-use zooscope_model::{Departures, Input, Revision, is_item_away, is_item_free, plan_following};
+use zooscope_model::{
+    Input, ItemLedger, Revision, StepKind, is_item_away, is_item_free, plan_following,
+};
 use zooscope_protocol::action::{DeadLetter, Requeue};
 use zooscope_protocol::tree::recipe::DeclaredKind;
 use zooscope_protocol::{
@@ -592,10 +594,15 @@ fn claim_that_is_deleted_with_its_item_is_no_return() {
         zk.delete(item);
         let finished = zk.after(&released);
 
-        let mut departures = Departures::default();
-        departures.update(&claimed, &released, released.at, true);
-        departures.update(&released, &finished, finished.at, true);
-        let left = departures.take(&finished, finished.at);
-        assert_eq!(left[0].claims[0].ended.is_none(), is_atomic);
+        let mut ledger = ItemLedger::default();
+        ledger.update(&claimed, &released, released.at, true);
+        ledger.update(&released, &finished, finished.at, true);
+
+        let steps = ledger.take(&finished, finished.at, |_, _| false);
+        let StepKind::Left(item) = &steps.last().unwrap().kind else {
+            panic!("{steps:?}");
+        };
+        assert_eq!(item.claims[0].ended.is_none(), is_atomic);
+        assert_eq!(steps.len(), if is_atomic { 1 } else { 2 }, "{steps:?}");
     }
 }

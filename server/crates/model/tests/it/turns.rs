@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use proptest::collection::vec;
 use proptest::prelude::*;
-use zooscope_model::contention::{ClientKey, LockSums, Profiler};
+use zooscope_model::sums::{ClientKey, LockProfiler, LockSums};
 use zooscope_model::{Revision, Tree};
 use zooscope_protocol::access::redact::Masks;
 use zooscope_protocol::{ClientInfo, ClusterStatus, PathPattern, Timestamp};
@@ -17,7 +17,7 @@ use crate::test_tree::{TestTree, guid, hex};
 struct Console {
     zk: TestTree,
     revision: Revision,
-    profiler: Profiler,
+    profiler: LockProfiler,
 }
 
 impl Console {
@@ -27,7 +27,7 @@ impl Console {
 
     fn with_masks(zk: TestTree, masks: Masks) -> Self {
         let revision = live_revision(zk.tree.clone(), zk.now());
-        let mut profiler = Profiler::new(masks);
+        let mut profiler = LockProfiler::new(masks);
         profiler.restart(Some(&revision), revision.at);
         Self {
             zk,

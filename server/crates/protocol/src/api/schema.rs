@@ -32,9 +32,10 @@ use crate::finding::Explanation;
 use crate::history::contention::ContentionProfile;
 use crate::history::item_history::{ItemWaits, LeftItems};
 use crate::history::problem::{DismissRequest, ProblemDetail, ProblemList};
+use crate::history::queue::QueueHistory;
 use crate::history::{
     ContentionMap, FamilyStatistics, HistoryStep, Incident, IncidentPage, LockTimeline,
-    MuteRequest, NearbyChanges, QueueHistory, RecordedPeriod,
+    MuteRequest, NearbyChanges, RecordedPeriod,
 };
 use crate::stream::view::{ApplicationDetail, ApplicationList, Deadlock, FindingList, WaitGraph};
 use crate::tree::compare::{ComparedZnode, Comparison, Upload};

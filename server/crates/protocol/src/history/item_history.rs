@@ -89,11 +89,14 @@ pub struct ItemAction {
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ItemWaits {
-    /// The start of the period that the values cover. It is later than the start of the range if
-    /// older items were not recorded, were removed from the recording to save space, or are too
-    /// many. `None` if no items are recorded, as for the queue of a known application.
+    /// The start of the period for which single items were read. It is later than the start of the
+    /// range if older items were not recorded, were removed from the recording to save space, or
+    /// are too many. `None` if no items are recorded, as for the queue of a known application.
     pub since: Option<Timestamp>,
-    /// The number of recorded items.
+    /// Whether `count`, `missed` and the waits come from the totals that the console has stored for
+    /// each interval. They then cover the whole range, and otherwise only the time from `since`.
+    pub is_summed: bool,
+    /// The number of items that the console has read.
     pub count: u64,
     /// The number of further items, which came and went before the console could read them. Their
     /// waits are unknown, so they are in neither `dots` nor `waited`.

@@ -67,6 +67,9 @@ pub struct Queue {
     /// Up to 60 depths at equal intervals, the newest last. The interval grows from one second to
     /// four.
     pub trend: Vec<u32>,
+    /// Set only in the past, if the figures are more than ten seconds older than the requested
+    /// moment. They are then those of this time.
+    pub as_of: Option<Timestamp>,
     /// Why actions on the queue are disabled.
     pub protection: Option<Box<Statement<Protection>>>,
     pub findings: Vec<Finding>,

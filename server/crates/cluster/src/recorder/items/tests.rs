@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicI64, Ordering};
 
 use zooscope_host::clock::Clock;
 use zooscope_host::retention::RetentionClock;
-use zooscope_model::{Record, Revision, Tree, views};
+use zooscope_model::{Input, Record, Revision, Tree, views};
 use zooscope_protocol::access::redact::{Masks, Unrestricted};
 use zooscope_protocol::history::LockTimeline;
 use zooscope_protocol::history::item_history::{ItemAction, LeftItem};
@@ -16,6 +16,7 @@ use super::*;
 use crate::demand::Demand;
 use crate::mirror;
 use crate::options::{HistoryLimits, Options};
+use crate::sums::Sums;
 
 const START: i64 = 1_800_000_000_000;
 
@@ -83,7 +84,8 @@ impl Simulation {
 
         let retention = Arc::new(RetentionClock::simulated(folder.path(), clock.clone()));
         let (_, mirror) = mirror::create(&options, clock);
-        let recorder = Recorder::open(&options, &mirror, &retention, None);
+        let sums = Sums::open(&options, mirror.clock(), Some(retention)).unwrap();
+        let recorder = Recorder::open(&options, &mirror, sums, None);
         let revision = mirror.current();
         let mut run = Self {
             writer: RecordingThread::new(recorder.clone(), mirror, Demand::default(), &options),
@@ -154,6 +156,8 @@ impl Simulation {
     fn settle(&mut self) {
         for _ in 0..3 {
             self.publish(1_000);
+            self.revision = Arc::new(self.revision.apply(Input::Tick, self.now()));
+            self.writer.receive(self.revision.clone(), None).unwrap();
             self.writer.commit().unwrap();
         }
     }
@@ -189,7 +193,7 @@ impl Simulation {
 
     async fn waits(&self) -> ItemWaits {
         self.recorder
-            .item_waits(path("/q"), Timestamp(0), self.now())
+            .item_waits(path("/q"), Timestamp(0), self.now(), 50_000)
             .await
             .unwrap()
     }

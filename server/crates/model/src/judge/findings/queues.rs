@@ -179,7 +179,7 @@ fn stopped_since(
     let flow = state.observations.flow(path)?;
     let since = flow.rhythm.pause?.since;
     let is_overdue = pause_stall(state, path, queue).is_overdue(&state.thresholds);
-    if !is_overdue || flow.has_just_moved(queue, &state.tree) {
+    if !is_overdue || state.observations.queues.get(path)?.has_just_moved() {
         return None;
     }
 
@@ -270,8 +270,9 @@ pub(crate) fn claim_limit(
     queue: &DetectedQueue,
 ) -> Option<TimeLimit> {
     let since = queue.taken_items.since.unwrap_or(state.at);
-    let has_claims = queue.claims.is_some() && queue.item_kind.item_locks().is_none();
-    has_claims.then(|| claim_stall(state, path, queue, since).limit(&state.thresholds))
+    queue
+        .shows_attempts()
+        .then(|| claim_stall(state, path, queue, since).limit(&state.thresholds))
 }
 
 /// Returns the period in which a queue's consumers have been far too slow. `None` if the present

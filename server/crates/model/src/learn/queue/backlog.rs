@@ -3,7 +3,8 @@
 
 use zooscope_protocol::{QueueKind, Timestamp};
 
-use super::{QueueFlow, Sample};
+use super::flow::{QueueFlow, RATE_WINDOW_MS};
+use super::sample::Sample;
 use crate::recognize::queue_items::QueueItems;
 use crate::recognize::recipes::DetectedQueue;
 use crate::saturating_u32;
@@ -24,7 +25,7 @@ pub(crate) enum BacklogTrend {
 }
 
 /// Returns the number of items that are due and that no consumer has taken.
-pub(super) fn backlog(queue: &DetectedQueue, items: &QueueItems<'_>, at: Timestamp) -> u32 {
+pub(crate) fn backlog(queue: &DetectedQueue, items: &QueueItems<'_>, at: Timestamp) -> u32 {
     /// The number of items of a delay queue that are examined. If all of these are due, the whole
     /// queue counts as due.
     const MAX_SCANNED: usize = 100;
@@ -91,7 +92,7 @@ impl QueueFlow {
         let window_ms = thresholds
             .growing
             .saturating_mul(100)
-            .clamp(MIN_WINDOW_MS, Self::RATE_WINDOW_MS);
+            .clamp(MIN_WINDOW_MS, RATE_WINDOW_MS);
         let samples = self.last_samples(window_ms);
         if low(&self.last_samples(window_ms / 6)) < MIN_BACKLOG {
             return BacklogTrend::Level;

@@ -1,10 +1,10 @@
-//! Steady growth of a queue, from the counters of its directory.
+//! Steady growth of a queue, from its samples.
 //!
 //! The depth alone misleads: it also rises between two batches and during a burst. So this follows
 //! the *low* of each period, the least depth that consumers have reached in it. A queue grows
 //! steadily if its lows keep rising.
 
-use super::Sample;
+use super::sample::Sample;
 
 /// The time after which growth is a problem is divided into this many periods. The low must rise
 /// this many times.
@@ -56,7 +56,7 @@ impl QueueGrowth {
             start: sample,
             low: sample,
         });
-        if sample.depth() < period.low.depth() {
+        if sample.depth < period.low.depth {
             period.low = sample;
         }
     }
@@ -93,7 +93,7 @@ impl Rise {
 
     /// Adds the low of the next period. Returns `None` if that low ends the rise.
     fn with_low(self, low: Sample) -> Option<Self> {
-        if low.depth() > self.highest.depth() {
+        if low.depth > self.highest.depth {
             return Some(Self {
                 highest: low,
                 steps: self.steps.saturating_add(1),
@@ -109,11 +109,11 @@ impl Rise {
     }
 
     fn growth(&self) -> u32 {
-        self.highest.depth().saturating_sub(self.first.depth())
+        self.highest.depth.saturating_sub(self.first.depth)
     }
 
     /// Whether consumers have removed more than half of the growth.
     fn is_worked_off(&self, sample: Sample) -> bool {
-        sample.depth() < self.highest.depth() - self.growth() / 2
+        sample.depth < self.highest.depth - self.growth() / 2
     }
 }

@@ -6,19 +6,21 @@
 
 mod claims;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use std::sync::Arc;
 
 use imbl::OrdMap;
-use zooscope_protocol::{Timestamp, ZnodePath, Zxid};
+use zooscope_protocol::{Timestamp, Zxid};
 
 use self::claims::ClaimedChange;
+use super::events::ItemEvent;
+use crate::learn::Change;
 use crate::recognize::members::MemberKind;
-use crate::recognize::queue_items::item_data;
+use crate::recognize::queue_items::{ItemFacts, item_data};
 use crate::recognize::recipes::DetectedQueue;
 use crate::tree::thresholds::RETURN_WINDOW_MS;
-use crate::tree::{Name, Tree, Znode};
+use crate::tree::{Name, Tree};
 
 /// The items of one queue that came back, and the data of those that left recently. A clone costs a
 /// few pointers.
@@ -30,6 +32,8 @@ pub(crate) struct ReturningItems {
     departures: OrdMap<u64, (Timestamp, ZnodeId)>,
     /// The entries of `departures`, the oldest first.
     departure_order: imbl::Vector<(Timestamp, u64)>,
+    /// The hashes of the data that different items have had, the newest first.
+    shared_data: Arc<[u64]>,
 }
 
 /// How a returning item is recognised.
@@ -81,90 +85,52 @@ const MIN_DATA_BYTES: usize = 3;
 /// The maximum number of departures that are remembered for each queue.
 const MAX_DEPARTURES: usize = 1_000;
 const MAX_RETURNED: usize = 100;
+const MAX_SHARED_DATA: usize = 16;
 const MAX_ZNODES_PER_ITEM: usize = 250;
 
 impl ReturningItems {
-    /// Finds the items that have come back between two trees. `changes` has the names of the
-    /// changed children of each directory.
+    /// Finds the items that have come back in one change, and marks each arrival that is certain
+    /// to be such an item.
     ///
-    /// Deleted items are handled before created ones, so that an item which was deleted and created
-    /// again in the same change is recognised by its data. Finally, each claim that has ended while
-    /// its item stayed counts as a return.
+    /// The events of deleted items come first, so an item that was deleted and created again in the
+    /// same change is recognised by its data.
     pub(super) fn update(
         &mut self,
         queue: &DetectedQueue,
-        changes: &BTreeMap<ZnodePath, Vec<&str>>,
-        before: &Tree,
-        after: &Tree,
-        at: Timestamp,
+        events: &mut [ItemEvent],
+        change: &Change<'_>,
     ) {
-        let names = |directory: &ZnodePath| changes.get(directory).into_iter().flatten().copied();
-        let old_items = before.get(&queue.items);
-        let new_items = after.get(&queue.items);
-
-        let child = |directory: Option<&'_ Znode>, name: &str| {
-            directory?.child(name).map(|znode| {
-                // The mirror truncates long data, so different items may look the same.
-                let data = if znode.has_whole_data() {
-                    znode.data().into()
-                } else {
-                    Arc::default()
-                };
-
-                (
-                    ZnodeId {
-                        czxid: znode.stat().czxid,
-                        name: name.into(),
-                    },
-                    data,
-                )
-            })
-        };
-
-        let mut created = Vec::new();
-        let is_item =
-            |name: &&str| !queue.has_claims_beside_items() || queue.item_of_claim(name).is_none();
-        for name in names(&queue.items).filter(is_item) {
-            let old = child(old_items, name);
-            let new = child(new_items, name);
-            if old.as_ref().map(|(id, _)| id) == new.as_ref().map(|(id, _)| id) {
-                continue;
-            }
-
-            if let Some((id, data)) = old {
-                self.item_deleted(queue.item_kind, &id, &data, at);
-            }
-            created.extend(new);
-        }
-
+        let Change {
+            old_tree: before,
+            tree: after,
+            at,
+            ..
+        } = *change;
         let claimed = queue.claims.as_ref().map(|claims| ClaimedChange {
             queue,
             claims,
             before,
             after,
         });
-        for (id, data) in created {
-            self.item_created(queue.item_kind, id, data, claimed.as_ref(), at);
-        }
 
-        let Some(claims) = &queue.claims else { return };
-
-        let claim = |tree: &Tree, name: &str| Some(tree.get(claims)?.child(name)?.stat().czxid);
-        for name in names(claims) {
-            let Some((old, item)) = claim(before, name).zip(queue.item_of_claim(name)) else {
-                continue;
-            };
-
-            if claim(after, name) != Some(old)
-                && let (Some((item, _)), Some((same, _))) =
-                    (child(old_items, &item), child(new_items, &item))
-                && item == same
-            {
-                let key = ItemKey::Znode(item.clone());
-                self.item_returned(key.clone(), item, None, at, true);
-                if let Some(item) = self.returned.get_mut(&key) {
-                    Arc::make_mut(item).has_claims_beside = queue.has_claims_beside_items();
+        for event in events {
+            match event {
+                ItemEvent::Left { item, .. } => {
+                    let data = whole_data(before, item);
+                    self.item_deleted(queue.item_kind, &ZnodeId::of(item), data, at);
                 }
+                ItemEvent::Arrived { item, replaces } => {
+                    let (id, data) = (ZnodeId::of(item), whole_data(after, item));
+                    *replaces = self.item_created(queue.item_kind, id, data, claimed.as_ref(), at);
+                }
+                ItemEvent::Returned { item, .. } => {
+                    let key = ItemKey::Znode(ZnodeId::of(item));
+                    self.item_returned(key.clone(), ZnodeId::of(item), None, at, true);
+                    if let Some(item) = self.returned.get_mut(&key) {
+                        Arc::make_mut(item).has_claims_beside = queue.has_claims_beside_items();
+                    }
+                }
+                ItemEvent::Claimed { .. } | ItemEvent::Unread { .. } => {}
             }
         }
     }
@@ -255,30 +221,40 @@ impl ReturningItems {
             }
             // Two znodes had this data at the same time, so they are different items.
             self.returned.remove(&key);
+            self.note_shared(hash);
         }
 
-        self.departures.insert(hash, (at, id.clone()));
+        if self.departures.insert(hash, (at, id.clone())).is_some() {
+            self.note_shared(hash);
+        }
         self.departure_order.push_back((at, hash));
         if self.departure_order.len() > MAX_DEPARTURES {
             self.forget_first();
         }
     }
 
+    fn note_shared(&mut self, hash: u64) {
+        if !self.shared_data.contains(&hash) {
+            let earlier = self.shared_data.iter().copied().take(MAX_SHARED_DATA - 1);
+            self.shared_data = [hash].into_iter().chain(earlier).collect();
+        }
+    }
+
+    /// Returns the czxid of the znode that the new one replaces, if the claims support that and no
+    /// other item has had the same data.
     fn item_created(
         &mut self,
         kind: MemberKind,
         id: ZnodeId,
-        data: Arc<[u8]>,
+        data: &[u8],
         claimed: Option<&ClaimedChange<'_>>,
         at: Timestamp,
-    ) {
-        let Some(hash) = hash(kind, &data) else {
-            return;
-        };
+    ) -> Option<Zxid> {
+        let hash = hash(kind, data)?;
 
         let key = ItemKey::Data(hash);
         let departure = match self.returned.get(&key) {
-            Some(item) if item.data.as_deref() != Some(&*data) => None,
+            Some(item) if item.data.as_deref() != Some(data) => None,
             Some(item) => item.away_since.map(|away| (away, item.znode.clone())),
             None => self.departures.remove(&hash),
         };
@@ -286,15 +262,16 @@ impl ReturningItems {
             departure.filter(|(_, old)| claimed.is_none_or(|change| change.may_requeue(old, &id)))
         else {
             self.returned.remove(&key);
-            return;
+            return None;
         };
 
         let is_quick = claimed.is_some() || away.millis_until(at) <= QUICK_RETURN_MS;
-        self.item_returned(key.clone(), id, Some(data), at, is_quick);
+        self.item_returned(key.clone(), id, Some(data.into()), at, is_quick);
         if let Some(item) = self.returned.get_mut(&key).map(Arc::make_mut) {
             item.chain.get_or_insert(old.number());
             item.is_under_claim = claimed.is_some();
         }
+        (claimed.is_some() && !self.shared_data.contains(&hash)).then_some(old.czxid)
     }
 
     fn item_returned(
@@ -344,6 +321,13 @@ impl ReturningItems {
 }
 
 impl ZnodeId {
+    pub(crate) fn of(item: &ItemFacts) -> Self {
+        Self {
+            czxid: item.czxid,
+            name: item.path.name().into(),
+        }
+    }
+
     /// Returns a hash of the id that is small enough for a JavaScript number.
     pub(crate) fn number(&self) -> u64 {
         let hasher = BuildHasherDefault::<DefaultHasher>::new();
@@ -387,6 +371,13 @@ impl ReturningItem {
 
 fn is_old(at: Timestamp, now: Timestamp) -> bool {
     at.millis_until(now) > RETURN_WINDOW_MS
+}
+
+/// Returns the data of an item, or nothing if the mirror has truncated it. Different items may then
+/// look the same.
+fn whole_data<'a>(tree: &'a Tree, item: &ItemFacts) -> &'a [u8] {
+    let znode = tree.get(&item.path).filter(|znode| znode.has_whole_data());
+    znode.map_or(&[], |znode| znode.data())
 }
 
 /// Hashes the data of an item. Returns `None` if the data is too short to identify an item.

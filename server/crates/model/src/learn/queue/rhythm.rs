@@ -3,8 +3,8 @@
 
 use zooscope_protocol::{Timestamp, ZnodePath, Zxid};
 
-use super::Sample;
 use super::growth::MIN_GROWTH;
+use super::sample::Sample;
 use crate::learn::baseline::{BaselineKey, Example, Measure, Uses};
 use crate::learn::endings::Endings;
 use crate::learn::lessons::Lessons;

@@ -397,6 +397,30 @@ impl DetectedQueue {
         self.claims.as_ref() == Some(&self.items)
     }
 
+    /// Whether the queue's claims show each attempt of a consumer. A complete lock on an item does
+    /// not: each launcher of Nodepool locks a request before it declines it.
+    pub(crate) fn shows_attempts(&self) -> bool {
+        self.claims.is_some() && self.item_kind.item_locks().is_none()
+    }
+
+    /// Whether the directory may have Solr's answers beside the items.
+    pub(crate) fn may_have_answers(&self) -> bool {
+        self.item_kind == MemberKind::SimpleItem && self.recipe.application.is_some()
+    }
+
+    /// Whether the name of a child shows that it is no item: it is one of Solr's answers, or lacks
+    /// the number that all items have.
+    pub(crate) fn is_other_child(&self, name: &str) -> bool {
+        let has_numbers = self.item_kind.is_numbered() && self.recipe.declared.is_none();
+        has_numbers && sequence::split(name).is_none_or(|(prefix, _)| prefix == "qnr-")
+    }
+
+    /// Whether the directory has no items. The answers to Solr's last requests may remain.
+    pub(crate) fn is_empty(&self, directory: &Znode) -> bool {
+        let mut children = directory.children();
+        children.all(|(name, _)| self.may_have_answers() && self.is_other_child(name))
+    }
+
     /// The name of the item that a child of [`Self::claims`] claims. `None` for a child that is no
     /// claim.
     pub(crate) fn item_of_claim<'a>(&self, claim: &'a str) -> Option<Cow<'a, str>> {

@@ -8,9 +8,10 @@ use crate::cluster::ensemble::{EnsembleMark, LoadHistory};
 use crate::history::contention::ContentionProfile;
 use crate::history::item_history::{ItemWaits, LeftItems};
 use crate::history::problem::ProblemRow;
+use crate::history::queue::QueueHistory;
 use crate::history::{
     ContentionBy, ContentionMap, Direction, FamilyStatistics, HistoryStep, LockTimeline,
-    NearbyChanges, QueueHistory, RecordedPeriod, RecordingGap,
+    NearbyChanges, RecordedPeriod, RecordingGap,
 };
 use crate::{Timestamp, ZnodePath};
 
@@ -133,7 +134,7 @@ impl Request for FamilyStatisticsRequest {
     type Answer = FamilyStatistics;
 }
 
-/// The depth, the age of the oldest item, the rates and the consumers of a queue in a time range.
+/// The depth, the rates, the waits and the consumers of a queue in a time range.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
@@ -287,6 +288,7 @@ impl Redact for HistorySummary {
     }
 }
 
+/// Hidden claims and masked names were left out before anything was added up.
 impl Redact for QueueHistory {
     fn redact(&mut self, reader: &dyn Reader) {
         self.gaps.redact(reader);

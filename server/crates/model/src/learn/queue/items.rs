@@ -1,0 +1,146 @@
+//! Passes the events of each queue's items to the parts that learn from them, and adds the events
+//! to the revision.
+
+use std::sync::Arc;
+
+use zooscope_protocol::{DeadLetterOrigin, QueueKind, ZnodePath};
+
+use super::QueueRecord;
+use super::events::{ItemEnd, ItemEvent, ItemTracker, QueueEvents};
+use super::returning_items::ReturningItems;
+use crate::learn::baseline::{BaselineKey, Example, Measure, Uses};
+use crate::learn::{Change, Observations};
+use crate::recognize::recipes::DetectedQueue;
+use crate::tree::names_by_parent;
+
+impl Observations {
+    /// Finds the events of the items in one change, and learns from them.
+    pub(in crate::learn) fn observe_items(&mut self, change: &Change<'_>) {
+        let queues = change.changed.iter();
+        let queues = queues.filter_map(|path| Some((path, self.changed_queue(path, change)?)));
+        let queues = Vec::from_iter(queues);
+        if queues.is_empty() || change.differences.is_empty() {
+            return;
+        }
+
+        let names = names_by_parent(change.differences);
+        for (path, queue) in queues {
+            let events = match self.queue_mut(path) {
+                Some(record) => {
+                    let mut events = record.tracker.update(&queue, &names, change);
+                    record.learn(&queue, &mut events, change);
+                    events
+                }
+                // The queue is no longer recognised, because its last items have left.
+                None => ItemTracker::default().update(&queue, &names, change),
+            };
+
+            if change.is_complete {
+                self.learn_claims(path, &events, change);
+            }
+            self.add_item_events(path, queue, events);
+        }
+    }
+
+    /// Notes the children of queues that were no items, and came and went unread.
+    pub(crate) fn skip_children(&mut self, queues: impl Iterator<Item = ZnodePath>) {
+        for queue in queues {
+            if let Some(record) = self.queue_mut(&queue) {
+                record.tracker.skip_child();
+            }
+        }
+    }
+
+    /// Forgets the returning items that have become dead letters. Otherwise they would be expected
+    /// back for a while.
+    pub(in crate::learn) fn observe_dead_letters(&mut self, change: &Change<'_>) {
+        if self.queues.is_empty() {
+            return;
+        }
+
+        let paths = change.differences.iter().map(|difference| &difference.path);
+        let origins = paths
+            .filter(|path| path.name() == DeadLetterOrigin::ZNODE_NAME)
+            .filter_map(|path| serde_json::from_slice(change.tree.get(path)?.data()).ok());
+
+        for DeadLetterOrigin { queue, czxid, .. } in origins {
+            if let Some(record) = self.queue_mut(&queue) {
+                record.returning_items.forget(czxid);
+            }
+        }
+    }
+
+    pub(super) fn add_item_events(
+        &mut self,
+        path: &ZnodePath,
+        queue: Arc<DetectedQueue>,
+        events: Vec<ItemEvent>,
+    ) {
+        if !events.is_empty() {
+            let path = path.clone();
+            Arc::make_mut(&mut self.item_events).push(QueueEvents {
+                path,
+                queue,
+                events,
+            });
+        }
+    }
+
+    /// Returns the queue at a path, before or after a change. Some queues are known to have claims
+    /// only while a claim exists, so a version that has claims is preferred.
+    fn changed_queue(&self, path: &ZnodePath, change: &Change<'_>) -> Option<Arc<DetectedQueue>> {
+        let idle = self.queues.get(path).filter(|record| record.is_idle);
+        let known = [
+            change.catalog.queues.get(path),
+            change.old_catalog.queues.get(path),
+            idle.map(|record| &record.detected),
+        ];
+        let known = known.into_iter().flatten();
+        known.min_by_key(|queue| queue.claims.is_none()).cloned()
+    }
+
+    /// Learns how long the consumers have had each item that has left. Items that were put back are
+    /// ignored, because they do not show how long the work takes.
+    fn learn_claims(&mut self, queue: &ZnodePath, events: &[ItemEvent], change: &Change<'_>) {
+        let claims = events.iter().filter_map(|event| match event {
+            ItemEvent::Left {
+                end: ItemEnd::Claimed(claim) | ItemEnd::AfterClaim(claim),
+                ..
+            } => Some(claim),
+            _ => None,
+        });
+
+        for claim in claims {
+            let key = BaselineKey::of_queue(queue, Measure::Claim);
+            let duration_ms = claim.created.millis_until(change.at);
+            let duration = Example::new(duration_ms, change.at, claim.czxid);
+            let lessons = &mut self.lessons;
+            self.endings
+                .learn(&key, duration, Uses::ALL, change.thresholds, lessons);
+        }
+    }
+}
+
+impl QueueRecord {
+    /// Learns from the events of one change, and marks the arrivals that are returns.
+    fn learn(&mut self, queue: &DetectedQueue, events: &mut [ItemEvent], change: &Change<'_>) {
+        // Returning items are not tracked in the queues of applications, which requeue at their own
+        // pace: each launcher of Nodepool locks a request before it declines it. Nor are they
+        // tracked among dead letters, which are meant to stay.
+        let is_ignored = (queue.recipe.is_protected() && !queue.has_claims_beside_items())
+            || queue.recipe.application.is_some()
+            || queue.kind == QueueKind::DeadLetter;
+        if is_ignored || change.tree.get(&queue.items).is_none() {
+            self.returning_items = ReturningItems::default();
+        } else {
+            self.returning_items.update(queue, events, change);
+        }
+
+        for event in events {
+            self.counts.count(event);
+            if let ItemEvent::Left { item, .. } = event {
+                self.newest_gone = self.newest_gone.max(item.czxid);
+            }
+        }
+    }
+}

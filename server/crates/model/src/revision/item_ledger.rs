@@ -1,0 +1,360 @@
+//! Joins the events of each item across revisions, and holds them back until their meaning is
+//! settled.
+//!
+//! A moment after an event, it may turn out that an action deleted the item, that the item came
+//! back under a new name, or that a return was only the first half of its end.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use zooscope_protocol::{Member, Timestamp, ZnodePath, Zxid};
+
+use super::Revision;
+use crate::learn::{
+    Change, Claim, ItemEnd, ItemEvent, ItemTracker, QueueEvents, ReturningItem, ZnodeId,
+};
+use crate::recognize::queue_items::ItemFacts;
+use crate::tree::{diff, names_by_parent};
+
+const MAX_CLAIMS_PER_ITEM: usize = 10;
+const MAX_RETURNED_ITEMS: usize = 10_000;
+
+/// Follows the items of all queues through consecutive live revisions.
+#[derive(Debug, Default)]
+pub struct ItemLedger {
+    /// The past of each item that has come back and is still in its queue, keyed by its path.
+    returned: BTreeMap<ZnodePath, EndedClaims>,
+    /// The steps that have not been taken yet, the oldest first.
+    pending: VecDeque<ItemStep>,
+}
+
+/// A settled event of a queue.
+#[derive(Debug, Clone)]
+pub struct ItemStep {
+    pub queue: ZnodePath,
+    /// Whether a known application owns the queue.
+    pub is_of_application: bool,
+    pub at: Timestamp,
+    /// False if it happened while the console was not watching. `at` is then the end of that gap.
+    pub is_observed: bool,
+    pub kind: StepKind,
+}
+
+#[derive(Debug, Clone)]
+pub enum StepKind {
+    Arrived,
+    /// An item was taken for the first time, after it had been due for this long.
+    Taken {
+        wait_ms: u64,
+        priority: Option<i64>,
+    },
+    /// The claim with this czxid has ended, and its item has stayed.
+    Returned {
+        claim: Zxid,
+    },
+    Left(Box<Departure>),
+    /// This many items came and went before the mirror could read them.
+    Unread(u32),
+}
+
+/// An item whose znode was deleted.
+#[derive(Debug, Clone)]
+pub struct Departure {
+    pub path: ZnodePath,
+    pub czxid: Zxid,
+    pub added: Timestamp,
+    pub outcome: ItemOutcome,
+    /// The time from when the item was due until its first claim. Without a claim, the time until
+    /// it left.
+    pub wait_ms: u64,
+    /// The claims on the item, the oldest first. If there were more than ten, only the first and
+    /// the last nine are kept.
+    pub claims: Vec<PastClaim>,
+    /// The number of returns that `claims` does not show: returns under other names, and claims
+    /// that were not kept.
+    pub other_returns: u32,
+    /// An id that all znodes of one item share, if the item came back under new names.
+    pub chain: Option<u64>,
+    /// Whether the item was first taken when it left, so that its wait has not been reported.
+    ends_wait: bool,
+    priority: Option<i64>,
+}
+
+/// Why the znode of an item was deleted.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ItemOutcome {
+    Finished,
+    /// An action has moved or deleted the item.
+    Removed,
+    /// A consumer has returned the item under a new name, so the item has not ended.
+    Requeued,
+    Unknown,
+}
+
+/// A claim on an item that has since left its queue.
+#[derive(Debug, Clone)]
+pub struct PastClaim {
+    pub consumer: Member,
+    /// The time at which the claim ended, if that was before the item left.
+    pub ended: Option<Timestamp>,
+}
+
+#[derive(Debug, Default)]
+struct EndedClaims {
+    claims: Vec<PastClaim>,
+    left_out: u32,
+}
+
+impl ItemLedger {
+    /// Notes the events of the revision `after`. If `is_observed` is false, there is a gap between
+    /// the two revisions, and the events come from comparing them.
+    pub fn update(
+        &mut self,
+        before: &Revision,
+        after: &Revision,
+        at: Timestamp,
+        is_observed: bool,
+    ) {
+        let compared = (!is_observed).then(|| events_between(before, after, at));
+        for queue in compared.as_ref().unwrap_or(&after.observations.item_events) {
+            for event in &queue.events {
+                if let Some(kind) = self.step(event, queue, before, at) {
+                    self.pending.push_back(ItemStep {
+                        queue: queue.path.clone(),
+                        is_of_application: queue.queue.recipe.application.is_some(),
+                        at,
+                        is_observed,
+                        kind,
+                    });
+                }
+            }
+        }
+    }
+
+    /// Removes and returns the steps up to `until`, the oldest first. The revision `newest` shows
+    /// which items have come back since. `is_removed` says whether an action has deleted the znode
+    /// with a path and a czxid.
+    pub fn take(
+        &mut self,
+        newest: &Revision,
+        until: Timestamp,
+        is_removed: impl Fn(&ZnodePath, Zxid) -> bool,
+    ) -> Vec<ItemStep> {
+        // An item can leave unnoticed while its directory is not recognised as a queue, so stale
+        // entries must be cleared now and then.
+        if self.returned.len() >= MAX_RETURNED_ITEMS {
+            self.returned
+                .retain(|item, _| newest.tree.get(item).is_some());
+        }
+
+        let count = self.pending.partition_point(|step| step.at <= until);
+        let mut steps = Vec::with_capacity(count);
+        for mut step in self.pending.drain(..count) {
+            if let StepKind::Left(item) = &mut step.kind {
+                item.find_chain(newest, &step.queue);
+                let implied = item.settle(is_removed(&item.path, item.czxid));
+                steps.extend(implied.map(|kind| ItemStep {
+                    queue: step.queue.clone(),
+                    kind,
+                    ..step
+                }));
+            }
+            steps.push(step);
+        }
+        steps
+    }
+
+    fn step(
+        &mut self,
+        event: &ItemEvent,
+        queue: &QueueEvents,
+        before: &Revision,
+        at: Timestamp,
+    ) -> Option<StepKind> {
+        match event {
+            ItemEvent::Arrived { item, replaces } => {
+                let is_return = replaces.is_some_and(|old| self.mark_requeued(&queue.path, old));
+                if is_return {
+                    self.ended_claims(item);
+                }
+                (!is_return).then_some(StepKind::Arrived)
+            }
+            ItemEvent::Claimed { .. } | ItemEvent::Returned { .. }
+                if !queue.queue.shows_attempts() =>
+            {
+                None
+            }
+            ItemEvent::Claimed { item, claim } => {
+                (!self.returned.contains_key(&item.path)).then(|| StepKind::Taken {
+                    wait_ms: item.due.millis_until(claim.created),
+                    priority: item.priority,
+                })
+            }
+            ItemEvent::Returned { item, claim } => {
+                if let Some(ended) = self.ended_claims(item) {
+                    ended.add(claim, before, Some(at));
+                }
+                Some(StepKind::Returned { claim: claim.czxid })
+            }
+            ItemEvent::Left { item, end } => {
+                let departure = self.departure(item, end, queue, before, at);
+                Some(StepKind::Left(Box::new(departure)))
+            }
+            ItemEvent::Unread { count } => Some(StepKind::Unread(*count)),
+        }
+    }
+
+    fn ended_claims(&mut self, item: &ItemFacts) -> Option<&mut EndedClaims> {
+        let has_room =
+            self.returned.len() < MAX_RETURNED_ITEMS || self.returned.contains_key(&item.path);
+        has_room.then(|| self.returned.entry(item.path.clone()).or_default())
+    }
+
+    /// Returns `false` if the end of the old znode has been taken already.
+    fn mark_requeued(&mut self, queue: &ZnodePath, czxid: Zxid) -> bool {
+        let mut steps = self.pending.iter_mut().rev();
+        let old = steps.find_map(|step| match &mut step.kind {
+            StepKind::Left(item) if item.czxid == czxid && step.queue == *queue => {
+                Some(item).filter(|item| item.outcome != ItemOutcome::Requeued)
+            }
+            _ => None,
+        });
+        old.map(|item| item.outcome = ItemOutcome::Requeued)
+            .is_some()
+    }
+
+    fn withdraw_return(&mut self, ended: &mut EndedClaims, czxid: Zxid) {
+        if let Some(last) = ended.claims.last_mut() {
+            last.ended = None;
+        }
+
+        let is_its_return =
+            |step: &ItemStep| matches!(step.kind, StepKind::Returned { claim } if claim == czxid);
+        if let Some(index) = self.pending.iter().rposition(is_its_return) {
+            self.pending.remove(index);
+        }
+    }
+
+    fn departure(
+        &mut self,
+        item: &ItemFacts,
+        end: &ItemEnd,
+        queue: &QueueEvents,
+        before: &Revision,
+        at: Timestamp,
+    ) -> Departure {
+        let earlier = self.returned.remove(&item.path);
+        let ends_wait = *end == ItemEnd::Taken
+            && earlier.is_none()
+            && queue.queue.item_kind.item_locks().is_none();
+
+        let mut ended = earlier.unwrap_or_default();
+        match end {
+            ItemEnd::Claimed(claim) => ended.add(claim, before, None),
+            ItemEnd::AfterClaim(claim) => self.withdraw_return(&mut ended, claim.czxid),
+            ItemEnd::Taken | ItemEnd::Unknown => {}
+        }
+
+        let taken = ended.claims.first().map(|claim| claim.consumer.created);
+        let id = ZnodeId::of(item);
+        let returning = chains(before, &queue.path).find(|other| other.znode == id);
+        Departure {
+            path: item.path.clone(),
+            czxid: item.czxid,
+            added: item.added,
+            outcome: match end {
+                ItemEnd::Unknown => ItemOutcome::Unknown,
+                _ => ItemOutcome::Finished,
+            },
+            wait_ms: item.due.millis_until(taken.unwrap_or(at)),
+            claims: ended.claims,
+            other_returns: ended
+                .left_out
+                .saturating_add(returning.map_or(0, |item| item.times)),
+            chain: returning.and_then(|item| item.chain),
+            ends_wait,
+            priority: item.priority,
+        }
+    }
+}
+
+impl Departure {
+    /// A chain is the series of znodes of an item that keeps coming back, and its id is that of the
+    /// first znode. Only a later revision shows that a departed znode has started a chain.
+    fn find_chain(&mut self, newest: &Revision, queue: &ZnodePath) {
+        if self.chain.is_none() {
+            let id = ZnodeId {
+                czxid: self.czxid,
+                name: self.path.name().into(),
+            };
+            let own = Some(id.number());
+            self.chain = own.filter(|_| chains(newest, queue).any(|other| other.chain == own));
+        }
+    }
+
+    /// Decides the outcome, and returns the step that it implies. If an action has replaced the
+    /// znode, the new one is an arrival after all.
+    fn settle(&mut self, is_removed: bool) -> Option<StepKind> {
+        if is_removed {
+            let earlier = std::mem::replace(&mut self.outcome, ItemOutcome::Removed);
+            return (earlier == ItemOutcome::Requeued).then_some(StepKind::Arrived);
+        }
+
+        self.ends_wait.then_some(StepKind::Taken {
+            wait_ms: self.wait_ms,
+            priority: self.priority,
+        })
+    }
+}
+
+impl EndedClaims {
+    fn add(&mut self, claim: &Claim, before: &Revision, ended: Option<Timestamp>) {
+        let Some(consumer) = before.visible_consumer(&claim.path) else {
+            return;
+        };
+
+        if self.claims.len() >= MAX_CLAIMS_PER_ITEM {
+            // Drop the second claim, because the first one shows how long the item waited.
+            self.claims.remove(1);
+            self.left_out = self.left_out.saturating_add(1);
+        }
+        self.claims.push(PastClaim { consumer, ended });
+    }
+}
+
+/// Finds the events of the queues of `before` as if `after` were the next revision.
+fn events_between(before: &Revision, after: &Revision, at: Timestamp) -> Vec<QueueEvents> {
+    if before.observations.queues.is_empty() {
+        return Vec::new();
+    }
+
+    let differences = diff(&before.tree, &after.tree);
+    let names = names_by_parent(&differences);
+    let change = Change {
+        old_tree: &before.tree,
+        old_catalog: &before.catalog,
+        tree: &after.tree,
+        catalog: &after.catalog,
+        changed: &Default::default(),
+        differences: &differences,
+        thresholds: &after.thresholds,
+        at,
+        is_complete: false,
+    };
+
+    let records = before.observations.queues.iter();
+    Vec::from_iter(records.map(|(path, record)| QueueEvents {
+        path: path.clone(),
+        queue: record.detected.clone(),
+        events: ItemTracker::default().update(&record.detected, &names, &change),
+    }))
+}
+
+/// Returns the items of a queue that have come back under new names.
+fn chains<'a>(
+    revision: &'a Revision,
+    queue: &ZnodePath,
+) -> impl Iterator<Item = &'a ReturningItem> + use<'a> {
+    let times = revision.thresholds.returns;
+    let items = revision.observations.returning_items(queue);
+    items.into_iter().flat_map(move |items| items.chains(times))
+}

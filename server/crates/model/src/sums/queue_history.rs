@@ -1,0 +1,174 @@
+//! Turns the sums of a queue into its charts and its figures.
+
+use std::cmp::Reverse;
+
+use zooscope_protocol::ZnodePath;
+use zooscope_protocol::history::item_history::ItemWaits;
+use zooscope_protocol::history::queue::{
+    AttemptFigures, ConsumerFigures, InnerLockFigures, PriorityFigures, QueueDetailFigures,
+    QueueFigures, QueueHistory,
+};
+
+use super::queue_sums::{AttemptSums, ItemSums, QueueDetails, QueueSums};
+use super::range::{ClientName, SumsRange};
+
+const MAX_COLUMNS: u64 = 120;
+
+type Sums = QueueSums<ClientName>;
+
+/// Returns the history of a queue. All its values are unknown if the range has no sums for it.
+pub fn queue_history(range: &SumsRange, queue: &ZnodePath) -> QueueHistory {
+    let grid = range.grid.merged(MAX_COLUMNS);
+    let mut columns = vec![Sums::default(); grid.count];
+    for cell in range.queue_cells(queue) {
+        if let Some(column) = grid.column_at(range.grid.start_of(cell.column)) {
+            columns[column].add(&cell.sums);
+        }
+    }
+
+    let series = |value: fn(&Sums) -> Option<f64>| {
+        let recorded = columns
+            .iter()
+            .map(|it| Some(it).filter(|it| it.recorded_ms > 0));
+        Vec::from_iter(recorded.map(|sums| value(sums?)))
+    };
+    QueueHistory {
+        from: grid.from,
+        column_ms: grid.column_ms,
+        recorded_ms: columns.iter().map(|sums| sums.recorded_ms).collect(),
+        depth: series(|sums| Some(sums.max_depth.into())),
+        waiting: series(Sums::mean_waiting),
+        oldest_ms: series(|sums| Some(sums.max_age_ms? as f64)),
+        in_rate: series(|sums| Some(sums.rates()?[0])),
+        out_rate: series(|sums| Some(sums.rates()?[1])),
+        return_rate: series(|sums| Some(sums.returned()? as f64 * 1e3 / sums.recorded_ms as f64)),
+        consumers: series(|sums| sums.max_consumers.map(f64::from)),
+        figures: queue_figures(range, queue),
+        gaps: range.gaps.clone(),
+    }
+}
+
+/// Returns the totals of a queue in the whole range.
+pub fn queue_figures(range: &SumsRange, queue: &ZnodePath) -> QueueFigures {
+    let mut sums = Sums::default();
+    for cell in range.queue_cells(queue) {
+        sums.add(&cell.sums);
+    }
+    sums.keep_largest();
+
+    let items = sums.counted();
+    QueueFigures {
+        from: range.grid.from,
+        to: range.until,
+        recorded_ms: sums.recorded_ms,
+        max_depth: (sums.recorded_ms > 0).then_some(sums.max_depth),
+        max_age_ms: sums.max_age_ms,
+        waiting: sums.mean_waiting(),
+        arrived: items.map(|it| it.arrived),
+        finished: items.map(|it| it.finished),
+        removed: items.map(|it| it.removed),
+        unknown_ends: items.map(|it| it.unknown_ends),
+        unread: items.filter(|it| !it.lacks_unread).map(|it| it.unread),
+        returned: sums.returned(),
+        mean_wait_ms: items.and_then(|it| it.waits.total_ms.checked_div(it.waits.count)),
+        attempts: items.and(sums.attempts).map(attempt_figures),
+        details: sums.details.as_deref().map(detail_figures),
+    }
+}
+
+/// Replaces the figures of single items by those of the sums, if these have all their details.
+pub fn widen_waits(waits: ItemWaits, figures: QueueFigures) -> ItemWaits {
+    let ends = [figures.finished, figures.removed, figures.unknown_ends];
+    let Some((ended, details)) = ends.into_iter().sum::<Option<u64>>().zip(figures.details) else {
+        return waits;
+    };
+    if details.recorded_ms < figures.recorded_ms {
+        return waits;
+    }
+
+    let missed = figures.unread.unwrap_or(0);
+    ItemWaits {
+        is_summed: true,
+        count: ended.saturating_sub(missed),
+        missed,
+        waited: details.waited,
+        waited_histogram: details.waited_histogram,
+        ..waits
+    }
+}
+
+impl<C: Ord> QueueSums<C> {
+    /// Returns how many items per second have arrived, and how many have ended.
+    pub fn rates(&self) -> Option<[f64; 2]> {
+        if self.items.is_none() && self.sampled.is_none() {
+            return None;
+        }
+
+        let items = self.items.unwrap_or_default();
+        let sampled = self.sampled.unwrap_or_default();
+        let known_ms = self.recorded_ms.saturating_sub(sampled.unknown_ms);
+        let counts = [
+            (items.arrived, sampled.arrived),
+            (items.ended(), sampled.ended),
+        ];
+        (known_ms > 0).then(|| {
+            counts.map(|(whole, thousandths)| {
+                (whole as f64 * 1e3 + thousandths as f64) / known_ms as f64
+            })
+        })
+    }
+
+    /// Returns the counts of items, if they cover all the recorded time.
+    pub(crate) fn counted(&self) -> Option<ItemSums> {
+        self.items.filter(|_| self.sampled.is_none())
+    }
+
+    fn returned(&self) -> Option<u64> {
+        self.attempts.and(self.counted()).map(|it| it.returned)
+    }
+
+    fn mean_waiting(&self) -> Option<f64> {
+        let waiting_ms = self.counted()?.waiting_ms? as f64;
+        (self.recorded_ms > 0).then(|| (waiting_ms / self.recorded_ms as f64 * 1e4).round() / 1e4)
+    }
+}
+
+fn attempt_figures(sums: AttemptSums) -> AttemptFigures {
+    AttemptFigures {
+        count: sums.count,
+        mean_ms: sums.total_ms.checked_div(sums.count),
+        busy_ms: sums.busy_ms,
+    }
+}
+
+fn detail_figures(details: &QueueDetails<ClientName>) -> QueueDetailFigures {
+    let mut consumers = Vec::from_iter(&details.consumers);
+    consumers.sort_by_key(|(_, sums)| Reverse(sums.busy_ms));
+    let mut locks = Vec::from_iter(&details.inner_locks);
+    locks.sort_by_key(|(_, sums)| Reverse(sums.total_ms()));
+
+    QueueDetailFigures {
+        recorded_ms: details.recorded_ms,
+        waited: details.waits.percentiles(),
+        waited_histogram: details.waits.bars(),
+        attempted: details.attempts.percentiles(),
+        attempted_histogram: details.attempts.bars(),
+        consumers: Vec::from_iter(consumers.into_iter().map(|(name, sums)| ConsumerFigures {
+            name: name.to_string(),
+            attempts: attempt_figures(*sums),
+        })),
+        priorities: Vec::from_iter(details.priorities.iter().map(|(priority, sums)| {
+            PriorityFigures {
+                priority: *priority,
+                count: sums.count,
+                mean_wait_ms: sums.total_ms / sums.count.max(1),
+            }
+        })),
+        inner_locks: Vec::from_iter(locks.into_iter().map(|(lock, sums)| InnerLockFigures {
+            lock: lock.clone(),
+            turns: sums.turns,
+            waited_ms: sums.waited_ms,
+            held_ms: sums.held_ms,
+        })),
+    }
+}
