@@ -63,7 +63,7 @@ networkPolicy:
 persistence:
   # With false, the data ends with the pod. That is only allowed for a console without actions.
   enabled: true
-  # The history takes up to 1 GiB for each cluster.
+  # The history takes up to 1.2 GiB for each cluster.
   size: 5Gi
   # If this is empty, the default storage class is used.
   storageClass: ""
