@@ -307,8 +307,9 @@ soak-properties:
 
 soak-simulations: export ZOOSCOPE_SIMULATION_SECONDS ?= 360
 soak-simulations: export ZOOSCOPE_FORTNIGHT_STEP ?= 30
+soak-simulations: export ZOOSCOPE_ALL_QUEUES ?= 1
 soak-simulations:
-	$(TEST) --lib -- --nocapture mirror_keeps_its_promises fortnight::
+	$(TEST) --lib -- --nocapture mirror_keeps_its_promises fortnight:: fortnight_of_busy_queues
 
 soak-locks: export ZOOSCOPE_CHURN_SECONDS ?= 120
 soak-locks: export ZOOSCOPE_RACES ?= 1000

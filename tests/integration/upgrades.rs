@@ -122,8 +122,7 @@ async fn contenders_at(console: &ApiClient, at: Timestamp) -> [Vec<String>; 2] {
 async fn assert_history(console: &ApiClient) {
     let period: RecordedPeriod = console.get_json("/clusters/test/history").await;
     let from = period.since.unwrap();
-    // Sums of this age have columns of an hour, and this range stays within the recording's hour.
-    let to = Timestamp(from.0 + 300_000);
+    let to = Timestamp(from.0 + 600_000);
     let url = |view: &str| format!("/clusters/test/history/{view}from={from}&to={to}");
     assert_eq!(period.full_since, Some(from));
 
@@ -199,6 +198,38 @@ fn assert_contains(actual: &Value, expected: &Value, place: &str) {
     }
 }
 
+/// Asserts that two charts of a queue agree, although their columns have different widths. They are
+/// compared in periods that are whole columns of both.
+#[track_caller]
+fn assert_same_chart(actual: &Value, expected: &Value) {
+    const PERIOD_MS: u64 = 6_000;
+
+    let periods = |chart: &Value, series: &str| {
+        let columns = (PERIOD_MS / chart["column_ms"].as_u64().unwrap()) as usize;
+        let values = Vec::from_iter(chart[series].as_array().unwrap().iter().map(Value::as_f64));
+        let period = |values: &[Option<f64>]| match series.ends_with("rate") {
+            true => Some(values.iter().copied().sum::<Option<f64>>()? / columns as f64),
+            false => values.iter().copied().flatten().reduce(f64::max),
+        };
+        Vec::from_iter(values.chunks(columns).map(period))
+    };
+
+    assert_eq!(
+        (&actual["from"], &actual["gaps"]),
+        (&expected["from"], &expected["gaps"])
+    );
+    for series in ["depth", "oldest_ms", "consumers", "in_rate", "out_rate"] {
+        let (actual, expected) = (periods(actual, series), periods(expected, series));
+        let is_equal = |(a, b): (&Option<f64>, &Option<f64>)| {
+            a.zip(*b).map_or(a == b, |(a, b)| (a - b).abs() < 0.002)
+        };
+        assert!(
+            actual.len() == expected.len() && actual.iter().zip(&expected).all(is_equal),
+            "{series}: {actual:?} instead of {expected:?}"
+        );
+    }
+}
+
 #[tokio::test]
 async fn folder_of_a_release_gives_the_figures_of_that_release() {
     let answers = fs::read(package_file("data-folders/0.1.0-3.json")).unwrap();
@@ -213,7 +244,11 @@ async fn folder_of_a_release_gives_the_figures_of_that_release() {
     for _ in 0..2 {
         let console = trial.start_listening().await;
         for (url, expected) in &answers {
-            assert_contains(&console.get_json(url).await, expected, url);
+            let actual = console.get_json(url).await;
+            match url.contains("history/queue") {
+                true => assert_same_chart(&actual, expected),
+                false => assert_contains(&actual, expected, url),
+            }
         }
     }
 }

@@ -21,6 +21,7 @@ mod open_files;
 mod private_znodes;
 mod problems;
 mod queue_states;
+mod queue_sums;
 mod receivers;
 mod recognition;
 mod recordings;

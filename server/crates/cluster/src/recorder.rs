@@ -25,6 +25,8 @@ mod lock_filter;
 mod moments;
 mod periods;
 mod queue_samples;
+#[cfg(test)]
+mod queue_tests;
 mod reader;
 mod removals;
 mod sample_upgrade;

@@ -1,9 +1,6 @@
 //! Reads the items that have left a queue, the newest first. Each request decodes a limited number
 //! of rows, and reports how far back in time it got.
 
-#[cfg(test)]
-mod tests;
-
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashMap};
 use std::ops::ControlFlow;

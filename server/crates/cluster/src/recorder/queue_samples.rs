@@ -20,6 +20,9 @@ use crate::sums::{Scope, Sums};
 pub(super) const ROUND_MS: u64 = 10_000;
 /// A round with this many samples may have left out queues whose state had changed.
 const MAX_SAMPLES: usize = 50;
+/// A partial round also renews this many of the oldest samples, so that rounds become whole again
+/// once the queues are quiet.
+const OLDEST_SAMPLES: usize = 5;
 
 /// The newest sample of each queue in the file that is being written, with its time.
 #[derive(Debug, Default)]
@@ -69,7 +72,7 @@ impl QueueSampler {
         if changed.len() >= MAX_SAMPLES {
             changed.sort_by_key(|(novelty, since, _)| (*novelty, *since));
             let count = |least| changed.partition_point(|(novelty, ..)| *novelty <= least);
-            let kept = count(Novelty::State).min(MAX_SAMPLES);
+            let kept = (count(Novelty::State) + OLDEST_SAMPLES).min(MAX_SAMPLES);
             let kept = kept.max(count(Novelty::Findings));
 
             // A row without a sample at the root marks the round as partial.

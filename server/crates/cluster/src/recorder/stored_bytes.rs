@@ -11,7 +11,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use zooscope_model::Record;
-use zooscope_model::sums::{ClientKey, LockSums};
+use zooscope_model::sums::{ClientKey, LockSums, QueueSums};
 use zooscope_protocol::history::event::ContenderEnd;
 use zooscope_protocol::{SessionId, Stat, Timestamp, ZnodePath, Zxid};
 
@@ -64,6 +64,48 @@ fn lock_sums_keep_their_bytes() {
             b"\x01\x03/in",
             &[33, 34, 35],
             &[1, 0],
+        ],
+    );
+}
+
+#[test]
+fn queue_sums_keep_their_bytes() {
+    let attempts =
+        |first: u64| json!({"count": first, "total_ms": first + 1, "busy_ms": first + 2});
+    let sums = json!({
+        "recorded_ms": 1, "max_depth": 2, "max_age_ms": 3, "max_consumers": 4,
+        "last": {"depth": 5, "in_flight": 6, "age_ms": 7},
+        "items": {
+            "arrived": 8, "finished": 9, "removed": 10, "unknown_ends": 11, "returned": 12,
+            "unread": 13, "lacks_unread": false, "waiting_ms": 14,
+            "waits": {"count": 15, "total_ms": 16},
+        },
+        "attempts": attempts(17),
+        "sampled": {"unknown_ms": 20, "arrived": 21, "ended": 22},
+        "details": {
+            "recorded_ms": 23,
+            "waits": {"zeros": 24, "buckets": {}, "max_ms": 25},
+            "attempts": {"zeros": 26, "buckets": {}, "max_ms": 27},
+            "consumers": {"14": attempts(29)},
+            "priorities": {"16": {"count": 33, "total_ms": 34}},
+            "inner_locks": {"/in": {"turns": 35, "waited_ms": 36, "held_ms": 37}},
+        },
+    });
+
+    // A value that may be missing begins with 1.
+    assert_stored_as::<QueueSums<i64>>(
+        &sums,
+        &[
+            &[1, 2, 1, 3, 1, 4],
+            &[5, 1, 6, 1, 7],
+            &[1, 8, 9, 10, 11, 12, 13, 0, 1, 14, 15, 16],
+            &[1, 17, 18, 19],
+            &[1, 20, 21, 22],
+            &[1, 23, 24, 0, 25, 26, 0, 27],
+            &[1, 28, 29, 30, 31],
+            &[1, 32, 33, 34],
+            b"\x01\x03/in",
+            &[35, 36, 37],
         ],
     );
 }

@@ -1,4 +1,5 @@
 mod locks;
+mod queues;
 
 use zooscope_protocol::ZnodePath;
 use zooscope_protocol::access::redact::Reader;
