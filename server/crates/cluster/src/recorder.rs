@@ -13,9 +13,11 @@
 mod block;
 mod budget;
 mod changes;
+mod distribution;
 mod durations;
 mod ends;
 mod file;
+mod folder;
 #[cfg(test)]
 mod fortnight;
 mod gaps;
@@ -29,6 +31,8 @@ mod queue_samples;
 mod queue_tests;
 mod reader;
 mod removals;
+mod retention;
+mod row;
 mod sample_upgrade;
 #[cfg(test)]
 mod stored_bytes;
@@ -62,7 +66,8 @@ use zooscope_protocol::history::{Direction, RecordedPeriod};
 use zooscope_protocol::{Refusal, Timestamp, ZnodePath, Zxid};
 
 use self::budget::Growth;
-use self::periods::{Periods, RecordedFile, folder_bytes, remove_files};
+use self::folder::{folder_bytes, remove_files};
+use self::periods::{Periods, RecordedFile};
 use self::removals::Removals;
 use crate::database::{self, is_damage};
 use crate::demand::Demand;
@@ -73,8 +78,8 @@ use crate::sums::{ContentionCounters, Sums};
 
 pub use changes::ChangesQuery;
 pub(crate) use ends::EndedHold;
+pub(crate) use folder::is_period_file;
 pub use items::ItemsQuery;
-pub(crate) use periods::is_period_file;
 pub use timeline::LockRecords;
 pub(crate) use writer::RecordingThread;
 

@@ -10,8 +10,8 @@ use zooscope_protocol::history::event::{ContenderStep, EventNote};
 use zooscope_protocol::history::{Direction, LockChange, RecordingGap, TimeBounds};
 use zooscope_protocol::{ClusterInfo, Refusal, Timestamp, ZnodePath};
 
-use super::block::Row;
 use super::reader::{Scope, ZnodeRecord, change_times, read_common, read_znodes};
+use super::row::Row;
 use super::{Recorder, unless_damaged};
 
 /// A query for the lock changes before or after a moment.

@@ -4,11 +4,10 @@
 use zooscope_model::sums::Grid;
 use zooscope_model::{CountedTurn, TurnOutcome};
 use zooscope_protocol::Timestamp;
-use zooscope_protocol::history::{
-    LockDurations, LockThroughput, Percentiles, RecordingGap, histogram_position,
-};
+use zooscope_protocol::history::{LockDurations, LockThroughput, RecordingGap};
 
-use super::block::TurnCount;
+use super::distribution::{Sample, histogram, percentiles};
+use super::row::TurnCount;
 
 /// With this many columns in the throughput chart, an hour has columns of 30 seconds.
 const MAX_COLUMNS: u64 = 122;
@@ -32,13 +31,6 @@ impl Tenure {
     fn was_found_holding(&self) -> bool {
         !self.is_start_observed && self.acquired == Some(self.joined)
     }
-}
-
-/// The length of one hold or wait.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-struct Sample {
-    millis: u64,
-    is_lower_bound: bool,
 }
 
 /// The recorded history of a lock in a time range that does not reach into the future.
@@ -183,51 +175,10 @@ impl Observation<'_> {
     }
 }
 
-/// Returns the percentiles and the histogram of durations that were observed from start to end.
-pub(super) fn distribution(millis: impl Iterator<Item = u64>) -> (Option<Percentiles>, Vec<u32>) {
-    let samples = Vec::from_iter(millis.map(|millis| Sample {
-        millis,
-        is_lower_bound: false,
-    }));
-    let counts = histogram(&samples);
-    (percentiles(samples), counts)
-}
-
-fn histogram(samples: &[Sample]) -> Vec<u32> {
-    let mut counts = Vec::new();
-
-    for sample in samples {
-        let bucket = histogram_position(sample.millis) as usize;
-        counts.resize(counts.len().max(bucket + 1), 0);
-        counts[bucket] += 1;
-    }
-    counts
-}
-
-/// Returns the nearest-rank percentiles, or `None` without samples. Some samples are only lower
-/// bounds, for example of holds that have not ended. The result notes the first percentile that
-/// falls on such a sample.
-fn percentiles(mut samples: Vec<Sample>) -> Option<Percentiles> {
-    samples.sort_unstable();
-    samples.first()?;
-
-    let at = |percent: usize| samples[(samples.len() * percent).div_ceil(100) - 1];
-    let chosen = [50, 95, 99, 100].map(at);
-    let first_bound = chosen.iter().find(|sample| sample.is_lower_bound);
-    let [p50_ms, p95_ms, p99_ms, max_ms] = chosen.map(|sample| sample.millis);
-
-    Some(Percentiles {
-        p50_ms,
-        p95_ms,
-        p99_ms,
-        max_ms,
-        lower_bounds_from_ms: first_bound.map(|sample| sample.millis),
-    })
-}
-
 #[cfg(test)]
 mod tests {
     use zooscope_protocol::fact::gap::GapCause;
+    use zooscope_protocol::history::Percentiles;
 
     use super::*;
 
@@ -255,30 +206,6 @@ mod tests {
     /// The longest duration, and whether it is a lower bound.
     fn longest(percentiles: Option<Percentiles>) -> Option<(u64, bool)> {
         percentiles.map(|all| (all.max_ms, all.lower_bounds_from_ms.is_some()))
-    }
-
-    #[test]
-    fn percentiles_are_durations_that_occurred() {
-        let summarize = |durations: Vec<u64>| {
-            let sample = |millis| Sample {
-                millis,
-                is_lower_bound: false,
-            };
-            percentiles(durations.into_iter().map(sample).collect())
-                .map(|all| (all.p50_ms, all.p95_ms, all.p99_ms, all.max_ms))
-        };
-        assert_eq!(summarize(Vec::new()), None);
-        assert_eq!(summarize(vec![7]), Some((7, 7, 7, 7)));
-
-        assert_eq!(
-            summarize((1..=200).rev().collect()),
-            Some((100, 190, 198, 200))
-        );
-    }
-
-    #[test]
-    fn histogram_includes_zeros() {
-        assert_eq!(distribution([0, 0, 2].into_iter()).1, [2, 0, 1]);
     }
 
     #[test]

@@ -20,7 +20,8 @@ use zooscope_protocol::fact::gap::KeptHolds;
 use zooscope_protocol::history::LockTimeline;
 use zooscope_protocol::{ClusterInfo, ClusterStatus, SessionId, Stat, Timestamp, ZnodePath, Zxid};
 
-use super::periods::{DAY_MS, folder_bytes};
+use super::folder::folder_bytes;
+use super::retention::DAY_MS;
 use super::{Recorder, RecordingThread};
 use crate::demand::Demand;
 use crate::ensemble::EnsembleWatcher;

@@ -16,8 +16,8 @@ use zooscope_protocol::history::item_history::{ItemAction, ItemClaim, LeftItem};
 use zooscope_protocol::history::{RecordingGap, TimeBounds};
 use zooscope_protocol::{PathPattern, SessionId, Stat, Timestamp, ZnodePath, Zxid};
 
-use super::block::Row;
 use super::removals::Removals;
+use super::row::Row;
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct ItemSummary {

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use zooscope_protocol::ZnodePath;
 
-use super::block::Row;
+use super::row::Row;
 
 /// The number of hash functions. With one byte of filter per lock, this gives about 2 % false
 /// positives.

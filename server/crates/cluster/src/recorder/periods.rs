@@ -1,32 +1,15 @@
-//! The index of the recording files, with their time ranges, gaps and retention.
+//! The index of the recording files, with their time ranges and the gaps between them.
 
-use std::collections::BTreeSet;
-use std::fs::read_dir;
+mod loading;
+
 use std::path::{Path, PathBuf};
 
-use rusqlite::Connection;
-use rusqlite::types::Type;
-use serde::de::DeserializeOwned;
-use zooscope_host::resources::free_bytes;
-use zooscope_host::schema::database_version;
-use zooscope_host::storage::open_read_only;
 use zooscope_model::LeaveOut;
 use zooscope_protocol::fact::gap::{GapCause, GapCauseCode, KeptHolds};
 use zooscope_protocol::history::{RecordingGap, ThinnedPeriod};
 use zooscope_protocol::{Timestamp, ZnodePath};
 
-use super::file::SCHEMA;
-use super::thinned_copy;
-use crate::database::is_damage;
-
-/// The disk space that the recording leaves free for the audit log, because actions fail if that
-/// log cannot be written.
-pub(super) const MIN_FREE_BYTES: u64 = 512 * 1024 * 1024;
-
-/// The extension of files that cannot be read.
-const DAMAGED_EXTENSION: &str = "damaged";
-
-pub(super) const DAY_MS: i64 = 24 * 60 * 60 * 1_000;
+use super::folder::{DAMAGED_EXTENSION, file_path, number, numbers};
 
 #[derive(Debug, Default)]
 pub(super) struct Periods {
@@ -72,35 +55,6 @@ impl RecordedFile {
 }
 
 impl Periods {
-    /// Reads the periods of all files in the folder. An unreadable file leaves a gap, and a damaged
-    /// file is also renamed.
-    pub(super) fn load(folder: &Path) -> Self {
-        let paths = numbers(folder)
-            .into_iter()
-            .map(|number| file_path(folder, number));
-
-        let load = |path: PathBuf| match open_upgraded(&path)
-            .and_then(|file| read_period(&file, &path))
-        {
-            Ok(file) => Some(file),
-            Err(error) => {
-                tracing::warn!(path = %path.display(), %error, "a file of the recording cannot be read");
-                if is_damage(&error) {
-                    std::fs::rename(&path, path.with_extension(DAMAGED_EXTENSION)).ok();
-                }
-                None
-            }
-        };
-
-        Self {
-            files: paths
-                .filter(|path| path.exists())
-                .filter_map(load)
-                .collect(),
-            ..Self::default()
-        }
-    }
-
     /// Returns the path for a new file. Its number is higher than that of any existing file,
     /// including unreadable ones.
     pub(super) fn next_path(&self, folder: &Path) -> PathBuf {
@@ -264,74 +218,9 @@ impl Periods {
         })
     }
 
-    /// The files that cannot be read, the oldest first.
-    fn unreadable_files(&self, folder: &Path) -> Vec<PathBuf> {
-        let mut numbers = numbers(folder);
-        // The newest file may be intact although it is not in the index: the recording thread adds
-        // a new file only after writing its snapshot.
-        numbers.pop_last();
-        for file in &self.files {
-            numbers.remove(&number(&file.path));
-        }
-
-        numbers
-            .into_iter()
-            .map(|number| file_path(folder, number))
-            .collect()
-    }
-
     /// All files but the newest, which may still be written.
     pub(super) fn closed_files(&self) -> &[RecordedFile] {
         self.files.split_last().map_or(&[], |(_, closed)| closed)
-    }
-
-    /// Deletes the oldest file that cannot be read. Returns whether there was one.
-    pub(super) fn delete_unreadable(&mut self, folder: &Path) -> bool {
-        let files = self.unreadable_files(folder);
-        let Some(path) = files.first() else {
-            return false;
-        };
-
-        // The result is `false` if the deletion fails, so that the caller does not retry it
-        // forever.
-        self.delete(path);
-        self.unreadable_files(folder).len() < files.len()
-    }
-
-    /// Deletes the oldest closed file. Returns whether there was one.
-    pub(super) fn delete_oldest(&mut self) -> bool {
-        let Some(path) = self.closed_files().first().map(|file| file.path.clone()) else {
-            return false;
-        };
-        self.delete(&path);
-        true
-    }
-
-    fn delete(&mut self, path: &Path) {
-        self.freed_bytes += file_bytes(path) + file_bytes(&path.with_extension(DAMAGED_EXTENSION));
-        self.files.retain(|file| file.path != path);
-        remove_file(path);
-    }
-
-    /// Deletes the files that have expired, and more while the disk is almost full, but never the
-    /// newest one. Returns whether enough of the disk is free.
-    pub(super) fn make_room(&mut self, folder: &Path, keep_days: u32, now: Timestamp) -> bool {
-        let oldest = Timestamp(now.0 - i64::from(keep_days) * DAY_MS);
-
-        // All closed files are checked, not just the first. A file that was written while the clock
-        // was ahead may not expire for a long time, and must not keep later files from expiring.
-        let closed = self.closed_files().iter();
-        let expired = closed.filter(|file| file.until < oldest);
-        for path in Vec::from_iter(expired.map(|file| file.path.clone())) {
-            self.delete(&path);
-        }
-
-        while free_bytes(folder) < MIN_FREE_BYTES {
-            if !self.delete_unreadable(folder) && !self.delete_oldest() {
-                return false;
-            }
-        }
-        true
     }
 }
 
@@ -352,123 +241,4 @@ pub(super) fn without_overlaps(mut gaps: Vec<RecordingGap>) -> Vec<RecordingGap>
         gap.since < until
     });
     gaps
-}
-
-/// Deletes the whole recording.
-pub(super) fn remove_files(folder: &Path) {
-    numbers(folder)
-        .into_iter()
-        .for_each(|number| remove_file(&file_path(folder, number)));
-}
-
-/// Deletes a file with its journal, even if it is damaged.
-pub(super) fn remove_file(path: &Path) {
-    for extension in [
-        "db",
-        "db-wal",
-        "db-shm",
-        DAMAGED_EXTENSION,
-        thinned_copy::EXTENSION,
-    ] {
-        std::fs::remove_file(path.with_extension(extension)).ok();
-    }
-}
-
-fn open_upgraded(path: &Path) -> rusqlite::Result<Connection> {
-    let file = open_read_only(path)?;
-    let version = database_version(&file)?;
-
-    if version != 0 && version != i64::from(SCHEMA.version()) {
-        drop(file);
-        let file = SCHEMA.open(path, "normal")?;
-        // A migration may have deleted most rows. If reclaiming their space fails here, it is
-        // reclaimed when the file is thinned out.
-        file.execute_batch("VACUUM").ok();
-        return Ok(file);
-    }
-    Ok(file)
-}
-
-fn read_period(file: &Connection, path: &Path) -> rusqlite::Result<RecordedFile> {
-    let time = |row: &rusqlite::Row<'_>, column: usize| row.get(column).map(Timestamp);
-    let mut gaps = file.prepare("SELECT since, until, cause FROM gap ORDER BY since")?;
-    let gaps = gaps.query_map([], |row| {
-        Ok(RecordingGap {
-            since: time(row, 0)?,
-            until: Some(time(row, 1)?),
-            cause: parse_json::<GapCause>(&row.get::<_, String>(2)?)?.into(),
-        })
-    })?;
-
-    let gaps = gaps.collect::<rusqlite::Result<_>>()?;
-    file.query_row(
-        "SELECT since, until, cause, thinned, leave_out, items FROM period",
-        [],
-        |row| {
-            let since = time(row, 0)?;
-            let until = time(row, 1)?;
-            let cause: Option<String> = row.get(2)?;
-            let cause = cause.as_deref().map(parse_json).transpose()?;
-            let kept: Option<String> = row.get(3)?;
-            let patterns: Option<String> = row.get(4)?;
-            let patterns: Vec<String> = parse_json(patterns.as_deref().unwrap_or("[]"))?;
-            Ok(RecordedFile {
-                path: path.to_owned(),
-                since,
-                until,
-                cause,
-                gaps,
-                is_damaged: false,
-                item_rows: row.get(5)?,
-                kept: kept.as_deref().map(parse_json).transpose()?,
-                leave_out: LeaveOut::parse(&patterns).unwrap_or_default(),
-            })
-        },
-    )
-}
-
-fn parse_json<T: DeserializeOwned>(json: &str) -> rusqlite::Result<T> {
-    const COLUMN: usize = 2;
-
-    serde_json::from_str(json).map_err(|error| {
-        rusqlite::Error::FromSqlConversionFailure(COLUMN, Type::Text, error.into())
-    })
-}
-
-/// The numbers of all files, also of those that cannot be read.
-fn numbers(folder: &Path) -> BTreeSet<u32> {
-    let entries = read_dir(folder).into_iter().flatten().flatten();
-    entries
-        .map(|entry| number(&entry.path()))
-        .filter(|number| *number > 0)
-        .collect()
-}
-
-fn file_path(folder: &Path, number: u32) -> PathBuf {
-    folder.join(format!("{number:06}.db"))
-}
-
-/// Returns whether a path is a recording file, including its SQLite journal and a file that was set
-/// aside as damaged.
-pub(crate) fn is_period_file(path: &Path) -> bool {
-    number(path) > 0
-}
-
-/// Returns the number in a file's name, or 0 if the name is not a number.
-fn number(path: &Path) -> u32 {
-    path.file_stem()
-        .and_then(|stem| stem.to_str()?.parse().ok())
-        .unwrap_or_default()
-}
-
-/// Returns the size of a file, or 0 if it is missing.
-pub(super) fn file_bytes(path: &Path) -> u64 {
-    path.metadata().map_or(0, |metadata| metadata.len())
-}
-
-pub(super) fn folder_bytes(folder: &Path) -> u64 {
-    let entries = read_dir(folder).into_iter().flatten().flatten();
-    entries
-        .filter_map(|entry| Some(entry.metadata().ok()?.len()))
-        .sum()
 }

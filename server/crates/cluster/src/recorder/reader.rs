@@ -1,8 +1,12 @@
-//! Reads the files of a recording. No file stays open after a query, because a file that is in use
-//! cannot be compacted.
+//! Reads the rows of a recording file, and resolves their references to its other tables. No file
+//! stays open after a query, because a file that is in use cannot be compacted.
+
+mod change_times;
+mod lock;
+mod moment;
 
 use std::collections::hash_map::Entry;
-use std::collections::{BTreeMap, BTreeSet, BinaryHeap, HashMap};
+use std::collections::{BTreeMap, HashMap};
 use std::ops::ControlFlow;
 use std::path::Path;
 use std::sync::Arc;
@@ -14,14 +18,15 @@ use zooscope_host::storage::open_read_only;
 use zooscope_model::{
     Declarations, DeclaredRecipe, LockRecipe, RecordedMoment, RecordedName, RecordedZnode,
 };
-use zooscope_protocol::history::Direction;
 use zooscope_protocol::history::event::ContenderEnd;
 use zooscope_protocol::tree::location::Location;
-use zooscope_protocol::{Declaration, SessionId, Timestamp, ZnodePath, Zxid};
+use zooscope_protocol::{Declaration, SessionId, Timestamp, ZnodePath};
 
-use super::block::{self, Row, TurnCount};
-use super::lock_filter;
-use super::queue_samples::{nearest_depth_change, read_samples};
+pub(super) use self::change_times::{change_times, nearest_change};
+pub(super) use self::lock::{Carryover, LockFile, ZnodeKey, read_lock};
+pub(super) use self::moment::read_moment;
+use super::row::Row;
+use super::{block, lock_filter};
 
 /// A row of the recording, with its references to the table `value` resolved.
 #[derive(Debug, Clone)]
@@ -79,229 +84,6 @@ pub(super) struct RecordBuilder<'a> {
     file: &'a Connection,
     recipes: HashMap<i64, Option<LockRecipe>>,
     names: HashMap<i64, Option<RecordedName>>,
-}
-
-pub(super) fn read_moment(file: &Path, at: Timestamp) -> rusqlite::Result<RecordedMoment> {
-    let mut file = open_read_only(file)?;
-    let file = file.transaction()?;
-    let mut moment = read_common(&file, at)?;
-
-    let scope = Scope {
-        from: at,
-        to: at,
-        lock: None,
-    };
-    let exists = |row: &Row| row.since <= at && row.until.is_none_or(|until| until > at);
-    for record in read_znodes(&file, &scope, exists)? {
-        let mut znode = record.znode;
-        // A row is updated in place, so these two times may be later than the requested moment.
-        znode.held_since = znode.held_since.filter(|since| *since <= at);
-        znode.stalled_since = znode.stalled_since.filter(|since| *since <= at);
-        moment.znodes.insert(record.path, znode);
-    }
-
-    moment.queues = read_samples(&file, at)?;
-    Ok(moment)
-}
-
-/// The part of a lock's history that is in one file.
-#[derive(Debug)]
-pub(super) struct LockFile {
-    pub(super) contenders: Vec<ZnodeRecord>,
-    /// The state of the lock at the end of the range.
-    pub(super) moment: RecordedMoment,
-    pub(super) missed: Vec<TurnCount>,
-}
-
-/// Identifies a znode across its rows: its path, and the zxid and time of its creation.
-pub(super) type ZnodeKey = (ZnodePath, (Zxid, Timestamp));
-
-/// What a file takes over from the file before it.
-#[derive(Debug, Default)]
-pub(super) struct Carryover {
-    /// The start of the file.
-    pub(super) since: Timestamp,
-    /// The contenders that had not ended.
-    pub(super) znodes: BTreeSet<ZnodeKey>,
-}
-
-/// Reads the contenders of a lock that exist in a range, each up to its end in this file, even if
-/// that is after the range.
-pub(super) fn read_lock(
-    file: &Path,
-    lock: &ZnodePath,
-    (from, to): (Timestamp, Timestamp),
-    carryover: &Carryover,
-) -> rusqlite::Result<LockFile> {
-    let mut file = open_read_only(file)?;
-    let file = file.transaction()?;
-    let mut moment = read_common(&file, to.max(carryover.since))?;
-
-    let is_lock = |row: &Row| row.recipe.is_some() && row.path == *lock;
-    let is_contender = |row: &Row| row.lock.as_ref() == Some(lock) && row.last_time() > from;
-    let is_count = |row: &Row| !row.is_znode() && row.path == *lock && row.since >= from;
-    let scope = Scope {
-        from,
-        to,
-        lock: Some(lock),
-    };
-    let rows = read_rows(&file, &scope, |row| {
-        row.since < to && (is_lock(row) || is_contender(row) || is_count(row))
-    })?;
-
-    let mut builder = RecordBuilder::new(&file);
-    if let Some(row) = rows.iter().rfind(|row| is_lock(row)) {
-        let record = builder.record(row.clone())?;
-        moment.znodes.insert(record.path, record.znode);
-    }
-
-    let counts = rows.iter().filter(|row| is_count(row));
-    let missed = counts.map(TurnCount::of).collect();
-
-    let mut contenders: Vec<Row> = rows.into_iter().filter(is_contender).collect();
-    contenders.extend(read_later_rows(&file, lock, to, &contenders, carryover)?);
-    Ok(LockFile {
-        contenders: contenders
-            .into_iter()
-            .map(|row| builder.record(row))
-            .collect::<rusqlite::Result<_>>()?,
-        moment,
-        missed,
-    })
-}
-
-/// Reads the rows that continue the contenders of a range from its end `to` on. A znode gets a new
-/// row in each file, and whenever its data changes, so the end of a row need not be that of its
-/// znode. Each round reads only up to the latest end that is known so far.
-fn read_later_rows(
-    file: &Connection,
-    lock: &ZnodePath,
-    to: Timestamp,
-    contenders: &[Row],
-    carryover: &Carryover,
-) -> rusqlite::Result<Vec<Row>> {
-    /// After a restart, the console may need this long to recognise a lock again.
-    const MAX_RECOGNITION_MS: i64 = 60_000;
-
-    let key = |row: &Row| (row.path.clone(), row.record.stat.creation());
-    let last_end = |rows: &[Row]| rows.iter().filter_map(|row| row.until).max();
-    let outlasting = contenders.iter().filter(|row| row.last_time() >= to);
-    let znodes: BTreeSet<ZnodeKey> = outlasting
-        .map(key)
-        .chain(carryover.znodes.clone())
-        .collect();
-
-    let carried_by = (!carryover.znodes.is_empty())
-        .then(|| Timestamp(carryover.since.0.saturating_add(MAX_RECOGNITION_MS)));
-    let mut next_end = last_end(contenders).max(carried_by);
-    let mut from = to;
-    let mut later = Vec::new();
-
-    while let Some(end) = next_end.filter(|end| *end >= from) {
-        let scope = Scope {
-            from,
-            to: end,
-            lock: Some(lock),
-        };
-        let rows = read_rows(file, &scope, |row| {
-            row.lock.as_ref() == Some(lock)
-                && (from..=end).contains(&row.since)
-                && znodes.contains(&key(row))
-        })?;
-
-        next_end = last_end(&rows);
-        from = Timestamp(end.0.saturating_add(1));
-        later.extend(rows);
-    }
-    Ok(later)
-}
-
-/// The nearest time at which a contender of a visible lock joined or ended. `lock` may also be a
-/// queue.
-pub(super) fn nearest_change(
-    file: &Path,
-    from: Timestamp,
-    direction: Direction,
-    lock: Option<&ZnodePath>,
-    is_visible: &impl Fn(&ZnodePath) -> bool,
-) -> rusqlite::Result<Option<Timestamp>> {
-    let mut file = open_read_only(file)?;
-    let file = file.transaction()?;
-
-    let mut times = change_times(&file, from, direction, lock, is_visible, 1)?;
-    if let Some(queue) = lock.filter(|path| is_visible(path)) {
-        times.extend(nearest_depth_change(&file, queue, from, direction)?);
-    }
-    Ok(times.into_iter().min_by_key(|at| at.0.abs_diff(from.0)))
-}
-
-/// Returns up to `count` times at which a visible contender joined or ended, the nearest first.
-///
-/// The journal is read first, and then the blocks in the order of their distance from `from`. The
-/// search stops when no remaining block can have a nearer time than those already found.
-pub(super) fn change_times(
-    file: &Connection,
-    from: Timestamp,
-    direction: Direction,
-    lock: Option<&ZnodePath>,
-    is_visible: &impl Fn(&ZnodePath) -> bool,
-    count: usize,
-) -> rusqlite::Result<Vec<Timestamp>> {
-    let start: i64 = file.query_row("SELECT since FROM period", [], |row| row.get(0))?;
-    let distance = |at: Timestamp| {
-        let is_ahead = match direction {
-            Direction::Next => at > from,
-            Direction::Previous => at < from,
-        };
-        is_ahead.then(|| at.0.abs_diff(from.0))
-    };
-
-    // The heap has the nearest changes so far, with the farthest on top.
-    let add = |nearest: &mut BinaryHeap<(u64, Timestamp)>, rows: Vec<Row>| {
-        let is_wanted = |own: &ZnodePath| lock.is_none_or(|lock| lock == own);
-        for row in rows {
-            // A row that begins at the very start of the file belongs to its initial snapshot. That
-            // contender joined earlier, so the start of the row is not a change.
-            let joined = Some(row.since).filter(|since| since.0 > start);
-            let times = joined.into_iter().chain(row.until);
-            let mut changes = times.filter_map(|at| Some((distance(at)?, at))).peekable();
-
-            if changes.peek().is_some()
-                && (lock.is_some() || !row.is_claim)
-                && row.lock.as_ref().is_some_and(is_wanted)
-                && is_visible(&row.path)
-            {
-                nearest.extend(changes);
-            }
-            while nearest.len() > count {
-                nearest.pop();
-            }
-        }
-    };
-    let mut nearest = BinaryHeap::new();
-    add(&mut nearest, read_journal(file, RowKind::Others)?);
-
-    let blocks = find_blocks(file, &Scope { lock, ..Scope::ALL }, RowKind::Others)?.into_iter();
-    let blocks = blocks.filter_map(|block| {
-        let (near, far) = match direction {
-            Direction::Next => (block.since, block.until),
-            Direction::Previous => (block.until, block.since),
-        };
-        distance(far).map(|_| (distance(near).unwrap_or_default(), block.id))
-    });
-    let mut blocks = Vec::from_iter(blocks);
-    blocks.sort_unstable();
-
-    for (least_distance, id) in blocks {
-        let farthest = nearest.peek().filter(|_| nearest.len() >= count);
-        if farthest.is_some_and(|(farthest, _)| *farthest <= least_distance) {
-            break;
-        }
-        add(&mut nearest, read_block(file, id)?);
-    }
-
-    let nearest = nearest.into_sorted_vec().into_iter();
-    Ok(nearest.map(|(_, at)| at).collect())
 }
 
 /// Reads the declared recipes and the addresses and locations of clients.

@@ -15,8 +15,9 @@ use zooscope_model::sums::{ClientKey, LockSums, QueueSums};
 use zooscope_protocol::history::event::ContenderEnd;
 use zooscope_protocol::{SessionId, Stat, Timestamp, ZnodePath, Zxid};
 
-use super::block::{self, Row};
+use super::block;
 use super::item_rows::{ItemSummary, StoredClaim};
+use super::row::Row;
 
 /// Asserts that the value with these named fields is written as `parts`, and read back from them.
 #[track_caller]

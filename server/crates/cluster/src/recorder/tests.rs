@@ -10,11 +10,11 @@ use zooscope_protocol::{
     ClusterInfo, ClusterStatus, Queue, SessionId, Stat, Timestamp, View, ZnodePath, Zxid,
 };
 
-use super::block::TurnCount;
 use super::changes::{ChangesQuery, read_changes};
 use super::file::RecordingFile;
 use super::periods::{Periods, RecordedFile};
 use super::reader::{Carryover, nearest_change, read_lock, read_moment};
+use super::row::TurnCount;
 use super::thinning::thin_out;
 use super::timeline::LockRecords;
 

@@ -10,9 +10,10 @@ use rusqlite::{Connection, params_from_iter};
 use zooscope_host::file::rename;
 use zooscope_host::storage::{FileError, open_read_only};
 
-use super::block::{MAX_ROWS, Row};
+use super::block::MAX_ROWS;
 use super::file::{Error, SCHEMA, create_database, insert_blocks};
 use super::reader::{RecordBuilder, Scope, ZnodeRecord, for_each_row};
+use super::row::Row;
 
 /// The extension of a copy that is not complete yet.
 pub(super) const EXTENSION: &str = "thinning";

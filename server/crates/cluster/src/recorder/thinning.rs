@@ -1,26 +1,23 @@
-//! Chooses the rows that remain when a file is *thinned out* to save space, and reads past moments
-//! from such a file.
+//! Chooses the rows that remain when a file is *thinned out* to save space.
 //!
 //! A contender that is worth keeping, for example because it held its lock for long, is called an
 //! *anchor*. If a waiter were kept without the holder ahead of it, the waiter would look like the
 //! holder. So each anchor also keeps all contenders of its lock that overlap it in time.
-//!
-//! At a given moment, a lock's contenders are therefore only known to be complete if one of them is
-//! an anchor. A lock that has a waiter but no anchor at that moment is not shown.
 
-use std::collections::{BTreeSet, HashSet};
+mod moment;
+
+use std::collections::HashSet;
 use std::hash::BuildHasher as _;
 use std::path::Path;
 
 use foldhash::quality::RandomState;
-use zooscope_host::storage::open_read_only;
-use zooscope_model::RecordedMoment;
 use zooscope_protocol::fact::gap::KeptHolds;
 use zooscope_protocol::history::event::ContenderEnd;
 use zooscope_protocol::{Timestamp, ZnodePath};
 
+pub(super) use self::moment::read_moment;
 use super::file::Error;
-use super::reader::{self, Scope, ZnodeRecord};
+use super::reader::{self, ZnodeRecord};
 use super::thinned_copy;
 
 /// The anchors of a file. Locks are identified by hashes, because a file can have a million of
@@ -175,56 +172,6 @@ fn is_anchor(row: &ZnodeRecord, kept: KeptHolds) -> bool {
         || kept == KeptHolds::Contended && has_waited(row)
 }
 
-/// Reads a moment, and also returns which holds were kept if the file was thinned out. `kept` is
-/// called after the read, because the file may have been replaced by a thinned copy in the
-/// meantime.
-pub(super) fn read_moment(
-    file: &Path,
-    at: Timestamp,
-    kept: impl Fn() -> Option<KeptHolds>,
-) -> rusqlite::Result<(RecordedMoment, Option<KeptHolds>)> {
-    let mut moment = reader::read_moment(file, at)?;
-    if kept().is_none() {
-        return Ok((moment, None));
-    }
-
-    let mut connection = open_read_only(file)?;
-    let scope = Scope {
-        from: at,
-        to: at,
-        lock: None,
-    };
-    let contenders = reader::read_znodes(&*connection.transaction()?, &scope, |row| {
-        row.lock.is_some() && row.since <= at && row.until.is_none_or(|until| until > at)
-    })?;
-
-    let kept = kept().unwrap_or(KeptHolds::Long);
-    let mut locks = known_locks(&contenders, at, kept);
-    locks.retain(|lock| moment.znodes.contains_key(*lock));
-
-    moment.znodes.retain(|path, znode| {
-        let lock = znode.lock.clone();
-        let lock = lock.or_else(|| owning_lock(path, znode.recipe.is_some()));
-        znode.queue.is_some() || lock.is_some_and(|lock| locks.contains(&lock))
-    });
-    Ok((moment, Some(kept)))
-}
-
-/// Returns the locks whose holders can be determined reliably from these contenders. A free lock is
-/// never among them.
-fn known_locks(contenders: &[ZnodeRecord], at: Timestamp, kept: KeptHolds) -> BTreeSet<&ZnodePath> {
-    let locks_with = |is_wanted: &dyn Fn(&ZnodeRecord) -> bool| -> BTreeSet<&ZnodePath> {
-        let wanted = contenders.iter().filter(|row| is_wanted(row));
-        wanted.filter_map(|row| row.znode.lock.as_ref()).collect()
-    };
-    let awaited = locks_with(&|row| row.acquired.is_none_or(|acquired| acquired > at));
-    let anchored = locks_with(&|row| is_anchor(row, kept));
-
-    let mut locks = locks_with(&|_| true);
-    locks.retain(|lock| anchored.contains(lock) || !awaited.contains(lock));
-    locks
-}
-
 #[cfg(test)]
 mod tests {
     use KeptHolds::{Contended, Long};
@@ -233,7 +180,7 @@ mod tests {
     use super::*;
 
     /// Times are in seconds.
-    fn contender(name: &str, since: i64, acquired: i64, until: i64) -> ZnodeRecord {
+    pub(super) fn contender(name: &str, since: i64, acquired: i64, until: i64) -> ZnodeRecord {
         let path = ZnodePath::parse(name).unwrap();
         ZnodeRecord {
             znode: RecordedZnode {
@@ -304,17 +251,5 @@ mod tests {
             contender("/m/heartbeat", 6, 0, 12),
         ];
         assert_eq!(remaining(&rows, Long).len(), 3);
-    }
-
-    #[test]
-    fn waiter_whose_holder_may_be_missing_is_not_shown() {
-        let present = [contender("/l/short", 0, 3, 4)];
-        let count =
-            |seconds: i64, kept| known_locks(&present, Timestamp(seconds * 1_000), kept).len();
-
-        assert_eq!(
-            [count(1, Long), count(3, Long), count(1, Contended)],
-            [0, 1, 1]
-        );
     }
 }

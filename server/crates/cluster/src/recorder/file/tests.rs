@@ -8,7 +8,7 @@ use zooscope_model::{CountedTurn, LockRecipe, Record, RecordedName, TurnOutcome}
 use zooscope_protocol::history::Direction;
 use zooscope_protocol::{Confidence, RecipeNames, Stat, Zxid};
 
-use super::super::periods::{Periods, folder_bytes};
+use super::super::folder::folder_bytes;
 use super::super::reader::{Carryover, change_times, for_each_znode, read_lock, read_moment};
 use super::super::thinned_copy;
 use super::*;
@@ -354,32 +354,4 @@ fn thinned_copy_keeps_chosen_holds_with_late_causes() {
     let moment = read_moment(&fleet.path(), time(holder.since)).unwrap();
     assert_eq!(Vec::from_iter(moment.clients.into_keys()), [session]);
     assert!(folder_bytes(fleet.folder.path()) <= 10 * 1024);
-}
-
-#[test]
-fn file_of_the_format_before_becomes_a_gap() {
-    let folder = tempfile::tempdir().unwrap();
-    let path = folder.path().join("000001.db");
-    std::fs::write(&path, "").unwrap();
-
-    let before = DatabaseSchema {
-        steps: &[TABLES, CLIENT_NAMES, LOCATIONS],
-        ..SCHEMA
-    };
-    let old = before.open(&path, "off").unwrap();
-    old.execute_batch(
-        "INSERT INTO period VALUES (100, 200, NULL); INSERT INTO value VALUES (1, zeroblob(1000000))",
-    )
-    .unwrap();
-    drop(old);
-
-    let expected = RecordingGap {
-        since: Timestamp(100),
-        until: Some(Timestamp(200)),
-        cause: GapCause::OlderFormat.into(),
-    };
-    let periods = Periods::load(folder.path());
-    assert_eq!(periods.gaps(), [expected]);
-    assert!(periods.files[0].is_older_format() && periods.full_since().is_none());
-    assert!(folder_bytes(folder.path()) < 200_000);
 }

@@ -8,7 +8,8 @@ use zooscope_protocol::ClusterStatus;
 use super::RecordingThread;
 use super::recording::Recording;
 use crate::recorder::file::Error;
-use crate::recorder::periods::{RecordedFile, remove_file};
+use crate::recorder::folder::remove_file;
+use crate::recorder::periods::RecordedFile;
 
 impl RecordingThread {
     /// Begins a file if the mirror is live and the pause after an error is over.

@@ -9,9 +9,9 @@ use zooscope_model::{CountedTurn, RecordedChanges, Revision, ZnodeChange};
 use zooscope_protocol::fact::gap::GapCause;
 use zooscope_protocol::{PathPattern, SessionId, Timestamp, ZnodePath};
 
-use crate::recorder::block::TurnCount;
 use crate::recorder::file::{Error, RecordingFile, ZnodeRow};
 use crate::recorder::queue_samples::QueueSampler;
+use crate::recorder::row::TurnCount;
 
 /// Each file gets only this fraction of the size limit, because files are thinned out and deleted
 /// as a whole.
