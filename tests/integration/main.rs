@@ -30,6 +30,7 @@ mod log_command;
 mod member_folders;
 mod mirror;
 mod oidc;
+mod queue_series;
 mod reconnect;
 mod release_kazoo;
 mod routes;

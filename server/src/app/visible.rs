@@ -241,6 +241,13 @@ impl VisibleCluster {
         counters
     }
 
+    /// Returns the visible paths of the queues that keep their series in Prometheus.
+    pub fn kept_queues(&self) -> Vec<ZnodePath> {
+        let mut paths = self.cluster.unredacted.recorder().kept_queues();
+        paths.retain(|path| self.visibility.can_see(path));
+        paths
+    }
+
     pub fn stats(&self) -> MirrorStats {
         self.cluster.stats()
     }

@@ -18,14 +18,13 @@ use prometheus_client::registry::{self, Registry};
 use zooscope_cluster::{ContentionCounters, IncidentRecord, LockCounters, MirrorStats};
 use zooscope_host::process;
 use zooscope_host::resources::resident_memory;
-use zooscope_model::views::{Statistics, StatisticsQuery};
+use zooscope_model::views::{QueueSeries, QueueSeriesQuery, Statistics, StatisticsQuery};
 use zooscope_protocol::api::prometheus::Metric;
 use zooscope_protocol::fact::mirror_error::MirrorError;
 use zooscope_protocol::stream::view::{
     DeadlocksQuery, ListQuery, LockQuery, LockScope, LocksQuery, SeveritiesQuery, StatusQuery,
 };
 use zooscope_protocol::tree::lock::{Lock, LockSort};
-use zooscope_protocol::tree::queue::{Queue, QueueSort};
 use zooscope_protocol::{ClusterStatus, Finding, PathPattern, Role, Timestamp};
 
 use super::HttpError;
@@ -39,7 +38,8 @@ use crate::build_info::{self, VERSION};
 use crate::metrics::Labels;
 
 /// The maximum number of locks that get their own series in each cluster. The same limit applies to
-/// queues. Paths that match a `[[metric]]` pattern can double both numbers.
+/// the worst queues, beside the kept ones. Paths that match a `[[metric]]` pattern can double both
+/// numbers.
 const MAX_PATHS: usize = 50;
 /// The maximum number of alerts that get their own series in each cluster.
 const MAX_ALERTS: usize = 100;
@@ -256,11 +256,15 @@ fn add_cluster(samples: &mut Samples, cluster: &VisibleCluster, paths: &[PathPat
     samples.add_contention(&cluster.contention_counters());
 
     let (locks, locks_left_out) = select_locks(&revision, &incidents, paths);
-    let (queues, queues_left_out) = select_queues(&revision, paths);
+    let queues = revision.get(&QueueSeriesQuery {
+        kept: &cluster.kept_queues(),
+        patterns: paths,
+        max_worst: MAX_PATHS,
+    });
     samples.add_paths(&locks, &queues);
     samples.add(
         Metric::SeriesLeftOut,
-        (locks_left_out + queues_left_out) as f64,
+        (locks_left_out + queues.left_out) as f64,
     );
 }
 
@@ -304,26 +308,6 @@ fn select_locks(
 
     left_out += affected.count();
     (locks, left_out)
-}
-
-/// Chooses the queues that get their own series: the worst queues overall, and the worst that match
-/// `paths`. Also returns how many queues are left out.
-fn select_queues(revision: &VisibleRevision, paths: &[PathPattern]) -> (Vec<Queue>, usize) {
-    let worst = revision.get(&ListQuery::first("", QueueSort::Worst, MAX_PATHS));
-    let mut queues = worst.rows;
-
-    if !paths.is_empty() {
-        let matching = revision.get(&ListQuery {
-            paths: Some(paths),
-            ..ListQuery::first("", QueueSort::Worst, MAX_PATHS)
-        });
-        queues.extend(matching.rows);
-        queues.sort_by(|a, b| a.path.cmp(&b.path));
-        queues.dedup_by(|a, b| a.path == b.path);
-    }
-
-    let left_out = (worst.total as usize).saturating_sub(queues.len());
-    (queues, left_out)
 }
 
 /// Adds samples with the label of one cluster.
@@ -468,7 +452,7 @@ impl ClusterSamples<'_> {
         self.add_with(labels, acquisitions, counters.acquisitions as f64);
     }
 
-    fn add_paths(&mut self, locks: &[Lock], queues: &[Queue]) {
+    fn add_paths(&mut self, locks: &[Lock], series: &QueueSeries) {
         for lock in locks {
             let labels = [("path", lock.path.as_str())];
             if lock.waiters_are_known() {
@@ -477,10 +461,12 @@ impl ClusterSamples<'_> {
             self.add_with(&labels, Metric::LockHeldSeconds, self.age(lock.held_since));
         }
 
-        for queue in queues {
-            let labels = [("path", queue.path.as_str())];
+        for (path, queue) in &series.queues {
+            let labels = [("path", path.as_str())];
             self.add_with(&labels, Metric::QueueDepth, f64::from(queue.depth));
-            self.add_with(&labels, Metric::QueueOldestSeconds, self.age(queue.oldest));
+            if queue.depth == 0 || queue.oldest.is_some() {
+                self.add_with(&labels, Metric::QueueOldestSeconds, self.age(queue.oldest));
+            }
         }
     }
 }

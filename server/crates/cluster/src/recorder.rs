@@ -216,6 +216,12 @@ impl Recorder {
         self.sums.collector.lock().counters()
     }
 
+    /// Returns the queues that keep their series in Prometheus, in no order. Some of them may be
+    /// hidden or deleted.
+    pub fn kept_queues(&self) -> Vec<ZnodePath> {
+        self.sums.collector.lock().kept_queues()
+    }
+
     /// The time range of the recording, which may have gaps. It reads the disk, so call it outside
     /// the async runtime.
     pub fn period(&self) -> RecordedPeriod {

@@ -8,6 +8,7 @@
 mod clients;
 mod collector;
 mod counters;
+mod kept_queues;
 pub(crate) mod levels;
 mod locks;
 mod query;
@@ -32,6 +33,7 @@ use zooscope_protocol::Timestamp;
 use zooscope_protocol::access::redact::Reader;
 
 use self::collector::Collector;
+use self::kept_queues::{KeptQueues, MIN_STAY_MS};
 use self::query::RangeQuery;
 use self::queues::{QueueBudget, QueueColumn};
 use self::reading::read_range;
@@ -71,8 +73,17 @@ impl Sums {
         let database = SummaryDatabase::open(&options.data_dir, &options.name, clock)?;
         database.complete_upgrade("lock_sums", locks::upgrade);
 
+        let mut collector = Collector::new(options);
+        if retention.is_some() {
+            let now = clock.now();
+            let followed = database.read_or_log("queues", |database| {
+                queues::followed_between(database, Timestamp(now.0 - MIN_STAY_MS), now)
+            });
+            collector.kept_queues = KeptQueues::restore(followed);
+        }
+
         Ok(Arc::new(Self {
-            collector: Mutex::new(Collector::new(options)),
+            collector: Mutex::new(collector),
             queue_bytes: database.read_or_log("sums", queues::stored_bytes).into(),
             database,
             clock: clock.clone(),

@@ -26,6 +26,7 @@ mod list;
 mod lock_selection;
 mod locks;
 mod overview;
+mod queue_series;
 mod queue_state;
 mod queues;
 mod recipe_trial;
@@ -41,6 +42,7 @@ pub use causes::causes;
 pub use frames::{ContentQuery, ContentSource};
 pub use hosts::NamedHostsQuery;
 pub use locks::{lock, lock_detection_reason, lock_member, lock_of, lock_paths};
+pub use queue_series::{QueueGauges, QueueSeries, QueueSeriesQuery};
 pub use queues::{
     all_queues, item_count, items, items_after, queue, queue_detection_reason, queue_paths,
 };

@@ -7,9 +7,10 @@ use std::sync::Arc;
 use zooscope_model::sums::{LockProfiler, QueueProfiler};
 use zooscope_model::{ItemStep, Revision, views};
 use zooscope_protocol::access::redact::Masks;
-use zooscope_protocol::{ClusterStatus, Timestamp};
+use zooscope_protocol::{ClusterStatus, Timestamp, ZnodePath};
 
 use super::counters::{ContentionCounters, Counters};
+use super::kept_queues::KeptQueues;
 use super::levels::{SECOND_MS, narrowest_column};
 use super::locks::LockColumn;
 use super::queues::QueueColumn;
@@ -39,6 +40,7 @@ pub(crate) struct Collector {
     queues: QueueProfiler,
     queue_columns: QueueColumns,
     counters: Counters,
+    pub(super) kept_queues: KeptQueues,
     running: LockColumn,
     finished: VecDeque<LockColumn>,
     finished_sums: usize,
@@ -157,6 +159,10 @@ impl Collector {
         self.counters.snapshot()
     }
 
+    pub(crate) fn kept_queues(&self) -> Vec<ZnodePath> {
+        self.kept_queues.paths(self.now)
+    }
+
     fn width_at(&self, at: Timestamp) -> i64 {
         (self.replay_end).map_or(SECOND_MS, |end| narrowest_column(at, end))
     }
@@ -167,7 +173,11 @@ impl Collector {
         let next = LockColumn::containing(at, self.width_at(at));
         let mut ended = std::mem::replace(&mut self.running, next);
         ended.locks = self.locks.take(self.now, at);
-        for (queue, part) in self.queues.take(self.revision.as_deref(), self.now, at) {
+
+        let queues = self.queues.take(self.revision.as_deref(), self.now, at);
+        let depths = queues.iter().map(|(queue, part)| (queue, part.max_depth));
+        self.kept_queues.add(depths, self.now);
+        for (queue, part) in queues {
             let sums = self.queue_columns.sums(queue, ended.start, ended.width);
             sums.add(&part);
         }

@@ -15,7 +15,7 @@ use zooscope_protocol::{Timestamp, ZnodePath};
 pub(super) use budget::{QueueBudget, stored_bytes};
 pub(super) use reading::read;
 pub(crate) use store::first_column;
-pub(super) use store::save;
+pub(super) use store::{followed_between, save};
 
 /// The sums of the queues in one column, or in a part of that column.
 #[derive(Debug, Clone, Default)]

@@ -48,6 +48,26 @@ pub(crate) fn first_column(database: &Connection) -> rusqlite::Result<Option<Tim
     Ok(start.map(Timestamp))
 }
 
+/// Returns the queues that have sums in a period, each with the time of its last sums, rounded up
+/// to the hour. The latest come first, and among them those that have been known for longest.
+pub(in crate::sums) fn followed_between(
+    database: &Connection,
+    from: Timestamp,
+    to: Timestamp,
+) -> rusqlite::Result<Vec<(ZnodePath, Timestamp)>> {
+    let sql = "SELECT path, min(used_at + ?1, ?3) AS until FROM queue WHERE used_at + ?1 >= ?2 ORDER BY until DESC, id";
+    let mut select = database.prepare(sql)?;
+    let mut rows = select.query([HOUR_MS, from.0, to.0])?;
+
+    let mut queues = Vec::new();
+    while let Some(row) = rows.next()? {
+        if let Ok(path) = ZnodePath::parse(row.get_ref(0)?.as_str()?) {
+            queues.push((path, Timestamp(row.get(1)?)));
+        }
+    }
+    Ok(queues)
+}
+
 fn add_to_column<'a>(
     database: &Connection,
     level: Level,
