@@ -1,5 +1,6 @@
 //! The rows of the table.
 
+mod backlog;
 mod busy_pages;
 mod change;
 mod demo;
@@ -9,10 +10,12 @@ mod health;
 mod large_files;
 mod lock_week;
 mod oversize;
+mod queue_week;
 mod screens;
 mod stream;
 mod tree;
 mod tree_writes;
+mod week;
 
 use std::error::Error;
 use std::panic::AssertUnwindSafe;
@@ -34,6 +37,7 @@ pub(crate) const ROWS: &[&str] = &[
     "busy-tree",
     "busy-lock",
     "busy-queue",
+    "backlog",
     "caches",
     "directory",
     "command",
@@ -46,6 +50,7 @@ pub(crate) const ROWS: &[&str] = &[
     "files",
     "open",
     "lock-week",
+    "queue-week",
     "fleet",
     "fleet-quiet",
     "fleet-3.8",
@@ -78,6 +83,7 @@ pub(crate) async fn measure(selected: &[String]) -> Vec<Row> {
         ("busy-tree", busy_pages::busy_tree().boxed_local()),
         ("busy-lock", busy_pages::busy_lock().boxed_local()),
         ("busy-queue", busy_pages::busy_queue().boxed_local()),
+        ("backlog", backlog::rows().boxed_local()),
         ("caches", tree::library_caches().boxed_local()),
         ("directory", tree::large_directory().boxed_local()),
         ("command", tree::command_line().boxed_local()),
@@ -90,6 +96,7 @@ pub(crate) async fn measure(selected: &[String]) -> Vec<Row> {
         ("files", files::rows().boxed_local()),
         ("open", large_files::rows().boxed_local()),
         ("lock-week", lock_week::rows().boxed_local()),
+        ("queue-week", queue_week::rows().boxed_local()),
         ("fleet", fleet::rows().boxed_local()),
         ("fleet-quiet", fleet::quiet().boxed_local()),
         ("fleet-3.8", fleet::previous_version().boxed_local()),
