@@ -226,7 +226,7 @@ async fn assert_thinned_time_proves_no_absence(
         )
         .await;
     browser
-        .wait_for_text("[data-testid=family-statistics]", "In this period")
+        .wait_for_text("[data-testid=thinned-durations]", "In this period")
         .await;
     check_appearance(browser, "lock-thinned").await;
 

@@ -44,6 +44,7 @@ mod queue_page;
 mod queues;
 mod release;
 mod remedies;
+mod requests;
 mod search;
 mod secrets;
 mod selection;

@@ -11,10 +11,11 @@ use zooscope_protocol::{Timestamp, ZnodePath};
 
 use crate::api;
 use crate::browser::{scoped_timeout, sleep};
+use crate::components::change_count;
 use crate::lists::Ranking;
 use crate::router::{Router, SPAN};
 use crate::state::{
-    ClusterState, Fetch, Rewind, Stream, browser_time_ms, shows_files, use_fetch,
+    ClusterState, Fetch, PeriodChoice, Rewind, Stream, browser_time_ms, shows_files, use_fetch,
     utc_offset_minutes,
 };
 use crate::text::{self, ChartTimes};
@@ -59,9 +60,8 @@ pub(crate) struct ProfileChoice {
 struct Key {
     cluster: String,
     choice: ProfileChoice,
-    /// The parts of the URL on which the period depends: the chosen span, the zoom, and the past
-    /// moment that the page shows.
-    span: (String, Option<TimeRange>, Option<Timestamp>),
+    /// The parts of the URL on which the period depends. The others are empty.
+    period: PeriodChoice,
 }
 
 struct Loaded {
@@ -70,11 +70,19 @@ struct Loaded {
     profile: ContentionProfile,
 }
 
+#[derive(Clone, Copy)]
+enum Source {
+    /// A request for the profile alone.
+    Own(Fetch<Loaded>),
+    /// The request that also loads the contention map.
+    Map(Rewind),
+}
+
 /// A contention profile that is kept up to date. The last answer stays while the next one loads.
 /// All methods read signals.
 #[derive(Clone, Copy)]
 pub(crate) struct Profile {
-    fetch: Fetch<Loaded>,
+    source: Source,
     /// Whether the last answer is about this cluster, and no later request has failed.
     pub(crate) is_loaded: Memo<bool>,
     /// Whether the page should keep waiting for the first answer, instead of showing itself without
@@ -82,6 +90,15 @@ pub(crate) struct Profile {
     pub(crate) is_awaited: Memo<bool>,
     /// A counter that increases when the first answer for a new [`ProfileChoice`] arrives.
     pub(crate) choice_number: Memo<u32>,
+}
+
+impl Source {
+    fn error(self) -> Option<String> {
+        match self {
+            Self::Own(fetch) => Some(fetch.last_error()?.message()),
+            Self::Map(rewind) => rewind.error(),
+        }
+    }
 }
 
 impl Profile {
@@ -97,23 +114,41 @@ impl Profile {
             is_own == Some(true) && fetch.last_error().is_none()
         });
 
+        let key = Memo::new(move |_| fetch.last_value(|loaded| loaded.key.clone()));
+        let choice_number = change_count(move || key.with(|_| ()));
+        Self::new(Source::Own(fetch), is_loaded, choice_number)
+    }
+
+    /// Returns the Overview's profile of all locks, which [`Rewind`] loads together with the map.
+    pub(crate) fn of_overview() -> Self {
+        let rewind = expect_context::<Rewind>();
+
+        let choice = Memo::new(move |_| rewind.with_profile(|_, choice| choice.clone()));
+        let is_loaded = Memo::new(move |_| choice.read().is_some());
+        let choice_number = change_count(move || choice.with(|_| ()));
+        Self::new(Source::Map(rewind), is_loaded, choice_number)
+    }
+
+    fn new(source: Source, is_loaded: Memo<bool>, choice_number: Memo<u32>) -> Self {
         let is_late = RwSignal::new(false);
         scoped_timeout(move || _ = is_late.try_set(true), MAX_FIRST_WAIT);
         let is_awaited =
-            Memo::new(move |_| !is_late.get() && !is_loaded.get() && fetch.last_error().is_none());
+            Memo::new(move |_| !is_late.get() && !is_loaded.get() && source.error().is_none());
 
-        let key = Memo::new(move |_| fetch.last_value(|loaded| loaded.key.clone()));
         Self {
-            fetch,
+            source,
             is_loaded,
             is_awaited,
-            choice_number: crate::components::change_count(move || key.with(|_| ())),
+            choice_number,
         }
     }
 
     pub(crate) fn with<T>(self, read: impl FnOnce(&ContentionProfile) -> Option<T>) -> Option<T> {
         let is_loaded = self.is_loaded.get();
-        (self.fetch).last_value(|loaded| is_loaded.then(|| read(&loaded.profile))?)?
+        match self.source {
+            Source::Own(fetch) => fetch.last_value(|it| is_loaded.then(|| read(&it.profile))?)?,
+            Source::Map(rewind) => rewind.with_profile(|profile, _| read(profile))?,
+        }
     }
 
     pub(crate) fn with_chart<T>(self, read: impl FnOnce(&WaitingChart) -> Option<T>) -> Option<T> {
@@ -121,7 +156,13 @@ impl Profile {
     }
 
     pub(crate) fn times(self) -> Option<ChartTimes> {
-        self.fetch.last_value(|loaded| loaded.times)
+        match self.source {
+            Source::Own(fetch) => fetch.last_value(|loaded| loaded.times),
+            Source::Map(rewind) => rewind.with_profile(|profile, choice| {
+                let is_present = choice.zoom.is_none() && choice.moment.is_none() && !shows_files();
+                chart_times(profile, choice.moment, is_present)
+            }),
+        }
     }
 
     /// The row of a lock, a family or a hot key.
@@ -134,7 +175,7 @@ impl Profile {
 
     /// A sentence that says why there is no profile.
     pub(crate) fn error(self) -> Option<String> {
-        let error = self.fetch.last_error()?.message();
+        let error = self.source.error()?;
         Some(text::plain(&format!(
             "The history is not available. {error}"
         )))
@@ -175,15 +216,22 @@ fn load(choice: impl Fn() -> Option<ProfileChoice> + Send + Sync + 'static) -> F
     let info = expect_context::<ClusterState>().info;
     let key = Memo::new(move |_| {
         let choice = choice().filter(|_| info.read().is_some() || clock.files().is_some())?;
-        let span = match choice.period {
-            Period::Page => (router.query(SPAN), rewind.zoom.get(), clock.moment.get()),
-            Period::Last(_) => (String::new(), None, clock.moment.get()),
-            Period::Fixed(_) => Default::default(),
+        let period = match choice.period {
+            Period::Page => PeriodChoice {
+                span: router.query(SPAN),
+                zoom: rewind.zoom.get(),
+                moment: clock.moment.get(),
+            },
+            Period::Last(_) => PeriodChoice {
+                moment: clock.moment.get(),
+                ..PeriodChoice::default()
+            },
+            Period::Fixed(_) => PeriodChoice::default(),
         };
         Some(Key {
             cluster: router.cluster(),
             choice,
-            span,
+            period,
         })
     });
     let range_of = move |period| match period {
@@ -200,7 +248,7 @@ fn load(choice: impl Fn() -> Option<ProfileChoice> + Send + Sync + 'static) -> F
             let range = untrack(|| range_of(key.choice.period));
             // On a page that shows the past, the figures end at that moment, unless the user has
             // selected a period in the chart.
-            let moment = key.span.2.filter(|_| key.choice.selection.is_none());
+            let moment = key.period.moment.filter(|_| key.choice.selection.is_none());
             let is_present =
                 untrack(|| range.to >= clock.present() && !shows_files()) && moment.is_none();
 
@@ -222,14 +270,7 @@ fn load(choice: impl Fn() -> Option<ProfileChoice> + Send + Sync + 'static) -> F
                 last_range.try_set_value(answer.is_ok().then_some(range));
 
                 let profile = answer?;
-                let times = ChartTimes {
-                    range: TimeRange::between(
-                        profile.from,
-                        moment.map_or(profile.to, |it| it.min(profile.to)),
-                    ),
-                    is_present,
-                    offset_minutes: utc_offset_minutes(profile.to),
-                };
+                let times = chart_times(&profile, moment, is_present);
                 Ok(Loaded {
                     key,
                     times,
@@ -246,6 +287,20 @@ fn load(choice: impl Fn() -> Option<ProfileChoice> + Send + Sync + 'static) -> F
     fetch
 }
 
+/// Returns the period that the figures of a profile cover. It ends at `moment`, if there is one.
+fn chart_times(
+    profile: &ContentionProfile,
+    moment: Option<Timestamp>,
+    is_present: bool,
+) -> ChartTimes {
+    let to = moment.map_or(profile.to, |it| it.min(profile.to));
+    ChartTimes {
+        range: TimeRange::between(profile.from, to),
+        is_present,
+        offset_minutes: utc_offset_minutes(profile.to),
+    }
+}
+
 fn request(choice: &ProfileChoice, range: TimeRange) -> ContentionProfileRequest {
     ContentionProfileRequest {
         path: choice.path.clone(),
@@ -256,6 +311,7 @@ fn request(choice: &ProfileChoice, range: TimeRange) -> ContentionProfileRequest
         q: choice.text.clone(),
         client: choice.client.clone(),
         chart: choice.client.is_none(),
+        map: false,
         limit: Some(choice.limit.min(MAX_RANKED)),
     }
 }

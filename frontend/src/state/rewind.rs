@@ -2,14 +2,18 @@
 //! moment.
 //!
 //! The chart's data is the contention *map*: a row for each lock or client, and a column for each
-//! period, with the waiting in each cell.
+//! period, with the waiting in each cell. The map is loaded only where it is drawn. The Overview
+//! gets it as a part of its contention profile, so that its strips and its ranking take one
+//! request.
 
 use leptos::prelude::*;
 use zooscope_protocol::api::request::{
-    ContentionRequest, HistoryStepRequest, IncidentsRequest, RecordedPeriodRequest,
+    ContentionProfileRequest, ContentionRequest, HistoryStepRequest, IncidentsRequest,
+    RecordedPeriodRequest,
 };
 use zooscope_protocol::fact::Statement;
 use zooscope_protocol::fact::gap::GapCauseCode;
+use zooscope_protocol::history::contention::ContentionProfile;
 use zooscope_protocol::history::{
     ContentionBy, ContentionMap, Direction, Incident, RecordingGap, ThinnedPeriod,
 };
@@ -29,7 +33,9 @@ use crate::{api, text};
 const MIN_REFRESH_INTERVAL_MS: i64 = 2_000;
 const MAX_REFRESH_INTERVAL_MS: i64 = 10_000;
 const REFRESHES_PER_SPAN: i64 = 60;
-const MAX_ROWS: u32 = 50;
+/// The length of the Overview's ranking. It exceeds the number of rows, so that it also has the
+/// shares of locks that are listed for their problems.
+const MAX_RANKED: u32 = 20;
 const MAX_INCIDENTS: u32 = 200;
 
 #[rustfmt::skip]
@@ -57,11 +63,23 @@ pub(crate) static CONTENTION_ROWS: [UrlOption<ContentionBy>; 3] = [
     },
 ];
 
+/// The parts of the URL that choose the period of a page.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(crate) struct PeriodChoice {
+    pub(crate) span: String,
+    pub(crate) zoom: Option<TimeRange>,
+    /// The past moment that the page shows.
+    pub(crate) moment: Option<Timestamp>,
+}
+
 #[derive(Clone, Debug, PartialEq)]
 struct ChartRequest {
     cluster: String,
     range: TimeRange,
-    by: ContentionBy,
+    /// The grouping of the map's rows. `None` if the page draws no map.
+    by: Option<ContentionBy>,
+    /// Set if the page also ranks the locks. The ranking ends at the chosen moment.
+    ranked: Option<PeriodChoice>,
     /// Whether to load the incidents too. They can be several times as large as the map, and only
     /// the time bar and the timeline of a queue show them.
     with_incidents: bool,
@@ -69,7 +87,8 @@ struct ChartRequest {
 
 struct Chart {
     request: ChartRequest,
-    map: ContentionMap,
+    map: Option<ContentionMap>,
+    profile: Option<ContentionProfile>,
     axis: TimeRange,
     /// The time before the recording, if the map includes it.
     before_start: Option<RecordingGap>,
@@ -82,25 +101,53 @@ struct Chart {
     start: Option<Timestamp>,
 }
 
+impl ChartRequest {
+    /// Reads the sums that the page needs, with at most one request. A map alone is cheaper than a
+    /// profile, for which the console searches each ranked lock for a change.
+    async fn read_sums(
+        &self,
+        range: TimeRange,
+    ) -> Result<(Option<ContentionMap>, Option<ContentionProfile>), ApiError> {
+        let (from, to) = (Some(range.from), Some(range.to));
+
+        match (&self.ranked, self.by) {
+            (Some(choice), _) => {
+                let request = ContentionProfileRequest {
+                    from,
+                    to,
+                    selected_to: choice.moment.filter(|at| *at < range.to),
+                    map: true,
+                    limit: Some(MAX_RANKED),
+                    ..ContentionProfileRequest::default()
+                };
+                let mut profile = api::read(&self.cluster, &request).await?;
+                Ok((profile.map.take().map(|map| *map), Some(profile)))
+            }
+            (None, Some(by)) => {
+                let request = ContentionRequest {
+                    from,
+                    to,
+                    by,
+                    ..ContentionRequest::default()
+                };
+                Ok((Some(api::read(&self.cluster, &request).await?), None))
+            }
+            (None, None) => Ok((None, None)),
+        }
+    }
+}
+
 impl Chart {
     async fn load(request: ChartRequest) -> Result<Self, ApiError> {
-        let ChartRequest {
-            cluster, range, by, ..
-        } = &request;
+        let ChartRequest { cluster, range, .. } = &request;
         let period = api::read(cluster, &RecordedPeriodRequest {}).await;
         // A young recording is shorter than the requested range. The range is then fitted to it, so
         // that the chart is not mostly empty.
         let fitted = range.fitted(period.as_ref().ok().and_then(|period| period.since));
         let is_fitted = fitted != *range;
 
-        let contention = ContentionRequest {
-            from: Some(fitted.from),
-            to: Some(fitted.to),
-            by: *by,
-            family: None,
-            limit: Some(MAX_ROWS),
-        };
-        let map = api::read(cluster, &contention).await?;
+        let (map, profile) = request.read_sums(fitted).await?;
+        let from = map.as_ref().map_or(fitted.from, |map| map.from);
 
         let newest_incidents = IncidentsRequest {
             limit: Some(MAX_INCIDENTS),
@@ -113,14 +160,17 @@ impl Chart {
 
         let (start, mut recording_gaps, thinned) = match period {
             Ok(period) => (period.since, period.gaps, period.thinned),
-            Err(_) => (Some(map.from), map.gaps.clone(), Vec::new()),
+            Err(_) => {
+                let gaps = map.as_ref().map(|map| map.gaps.clone());
+                (Some(from), gaps.unwrap_or_default(), Vec::new())
+            }
         };
 
         // The time before the recording counts as a gap. It always goes into `recording_gaps`, but
         // is drawn only if the range was not fitted.
-        let begins_later = is_fitted || start.is_none_or(|start| start > map.from);
+        let begins_later = is_fitted || start.is_none_or(|start| start > from);
         let before_start = begins_later.then(|| RecordingGap {
-            since: map.from.min(range.from),
+            since: from.min(range.from),
             until: start,
             cause: Statement::without_fact(
                 GapCauseCode::BeforeRecording,
@@ -131,8 +181,9 @@ impl Chart {
 
         Ok(Self {
             request,
-            axis: map_axis(&map, fitted),
+            axis: map.as_ref().map_or(fitted, |map| map_axis(map, fitted)),
             map,
+            profile,
             before_start: before_start.filter(|_| !is_fitted),
             recording_gaps,
             thinned,
@@ -143,13 +194,14 @@ impl Chart {
 
     /// Returns the highest average number of waiters in any cell of the map.
     fn most_waiters(&self) -> f64 {
-        let rows = self
-            .map
+        let Some(map) = &self.map else { return 0.0 };
+
+        let rows = map
             .rows
             .iter()
-            .chain(&self.map.families)
-            .chain(&self.map.possible_elections);
-        rows.filter_map(|row| average_waiters(&self.map, &row.columns).highest())
+            .chain(&map.families)
+            .chain(&map.possible_elections);
+        rows.filter_map(|row| average_waiters(map, &row.columns).highest())
             .fold(0.0, f64::max)
     }
 }
@@ -202,9 +254,9 @@ pub(crate) struct Rewind {
     /// The top of the scale that all heat strips share.
     pub(crate) most_waiters: Memo<f64>,
     chart: Fetch<Chart>,
-    /// Whether the loaded map has the rows that the page shows. Its range may be that of an earlier
-    /// request.
-    has_map: Memo<bool>,
+    /// Whether the loaded chart has the rows that the page shows. Its range may be that of an
+    /// earlier request.
+    is_loaded: Memo<bool>,
 }
 
 impl Rewind {
@@ -242,11 +294,18 @@ impl Rewind {
                 Page::Queue(_) | Page::Problem(_) | Page::Incident(_)
             );
             let has_time_bar = clock.moment.get().is_some();
+            let has_map = has_time_bar || matches!(route.page, Page::Overview | Page::Problems);
+            let has_ranking = route.page == Page::Overview && by.get() == ContentionBy::Lock;
 
             (has_charts || has_time_bar).then(|| ChartRequest {
                 cluster: route.cluster,
                 range: range.get(),
-                by: by.get(),
+                by: has_map.then(|| by.get()),
+                ranked: has_ranking.then(|| PeriodChoice {
+                    span: router.query(SPAN),
+                    zoom: zoom.get(),
+                    moment: clock.moment.get(),
+                }),
                 with_incidents: has_time_bar || may_show_queue,
             })
         });
@@ -254,7 +313,7 @@ impl Rewind {
         let chart = use_fetch(move || request.get(), Chart::load);
         Effect::new(move || start.set_value(chart.last_value(|chart| chart.start).flatten()));
 
-        let has_map = Memo::new(move |_| {
+        let is_loaded = Memo::new(move |_| {
             let rows = |request: &ChartRequest| (request.cluster.clone(), request.by);
             let wanted = request.read().as_ref().map(rows);
             let loaded = chart.last_value(|chart| rows(&chart.request));
@@ -275,16 +334,33 @@ impl Rewind {
                 chart.last_value(Chart::most_waiters).unwrap_or_default()
             }),
             chart,
-            has_map,
+            is_loaded,
         }
     }
 
     /// Reads the map; `None` until it is loaded. Reactive.
     pub(crate) fn with_map<T>(self, read: impl FnOnce(&ContentionMap) -> T) -> Option<T> {
-        if !self.has_map.get() {
+        if !self.is_loaded.get() {
             return None;
         }
-        self.chart.last_value(|chart| read(&chart.map))
+        self.chart
+            .last_value(|chart| chart.map.as_ref().map(read))?
+    }
+
+    /// Reads the Overview's profile of all locks, and the choice for which it was loaded. Reactive.
+    pub(crate) fn with_profile<T>(
+        self,
+        read: impl FnOnce(&ContentionProfile, &PeriodChoice) -> T,
+    ) -> Option<T> {
+        if !self.is_loaded.get() {
+            return None;
+        }
+        self.chart.last_value(|chart| {
+            Some(read(
+                chart.profile.as_ref()?,
+                chart.request.ranked.as_ref()?,
+            ))
+        })?
     }
 
     /// Reads the last loaded chart, unless it belongs to a cluster that was shown earlier.
@@ -335,9 +411,8 @@ impl Rewind {
 
     /// The range of the chart. Reactive.
     pub(crate) fn axis(self) -> TimeRange {
-        let loaded = self
-            .with_map(|_| ())
-            .and(self.with_chart(|chart| chart.axis));
+        let loaded = self.with_chart(|chart| chart.axis);
+        let loaded = loaded.filter(|_| self.is_loaded.get());
         loaded.unwrap_or_else(|| self.range.get())
     }
 

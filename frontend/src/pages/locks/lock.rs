@@ -9,7 +9,6 @@ mod holds;
 use leptos::prelude::*;
 use zooscope_protocol::cluster::ensemble::UnknownWatches;
 use zooscope_protocol::finding::holds::HoldDoubt;
-use zooscope_protocol::history::LockTimeline;
 use zooscope_protocol::tree::lock::KindEvidence;
 use zooscope_protocol::tree::recipe::DeclaredKind;
 use zooscope_protocol::{Confidence, Finding, FindingScope, Lock, LockKind, ZnodePath};
@@ -20,7 +19,7 @@ use crate::components::{
     protection_note, section, setting_button, team_note, unless_lock_left_out, when,
 };
 use crate::pages::locks::explanation::SlowStory;
-use crate::pages::locks::summed_durations::{family_durations, profile_durations};
+use crate::pages::locks::summed_durations::{profile_durations, thinned_durations};
 use crate::panels::cells::watcher_row;
 use crate::panels::lanes::{LOCK_SPANS, LanesOptions, LockState, lanes_panel};
 use crate::panels::problem::parts::ProblemMemo;
@@ -49,6 +48,8 @@ struct Slowness {
     story: Memo<Option<SlowStory>>,
     /// Whether the timeline shows sums instead of single turns.
     is_wide: Memo<bool>,
+    /// Whether the recording has kept only the longest holds in a part of the timeline's range.
+    is_thinned: Memo<bool>,
     /// Whether the page is still waiting for the profile. It waits so that its layout does not
     /// change a moment after it appears.
     is_awaited: Memo<bool>,
@@ -60,13 +61,16 @@ impl Slowness {
         let rewind = expect_context::<Rewind>();
         let span = Memo::new(move |_| router.option(LOCK_SPAN, &LOCK_SPANS));
 
+        let is_thinned = Memo::new(move |_| !state.recording.thinned.read().is_empty());
+
         // The profile supplies the explanation of the slowness. It ignores a zoom to a short span,
-        // so that the explanation stays while the user looks at single turns.
+        // so that the explanation stays while the user looks at single turns. In a thinned period
+        // it follows every zoom, because it supplies the distributions there.
         let profile = Profile::follow(move || {
             let zoom = rewind
                 .zoom
                 .get()
-                .filter(|it| it.span_ms() > MAX_NARROW_SPAN_MS);
+                .filter(|it| it.span_ms() > MAX_NARROW_SPAN_MS || is_thinned.get());
             let span = span
                 .get()
                 .unwrap_or_else(|| router.option(SPAN, &CHART_SPANS));
@@ -104,6 +108,7 @@ impl Slowness {
             profile,
             story,
             is_wide,
+            is_thinned,
             is_awaited: Memo::new(move |_| {
                 profile.is_awaited.get() && !is_stuck.get() && state.has_holds()
             }),
@@ -266,7 +271,10 @@ fn warnings(state: LockState, path: &ZnodePath) -> AnyView {
 
 fn panels(state: LockState, slowness: Slowness, path: &ZnodePath, problem: ProblemMemo) -> AnyView {
     let Slowness {
-        profile, is_wide, ..
+        profile,
+        is_wide,
+        is_thinned,
+        ..
     } = slowness;
     let lanes_path = path.clone();
     let timeline = move || match is_wide.get() {
@@ -284,11 +292,6 @@ fn panels(state: LockState, slowness: Slowness, path: &ZnodePath, problem: Probl
     let lock = path.to_string();
     let remedy_path = path.clone();
 
-    // In a thinned period, the recording has kept only the longest holds.
-    let is_thinned = Memo::new(move |_| !state.recording.thinned.read().is_empty());
-    let own_path = path.clone();
-    let of_family = move || family_durations(own_path.clone(), loaded_range(state));
-
     let unknown_watches =
         Memo::new(move |_| UnknownWatches::note(&state.line.read().as_ref()?.unknown_watches));
     let watches_note =
@@ -301,7 +304,7 @@ fn panels(state: LockState, slowness: Slowness, path: &ZnodePath, problem: Probl
         <div class="lock-panels">
             {when(move || is_wide.get(), move || profile_durations(profile))}
             {when(move || has_turns() && !is_thinned.get(), move || distribution::distributions(state))}
-            {when(move || has_turns() && is_thinned.get(), of_family)}
+            {when(move || has_turns() && is_thinned.get(), move || thinned_durations(profile))}
             {when(move || !state.may_be_shared(), move || remedies::remedy_section(state.line, &remedy_path))}
         </div>
         {dynamic(move || unknown_watches.get().map(watches_note))}
@@ -328,16 +331,6 @@ fn watchers(state: LockState) -> AnyView {
         },
     )
     .into_any()
-}
-
-/// Returns the range of the loaded timeline. Unlike the range of the lanes, it does not move with
-/// each tick of the clock.
-fn loaded_range(state: LockState) -> Memo<TimeRange> {
-    Memo::new(move |_| {
-        let loaded = |timeline: &LockTimeline| TimeRange::between(timeline.from, timeline.to);
-        let loaded = state.recording.timeline.last_value(loaded);
-        loaded.unwrap_or_else(|| state.recording.range.get_untracked())
-    })
 }
 
 /// Renders the lock's recent events, and how the console recognised the lock.

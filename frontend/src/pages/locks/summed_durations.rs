@@ -2,20 +2,16 @@
 //! also cover holds that were thinned out of the recording.
 
 use leptos::prelude::*;
-use zooscope_protocol::ZnodePath;
-use zooscope_protocol::api::request::FamilyStatisticsRequest;
 use zooscope_protocol::history::Percentiles;
 use zooscope_protocol::history::contention::TurnFigures;
 
 use super::waiting::change_of;
 use crate::components::{dynamic, footnote, time_shapes};
 use crate::format::{format_latency, or_unknown};
-use crate::panels::charts::use_history;
 use crate::panels::histogram::{percentile_figures, scale_labels};
 use crate::panels::profile::Profile;
-use crate::state::utc_offset_minutes;
 use crate::text;
-use crate::timeline::{HistogramScale, TimeRange};
+use crate::timeline::HistogramScale;
 
 /// The percentiles of some durations, and the counts in the buckets of their histogram.
 type Recorded = (Option<Percentiles>, Vec<u32>);
@@ -31,7 +27,29 @@ struct Durations {
 /// Renders the distributions of a profile. If the waiting has changed, it shows the durations since
 /// the change beside the earlier ones.
 pub(super) fn profile_durations(profile: Profile) -> AnyView {
-    let durations = Memo::new(move |_| {
+    panel("summed-durations", use_durations(profile), ().into_any())
+}
+
+/// Renders the distributions below the lanes of a thinned period. A note gives the number of
+/// acquisitions, because the lanes show only the longest holds.
+pub(super) fn thinned_durations(profile: Profile) -> AnyView {
+    let durations = use_durations(profile);
+
+    let note = Memo::new(move |_| {
+        profile.error().or_else(|| {
+            let is_partial = profile.with(|it| Some(it.is_partial))?;
+            Some(text::summed_acquisitions(
+                &durations.read().as_ref()?.now,
+                is_partial,
+            ))
+        })
+    });
+    let note = dynamic(move || note.get().map(footnote));
+    panel("thinned-durations", durations, note.into_any())
+}
+
+fn use_durations(profile: Profile) -> Memo<Option<Durations>> {
+    Memo::new(move |_| {
         let times = profile.times()?;
         let (period, now, before) = match change_of(profile) {
             Some(change) => (times.of_change(&change), change.after, Some(change.before)),
@@ -46,47 +64,7 @@ pub(super) fn profile_durations(profile: Profile) -> AnyView {
             now,
             before,
         })
-    });
-    panel("summed-durations", durations, ().into_any())
-}
-
-/// Renders the distributions for the family that the lock at `path` belongs to.
-pub(super) fn family_durations(path: ZnodePath, range: Memo<TimeRange>) -> AnyView {
-    let own_path = path.clone();
-    let statistics = use_history(range, move |range| {
-        Some(FamilyStatisticsRequest {
-            path: own_path.clone(),
-            from: Some(range.from),
-            to: Some(range.to),
-        })
-    });
-
-    let durations = Memo::new(move |_| {
-        statistics.last_value(|(_, all)| Durations {
-            period: text::time_range(
-                TimeRange::between(all.from, all.to),
-                utc_offset_minutes(all.from),
-            ),
-            now: TurnFigures {
-                held: all.held,
-                waited: all.waited,
-                held_histogram: all.held_histogram.clone(),
-                waited_histogram: all.waited_histogram.clone(),
-                ..TurnFigures::default()
-            },
-            before: None,
-        })
-    });
-
-    let note = Memo::new(move |_| match statistics.last_error() {
-        Some(error) => Some(text::plain(&format!(
-            "The history is not available. {}",
-            error.message()
-        ))),
-        None => statistics.last_value(|(_, all)| text::family_statistics(all, &path)),
-    });
-    let note = dynamic(move || note.get().map(footnote));
-    panel("family-statistics", durations, note.into_any())
+    })
 }
 
 fn panel(testid: &'static str, durations: Memo<Option<Durations>>, note: AnyView) -> AnyView {

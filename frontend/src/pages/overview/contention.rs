@@ -14,7 +14,7 @@ use crate::lists::{LockLine, contention_lines};
 use crate::panels::cells::{blocked_waiters, holder_names, time_held};
 use crate::panels::heat::{heat_legend, heat_strip};
 use crate::panels::list::Row;
-use crate::panels::profile::{Profile, ProfileChoice};
+use crate::panels::profile::Profile;
 use crate::panels::ranking::{
     Cause, ChosenLocks, cause_text, in_use_at, lock_weights, ranked_lines, share_of,
 };
@@ -28,9 +28,6 @@ use zooscope_protocol::stream::view::Overview as Summary;
 /// screen that is 900 pixels high.
 const MAX_ROWS: usize = 10;
 const MAX_ROWS_BELOW_PROBLEMS: usize = 6;
-/// The length of the requested ranking. It exceeds the number of rows, so that it also has the
-/// shares of locks that are listed for their problems.
-const MAX_RANKED: u32 = 20;
 
 #[derive(Clone, PartialEq, Eq, Hash)]
 enum Entry {
@@ -52,12 +49,7 @@ pub(super) fn contention_section(summary: Memo<Summary>) -> AnyView {
     let problems = expect_context::<OpenProblems>();
     let clock = expect_context::<Stream>().clock;
 
-    let profile = Profile::follow(move || {
-        (rewind.by.get() == ContentionBy::Lock).then(|| ProfileChoice {
-            limit: MAX_RANKED,
-            ..ProfileChoice::default()
-        })
-    });
+    let profile = Profile::of_overview();
     let is_pointed = RwSignal::new(false);
     let ranking = profile.ranking(lock_weights, is_pointed.into());
     let ranked = Memo::new(move |_| ranked_lines(&ranking.read(), profile));

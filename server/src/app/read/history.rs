@@ -355,12 +355,28 @@ impl Read for ContentionRequest {
 
 impl Read for ContentionProfileRequest {
     async fn answer(self, source: Source) -> Result<ContentionProfile, Refusal> {
+        const MAP_ROWS: usize = 50;
+
         let limit = check_limit(self.limit, 50)?;
         let times = time_range(&source, self.from, self.to)?;
+        let reader = source.visible.visibility.clone();
+        // A map shows the time before the first sums as unrecorded.
+        let scope = match self.map {
+            true => Scope::Locks,
+            false => Scope::LocksSinceRecorded,
+        };
 
         let answer = with_sums(&source, move |read| {
-            let sums = read(times, Scope::LocksSinceRecorded)?;
-            Ok(profile(&sums, &self, limit))
+            let sums = read(times, scope)?;
+            let by_lock = ContentionRequest::default();
+            let map = self
+                .map
+                .then(|| contention_map(&sums, &by_lock, MAP_ROWS, &reader));
+
+            Ok(ContentionProfile {
+                map: map.map(Box::new),
+                ..profile(&sums, &self, limit)
+            })
         });
         answer.await
     }

@@ -141,6 +141,7 @@ pub fn profile(
         other_clients,
         gaps: range.gaps.clone(),
         chart,
+        map: None,
     }
 }
 

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use crate::cluster::ensemble::EnsembleMark;
 use crate::fact::Statement;
 use crate::fact::wait_cause::{WaitCause, WaitCauseCode};
-use crate::history::{Percentiles, RecordingGap};
+use crate::history::{ContentionMap, Percentiles, RecordingGap};
 use crate::{Timestamp, ZnodePath};
 
 /// How much clients have waited in a time range, and why. The profile covers all locks, one lock,
@@ -20,7 +20,8 @@ pub struct ContentionProfile {
     /// The lock or the pattern of the family. `None` for all locks.
     pub path: Option<ZnodePath>,
     /// The start of the range. The console stores totals for fixed intervals, so the requested
-    /// range is widened to whole intervals. It begins with the first interval that was recorded.
+    /// range is widened to whole intervals. Without a `map`, it begins with the first interval that
+    /// was recorded.
     pub from: Timestamp,
     /// The end of the range, which is never in the future.
     pub to: Timestamp,
@@ -53,6 +54,9 @@ pub struct ContentionProfile {
     pub gaps: Vec<RecordingGap>,
     /// The waiting over time. Set only if the request asks for it.
     pub chart: Option<WaitingChart>,
+    /// The contention map of the same totals, with up to 50 rows. Set only if the request asks for
+    /// it.
+    pub map: Option<Box<ContentionMap>>,
 }
 
 /// The waiting time, in at most 75 bars whose width is a round duration. Divide a bar by its

@@ -209,7 +209,7 @@ impl Request for LoadHistoryRequest {
 }
 
 /// How long clients were blocked, and how often they acquired locks, in a time range.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct ContentionRequest {
@@ -260,6 +260,9 @@ pub struct ContentionProfileRequest {
     /// Whether to include a chart of the waiting over time.
     #[serde(default)]
     pub chart: bool,
+    /// Whether to include the contention map of all locks in the range, by lock.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub map: bool,
     /// The maximum number of locks, and of clients, 1 to 10,000. The default is 50.
     pub limit: Option<u32>,
 }
@@ -305,6 +308,9 @@ impl Redact for ContentionMap {
 /// Hidden locks and masked names were left out before anything was added up.
 impl Redact for ContentionProfile {
     fn redact(&mut self, reader: &dyn Reader) {
+        if let Some(map) = &mut self.map {
+            map.redact(reader);
+        }
         self.gaps.redact(reader);
     }
 }
