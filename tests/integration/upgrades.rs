@@ -15,6 +15,7 @@ use serde_json::{Value, json};
 use zooscope_protocol::Timestamp;
 use zooscope_protocol::api::LockBody;
 use zooscope_protocol::api::cluster_settings::ClusterList;
+use zooscope_protocol::history::contention::ContentionProfile;
 use zooscope_protocol::history::queue::QueueHistory;
 use zooscope_protocol::history::{ContentionMap, IncidentPage, LockTimeline, RecordedPeriod};
 
@@ -148,6 +149,13 @@ async fn assert_history(console: &ApiClient) {
     assert!(queue.depth.contains(&Some(3.0)), "{queue:?}");
     let contention: ContentionMap = console.get_json(&url("contention?")).await;
     assert!(contention.row(LOCK).unwrap().blocked_ms > 10_000);
+
+    // The waiting either has a holder who caused it, or the profile says that holders are unknown.
+    let profile: ContentionProfile = console
+        .get_json(&url(&format!("profile?path={LOCK}&")))
+        .await;
+    let has_holder = profile.clients.iter().any(|client| client.caused_ms > 0);
+    assert_ne!(has_holder, profile.figures.lacks_holders, "{profile:?}");
 
     let incidents: IncidentPage = console.get_json("/clusters/test/incidents").await;
     let holder = first.session.unwrap();

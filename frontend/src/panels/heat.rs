@@ -35,10 +35,14 @@ fn waiters_of(map: &ContentionMap, by: ContentionBy, name: &str) -> Option<Steps
     let is_complete =
         !map.may_have_left_out(name) && (by == ContentionBy::Lock) == name.starts_with('/');
 
-    match map.row(name) {
-        Some(row) => Some(average_waiters(map, &row.columns)),
-        None => is_complete.then(|| average_waiters(map, &vec![0; map.total.len()])),
-    }
+    let mut waiters = match map.row(name) {
+        Some(row) => average_waiters(map, &row.columns),
+        None => is_complete.then(|| average_waiters(map, &vec![0; map.total.len()]))?,
+    };
+    waiters
+        .0
+        .retain(|(since, _)| Some(*since) >= map.holders_since);
+    Some(waiters)
 }
 
 /// Returns a trend on the time axis of the contention map. The trend has no values until the map is

@@ -3,7 +3,8 @@
 
 use zooscope_protocol::history::Percentiles;
 use zooscope_protocol::history::contention::{
-    ClientFigures, ContentionProfile, RankedLock, TurnFigures, WaitChange, WaitExplanation,
+    ClientFigures, ContentionProfile, RankedLock, TurnFigures, UNKNOWN_HOLDERS, WaitChange,
+    WaitExplanation,
 };
 use zooscope_protocol::text::duration::{format_duration, format_short_duration};
 
@@ -152,15 +153,26 @@ fn ranking(profile: &ContentionProfile) -> String {
 
 fn clients(profile: &ContentionProfile) -> String {
     let whole = &profile.figures;
+    let has_holders = !whole.lacks_holders;
     let row = |client: &ClientFigures| {
         [
             match client.name.is_empty() {
                 true => "(others)".to_owned(),
                 false => cell(&client.name),
             },
-            cell(whole.waiting_ms.map(|_| share(client.caused_ms, whole))),
+            cell(
+                whole
+                    .waiting_ms
+                    .filter(|_| has_holders)
+                    .map(|_| share(client.caused_ms, whole)),
+            ),
             cell(whole.waiting_ms.map(|_| share(client.waited_ms, whole))),
-            cell(whole.acquisitions.map(|_| client.acquisitions)),
+            cell(
+                whole
+                    .acquisitions
+                    .filter(|_| has_holders)
+                    .map(|_| client.acquisitions),
+            ),
             cell(whole.gave_up.map(|_| client.gave_up)),
             cell(client.typical_hold_ms.map(format_short_duration)),
         ]
@@ -170,8 +182,9 @@ fn clients(profile: &ContentionProfile) -> String {
     // than 0.5% of the waiting time. Each handover leaves a few milliseconds of waiting that belong
     // to no client, and that alone is not worth a row.
     let others = Some(&profile.other_clients).filter(|others| {
-        let waiting_ms = others.caused_ms.max(others.waited_ms);
-        others.acquisitions + others.gave_up > 0 || Some(200 * waiting_ms) > whole.waiting_ms
+        let is_notable = |waiting_ms: u64| Some(200 * waiting_ms) > whole.waiting_ms;
+        let has_held = others.acquisitions + others.gave_up > 0 || is_notable(others.caused_ms);
+        is_notable(others.waited_ms) || has_holders && has_held
     });
     let headings = [
         "CLIENT",
@@ -197,6 +210,9 @@ fn remarks(profile: &ContentionProfile) -> Vec<String> {
         remarks.push("Too little is known about its turns for an explanation.".to_owned());
     }
 
+    if figures.lacks_holders && profile.path.is_some() {
+        remarks.push(UNKNOWN_HOLDERS.to_owned());
+    }
     if !profile.possible_elections.is_empty() {
         let paths = profile
             .possible_elections
@@ -244,4 +260,31 @@ fn percentiles(durations: Option<Percentiles>) -> String {
             .map(format_short_duration)
             .join(" / ")
     }))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn old_sums_give_a_client_no_caused_share() {
+        let shares = |lacks_holders| {
+            let profile = ContentionProfile {
+                figures: TurnFigures {
+                    waiting_ms: Some(6_000),
+                    lacks_holders,
+                    ..TurnFigures::default()
+                },
+                clients: vec![ClientFigures {
+                    name: "10.0.0.5".to_owned(),
+                    waited_ms: 6_000,
+                    ..ClientFigures::default()
+                }],
+                ..ContentionProfile::default()
+            };
+            clients(&profile).matches('%').count()
+        };
+
+        assert_eq!([false, true].map(shares), [2, 1]);
+    }
 }

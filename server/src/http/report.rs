@@ -5,6 +5,7 @@ use axum::http::header;
 use axum::response::{IntoResponse, Response};
 use zooscope_protocol::api::request::{ContentionProfileRequest, ProblemRequest};
 use zooscope_protocol::finding::summary::Phrase;
+use zooscope_protocol::history::contention::UNKNOWN_HOLDERS;
 use zooscope_protocol::history::problem::{
     ProblemClient, ProblemDetail, ProblemItem, ProblemRow, ProblemState, ProblemStep,
 };
@@ -49,7 +50,7 @@ pub(super) async fn respond(
 }
 
 /// Returns the report's section on why clients have waited for the problem's lock, starting an hour
-/// before the problem. Returns `None` if there is no explanation.
+/// before the problem. Returns `None` if there is nothing to say about the cause.
 async fn contention(
     context: &ClusterContext,
     problem: &ProblemRow,
@@ -70,7 +71,10 @@ async fn contention(
     };
     let profile = context.read(request).await.ok()?;
 
-    let explanation = profile.explanation?;
+    let Some(explanation) = profile.explanation else {
+        let is_unknown = profile.figures.lacks_holders && profile.figures.waiting_ms > Some(0);
+        return is_unknown.then(|| format!("## Contention\n\n{UNKNOWN_HOLDERS}"));
+    };
     let since = explanation.change.as_ref().map(|change| change.since);
     let period = match explanation.change.and_then(|change| change.until) {
         Some(until) => format!("From {:#} to {until:#}", since?),

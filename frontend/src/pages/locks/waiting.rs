@@ -5,7 +5,9 @@ use std::sync::Arc;
 use leptos::prelude::*;
 use zooscope_protocol::Timestamp;
 use zooscope_protocol::history::ContentionBy;
-use zooscope_protocol::history::contention::{Bars, TurnFigures, WaitChange, WaitingChart};
+use zooscope_protocol::history::contention::{
+    Bars, TurnFigures, UNKNOWN_HOLDERS, WaitChange, WaitingChart,
+};
 
 use crate::components::{
     ChartMark, Plot, dynamic, gap_legend, legend_entry, mark_labels, percent, short_time,
@@ -48,6 +50,7 @@ pub(super) fn ranked_layers(
     let waiters = ranking_of(|chart| &chart.waiters);
 
     Memo::new(move |_| {
+        let has_unknown = rewind.by.get() == ContentionBy::Holder && lacks_holders(profile);
         let layers = profile.with_chart(|chart| {
             let (series, ranking) = match rewind.by.get() {
                 ContentionBy::Lock => (&chart.locks, locks.read()),
@@ -61,22 +64,39 @@ pub(super) fn ranked_layers(
                     name: name.clone(),
                 })
             });
-            Some(with_others(chart, layers.collect(), OTHERS_CLASS))
+            Some(with_others(
+                chart,
+                layers.collect(),
+                OTHERS_CLASS,
+                has_unknown,
+            ))
         });
         layers.unwrap_or_default()
     })
 }
 
-/// Adds a layer for the rest of the waiting, if there is any.
+/// Whether the clients that caused some of the profile's waiting were not recorded. Reactive.
+pub(super) fn lacks_holders(profile: Profile) -> bool {
+    profile.with(|it| Some(it.figures.lacks_holders)) == Some(true)
+}
+
+/// Adds a layer for the rest of the waiting, if there is any. `has_unknown` says that a part of
+/// that rest may belong to the other layers.
 pub(super) fn with_others(
     chart: &WaitingChart,
     mut layers: Vec<Layer>,
     class: &'static str,
+    has_unknown: bool,
 ) -> Vec<Layer> {
     let millis = remaining_waiting(chart, &layers);
     if millis.iter().any(|millis| *millis > 0) {
         layers.push(Layer {
-            name: "others".to_owned(),
+            name: if has_unknown {
+                "others or unknown"
+            } else {
+                "others"
+            }
+            .to_owned(),
             class,
             millis,
         });
@@ -369,6 +389,7 @@ pub(super) fn waiting_notes(profile: Profile) -> AnyView {
                 let has_standbys = !profile.possible_elections.is_empty();
                 let note = has_standbys.then_some(text::POSSIBLE_STANDBYS);
                 let note = note.or(has_unseen.then_some(text::UNSEEN_WAITERS));
+                let note = note.or(figures.lacks_holders.then_some(UNKNOWN_HOLDERS));
                 Some(
                     note.or(profile.is_partial.then_some(text::PARTIAL_SUMS))?
                         .to_owned(),

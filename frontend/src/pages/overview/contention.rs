@@ -3,11 +3,12 @@
 
 use leptos::prelude::*;
 use zooscope_protocol::history::ContentionBy;
+use zooscope_protocol::history::contention::UNKNOWN_HOLDERS;
 use zooscope_protocol::{Lock, LockFamily, ZnodePath};
 
 use crate::components::{
-    absence_note, dynamic, harm_level, keyed_rows, latest, level_mark, lock_level, mark_legend,
-    option_control, path_text, prose, time_axis, when,
+    absence_note, dynamic, footnote, harm_level, keyed_rows, latest, level_mark, lock_level,
+    mark_legend, option_control, path_text, prose, time_axis, when,
 };
 use crate::format::{Level, escape_invisible, format_duration_seconds, format_number, or_unknown};
 use crate::lists::{LockLine, contention_lines};
@@ -85,13 +86,15 @@ pub(super) fn contention_section(summary: Memo<Summary>) -> AnyView {
         clients.unwrap_or_default()
     });
     let is_empty = Memo::new(move |_| rows.with(Vec::is_empty));
+    let lacks_holders =
+        Memo::new(move |_| rewind.with_map(|map| map.holders_since).flatten().is_some());
 
     let empty_text = move || {
         let text = match rewind.by.get() {
             ContentionBy::Lock if summary.read().held == 0 => "No lock is held.",
             _ => "No waiting was counted.",
         };
-        is_empty.get().then(|| absence_note(text))
+        (is_empty.get() && !lacks_holders.get()).then(|| absence_note(text))
     };
 
     let error = move || {
@@ -131,6 +134,7 @@ pub(super) fn contention_section(summary: Memo<Summary>) -> AnyView {
                 <tbody>{keyed_rows(move || rows.get(), move |entry, _| map_row(sources, entry))}</tbody>
             </table>
             {dynamic(empty_text)}
+            {when(move || lacks_holders.get(), || footnote(UNKNOWN_HOLDERS))}
             {dynamic(move || rewind.with_map(|map| mark_legend(&map.marks))?)}
             {dynamic(error)}
         </section>
@@ -217,7 +221,10 @@ fn map_row(sources: Sources, entry: Entry) -> AnyView {
 fn total_cell(name: String) -> AnyView {
     let rewind = expect_context::<Rewind>();
     let total = move || {
-        let total_ms = rewind.with_map(|map| Some(map.row(&name)?.blocked_ms));
+        let total_ms = rewind.with_map(|map| {
+            let row = map.row(&name).filter(|_| map.holders_since.is_none())?;
+            Some(row.blocked_ms)
+        });
         or_unknown(total_ms.flatten().map(format_duration_seconds))
     };
 

@@ -450,6 +450,9 @@ pub struct ContentionMap {
     /// They are not counted in `left_out`. The value is at least 1 if some waits were stored only
     /// under the name of their family, and not of their lock.
     pub members_left_out: u32,
+    /// Set if the rows are holders, and an earlier version recorded the columns before this time.
+    /// That version did not count who caused the waiting, so the rows are unknown there.
+    pub holders_since: Option<Timestamp>,
     /// The gaps in the range.
     pub gaps: Vec<RecordingGap>,
     /// The elections and outages of ZooKeeper in the range, the oldest first.

@@ -2,7 +2,7 @@
 //! client its holds and the waiting that it caused and suffered.
 
 use leptos::prelude::*;
-use zooscope_protocol::history::contention::{ClientFigures, ContentionProfile};
+use zooscope_protocol::history::contention::{ClientFigures, ContentionProfile, TurnFigures};
 
 use super::head::present_line;
 use crate::components::{dynamic, keyed_rows, latest, percent, text_of, time_shapes, when};
@@ -10,7 +10,7 @@ use crate::format::{escape_invisible, format_latency, or_unknown};
 use crate::lists::{OTHERS_CLASS, Ranking};
 use crate::pages::locks::explanation::SlowStory;
 use crate::pages::locks::waiting::{
-    bar_note, change_of, comparison, waiting_chart, waiting_notes, with_others,
+    bar_note, change_of, comparison, lacks_holders, waiting_chart, waiting_notes, with_others,
 };
 use crate::panels::lanes::{LockState, range_control};
 use crate::panels::profile::Profile;
@@ -23,17 +23,17 @@ use crate::timeline::{Layer, bar_axis, value_bars};
 const MAX_CLIENTS: usize = 12;
 const BLAMED_CLASS: &str = "series-blamed";
 
-/// Returns the figures of the clients and the sum of their waiting. If the profile has found a
+/// Returns the figures of the clients and the totals of the same time. If the profile has found a
 /// change in the amount of waiting, they cover only the time since that change. Otherwise they
 /// cover the whole range.
-fn clients(profile: &ContentionProfile) -> (&[ClientFigures], Option<u64>) {
+fn clients(profile: &ContentionProfile) -> (&[ClientFigures], &TurnFigures) {
     match profile
         .explanation
         .as_ref()
         .and_then(|it| it.change.as_ref())
     {
-        Some(change) => (&change.clients, change.after.waiting_ms),
-        None => (&profile.clients, profile.figures.waiting_ms),
+        Some(change) => (&change.clients, &change.after),
+        None => (&profile.clients, &profile.figures),
     }
 }
 
@@ -65,6 +65,8 @@ impl Holders {
             false => OTHERS_CLASS,
         };
 
+        let lacks_holders = lacks_holders(self.profile);
+
         self.profile.with_chart(|chart| {
             let ranking = self.ranking.read();
             let layers = ranking.names.iter().filter_map(|name| {
@@ -79,7 +81,7 @@ impl Holders {
                     name: name.clone(),
                 })
             });
-            Some(with_others(chart, layers.collect(), rest))
+            Some(with_others(chart, layers.collect(), rest, lacks_holders))
         })
     }
 }
@@ -189,10 +191,13 @@ fn client_row(holders: Holders, name: String) -> AnyView {
                 .cloned()
         })
     });
-    let share = move |part: fn(&ClientFigures) -> u64| {
+    let share = move |part: fn(&ClientFigures, &TurnFigures) -> Option<u64>| {
         share_bar(move || {
-            let all_ms = profile.with(|it| clients(it).1)?;
-            Some(part(own.read().as_ref()?) as f64 / all_ms.max(1) as f64)
+            let own = own.get()?;
+            profile.with(|it| {
+                let all = clients(it).1;
+                Some(part(&own, all)? as f64 / all.waiting_ms?.max(1) as f64)
+            })
         })
     };
     let bars = move || {
@@ -225,8 +230,8 @@ fn client_row(holders: Holders, name: String) -> AnyView {
             <td class="c-holds"><div>{time_shapes(Vec::new, bars, Vec::new)} {dynamic(change_line)}</div></td>
             <th scope="row" class="c-client"><a href=href title=label.clone()>{label.clone()}</a></th>
             <td class="c-hold right num">{text_of(own, |own| or_unknown(own.typical_hold_ms.map(format_latency)))}</td>
-            <td class="c-caused">{share(|own| own.caused_ms)}</td>
-            <td class="c-suffered">{share(|own| own.waited_ms)}</td>
+            <td class="c-caused">{share(|own, all| (!all.lacks_holders).then_some(own.caused_ms))}</td>
+            <td class="c-suffered">{share(|own, _| Some(own.waited_ms))}</td>
         </tr>
     }
     .into_any()

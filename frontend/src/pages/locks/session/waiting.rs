@@ -2,7 +2,7 @@
 
 use leptos::prelude::*;
 use zooscope_protocol::Session;
-use zooscope_protocol::history::contention::RankedLock;
+use zooscope_protocol::history::contention::{RankedLock, UNKNOWN_HOLDERS};
 use zooscope_protocol::zookeeper::address::host_of;
 
 use crate::components::{dynamic, footnote, path_text, section, skeleton, when};
@@ -33,9 +33,13 @@ pub(super) fn waiting_section(session: Memo<Option<Session>>) -> AnyView {
     });
 
     let locks = Memo::new(move |_| profile.with(|it| Some(it.locks.clone())));
+    let lacks_holders = Memo::new(move |_| profile.with(|it| Some(it.figures.lacks_holders)));
     let content = move || match (locks.get(), profile.error()) {
         (_, Some(error)) => footnote(error),
         (None, None) => skeleton(2),
+        (Some(locks), None) if locks.is_empty() && lacks_holders.get() == Some(true) => {
+            footnote(UNKNOWN_HOLDERS)
+        }
         (Some(locks), None) if locks.is_empty() => {
             let name = escape_invisible(&name.get().unwrap_or_default());
             footnote(format!("No waiting is recorded under the name {name}."))
@@ -79,17 +83,19 @@ fn lock_row(lock: &RankedLock) -> AnyView {
         None => Page::Lock(lock.path.to_string()),
     };
 
-    let part = |millis: u64| {
+    let part = |millis: Option<u64>| {
         let all_ms = lock.figures.waiting_ms.filter(|all| *all > 0);
-        let share = all_ms.map(|all| format!(" ({})", text::share(millis as f64 / all as f64)));
-        view! { <td class="right num">{format_latency(millis)} <span class="quiet">{share}</span></td> }
+        let share = millis
+            .zip(all_ms)
+            .map(|(own, all)| format!(" ({})", text::share(own as f64 / all as f64)));
+        view! { <td class="right num">{or_unknown(millis.map(format_latency))} <span class="quiet">{share}</span></td> }
     };
 
     view! {
         <tr>
             <td><a class="link mono" href=router.live_href(page)>{path_text(lock.path.as_str())}</a></td>
-            {part(own.caused_ms)}
-            {part(own.waited_ms)}
+            {part((!lock.figures.lacks_holders).then_some(own.caused_ms))}
+            {part(Some(own.waited_ms))}
             <td class="right num">{or_unknown(own.typical_hold_ms.map(format_latency))}</td>
         </tr>
     }

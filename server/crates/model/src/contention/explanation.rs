@@ -437,6 +437,15 @@ impl<'a> History<'a> {
     /// evenly. Returns `None` if most holders have no name, or if nearly all are known only by one
     /// shared host.
     fn main_holder(&self) -> Option<WaitCause> {
+        // Any client may have caused the waiting that an earlier version recorded.
+        if self
+            .range
+            .holders_since(self.subject.columns.clone())
+            .is_some()
+        {
+            return None;
+        }
+
         let sums = &self.subject.sums;
         let holders = sums.clients.iter().filter(|(_, own)| own.caused_ms > 0);
         let mut holders = Vec::from_iter(holders.map(|(name, own)| (own.caused_ms, name)));

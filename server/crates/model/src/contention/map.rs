@@ -48,6 +48,8 @@ pub fn contention_map(
         items: (range.columns.iter().map(|it| it.items.filter(|_| sees_all))).collect(),
         total: vec![0; count],
         acquisitions: vec![0; count],
+        holders_since: (range.holders_since(range.all_columns()))
+            .filter(|_| request.by == ContentionBy::Holder),
         ..ContentionMap::default()
     };
 

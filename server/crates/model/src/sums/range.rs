@@ -130,6 +130,16 @@ impl SumsRange {
         columns
     }
 
+    /// Returns the end of the last of these columns that an earlier version wrote, if there is one.
+    /// Such a column does not say who caused its waiting.
+    pub fn holders_since(&self, mut columns: Range<usize>) -> Option<Timestamp> {
+        let last = columns.rfind(|column| {
+            let coverage = self.columns.get(*column);
+            coverage.is_some_and(|it| it.recorded_ms > 0 && !it.has_all_sums)
+        })?;
+        Some(self.grid.start_of(last + 1))
+    }
+
     pub fn sum(cells: &[&Cell], columns: &Range<usize>) -> LockSums<ClientName> {
         let mut sums = LockSums::default();
         for cell in cells.iter().filter(|cell| columns.contains(&cell.column)) {
@@ -147,7 +157,7 @@ impl SumsRange {
         columns: Range<usize>,
         is_one_lock: bool,
     ) -> TurnFigures {
-        let recorded = self.columns.get(columns).unwrap_or_default().iter();
+        let recorded = self.columns.get(columns.clone()).unwrap_or_default().iter();
         let recorded = Vec::from_iter(recorded.filter(|column| column.recorded_ms > 0));
         let recorded_ms: u64 = recorded.iter().map(|column| column.recorded_ms).sum();
 
@@ -174,6 +184,7 @@ impl SumsRange {
             requests: has_all_sums.then(|| total.requests()),
             acquisitions: has_acquisitions.then_some(total.acquired),
             gave_up: (has_all_sums && !sums.has_unseen_waiters).then_some(total.gave_up),
+            lacks_holders: self.holders_since(columns).is_some(),
             held: sums.holds.percentiles(),
             mean_hold_ms: total.held_ms.checked_div(total.holds),
             waited: sums.waits.percentiles(),

@@ -12,6 +12,9 @@ use crate::fact::wait_cause::{WaitCause, WaitCauseCode};
 use crate::history::{ContentionMap, Percentiles, RecordingGap};
 use crate::{Timestamp, ZnodePath};
 
+/// The note for figures that have [`TurnFigures::lacks_holders`].
+pub const UNKNOWN_HOLDERS: &str = "The clients that caused the waiting are unknown, because an earlier version recorded a part of this time.";
+
 /// How much clients have waited in a time range, and why. The profile covers all locks, one lock,
 /// or one family (sibling locks whose names differ only in a number or an id).
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
@@ -159,6 +162,11 @@ pub struct TurnFigures {
     pub requests: Option<u64>,
     pub acquisitions: Option<u64>,
     pub gave_up: Option<u64>,
+    /// Whether an earlier version recorded a part of the time, and counted only the waiting of each
+    /// client. The clients' `caused_ms`, holds, acquisitions and give-ups then lack that part, so
+    /// their true values are unknown.
+    #[serde(default)]
+    pub lacks_holders: bool,
     /// The hold times, from when a znode is first in line until it is deleted. A hold counts when
     /// it ends, if the console saw its start.
     pub held: Option<Percentiles>,
@@ -221,7 +229,7 @@ pub struct ClientFigures {
     /// How long the client has waited.
     pub waited_ms: u64,
     /// How long others have waited while this client held a lock. Simultaneous holders share that
-    /// time equally.
+    /// time equally. The value is incomplete if the figures of the same time have `lacks_holders`.
     pub caused_ms: u64,
 }
 

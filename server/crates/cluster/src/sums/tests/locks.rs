@@ -331,6 +331,10 @@ fn sums_of_an_earlier_version_survive_and_lack_the_rest() {
     let map = store.map(2 * HOUR_MS, ContentionBy::Client, &Unrestricted);
     assert_eq!((map.total[0], map.acquisitions[0]), (9_600, 13));
     assert_eq!(rows(&map), [("10.0.0.5", 6_000)]);
+    assert_eq!(map.holders_since, None);
+
+    let map = store.map(2 * HOUR_MS, ContentionBy::Holder, &Unrestricted);
+    assert_eq!(map.holders_since, Some(Timestamp(START + MINUTE_MS)));
 
     let range = store.range(2 * HOUR_MS, Scope::Locks, &Unrestricted);
     let figures = profile(&range, Some(&path("/a")), 1).figures;
@@ -343,6 +347,7 @@ fn sums_of_an_earlier_version_survive_and_lack_the_rest() {
         (None, None, None)
     );
     assert_eq!(figures.held.unwrap().max_ms, 250);
+    assert!(figures.lacks_holders);
 }
 
 #[test]
