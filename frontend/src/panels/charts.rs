@@ -19,7 +19,7 @@ use crate::format::{format_number, or_unknown};
 use crate::panels::heat::waiter_trend;
 use crate::router::Router;
 use crate::state::{Fetch, Rewind, use_fetch};
-use crate::timeline::{Steps, TimeRange};
+use crate::timeline::{Steps, TimeRange, queue_steps};
 use crate::{api, text};
 
 /// The number of presses of an arrow key that move the cursor across the chart in a row.
@@ -91,12 +91,8 @@ fn depth_trend(path: String) -> Signal<Trend> {
     let history = use_queue_history(path, Memo::new(move |_| rewind.axis()));
 
     let trend = Memo::new(move |_| {
-        let loaded = history.last_value(|(range, history)| {
-            (
-                *range,
-                Steps::of_columns(history.from, history.column_ms, &history.depth),
-            )
-        });
+        let loaded =
+            history.last_value(|(range, history)| (*range, queue_steps(history, &history.depth)));
         let (range, steps) = loaded.unwrap_or_else(|| (rewind.axis(), Steps::default()));
 
         Trend {

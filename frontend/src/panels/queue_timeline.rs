@@ -8,13 +8,15 @@ mod state;
 use std::sync::Arc;
 
 use leptos::prelude::*;
+use zooscope_protocol::history::LockTimeline;
 use zooscope_protocol::history::item_history::ItemWaits;
 use zooscope_protocol::{ActionKind, ZnodePath};
 
 use self::consumers::{consumer_rows, use_consumers};
 use self::depth::{Figures, depth_chart, depth_figures};
 use crate::components::{
-    ChartMark, Plot, dynamic, gap_legend, legend_entry, local_time, prose, time_shapes, when,
+    ChartMark, Plot, dynamic, gap_legend, legend_entry, local_time, prose, short_time, time_shapes,
+    when,
 };
 use crate::format::{Level, format_number};
 use crate::panels::lanes::{Axis, Story, marks_row, range_control};
@@ -256,7 +258,6 @@ fn notes(picture: QueuePicture) -> AnyView {
 
     let note = Memo::new(move |_| {
         let has_dots = !picture.has_claims.get();
-        let left_out = recording.timeline.last_value(|timeline| timeline.left_out);
         let error = recording
             .timeline
             .last_error()
@@ -269,9 +270,7 @@ fn notes(picture: QueuePicture) -> AnyView {
                 .last_value(missing_dots)
                 .flatten()
                 .filter(|_| has_dots),
-            left_out
-                .filter(|count| *count > 0)
-                .map(text::short_holds_left_out),
+            recording.timeline.last_value(missing_claims).flatten(),
             text::thinned_periods(&recording.thinned.read(), local_time),
             (recording.has_recording.get() == Some(false))
                 .then(|| "Nothing is recorded.".to_owned()),
@@ -296,6 +295,21 @@ fn notes(picture: QueuePicture) -> AnyView {
     .into_any()
 }
 
+fn missing_claims(timeline: &LockTimeline) -> Option<String> {
+    let count = Some(timeline.left_out).filter(|count| *count > 0)?;
+    let claims = text::many(count.into(), "claim is", "claims are");
+
+    Some(match timeline.contenders_since {
+        Some(since) => format!(
+            "The lanes begin at {}. Before that, {claims} counted, but not drawn.",
+            short_time(since)
+        ),
+        None if timeline.thinned.is_empty() => text::short_holds_left_out(count),
+        // A zoom does not bring back the claims that were thinned out.
+        None => format!("{claims} counted, but not drawn."),
+    })
+}
+
 fn missed_items(waits: &ItemWaits) -> Option<String> {
     let items = text::many(waits.missed, "item", "items");
     (waits.missed > 0).then(|| format!("Not drawn: {items} that left too quickly to be read."))
@@ -303,7 +317,11 @@ fn missed_items(waits: &ItemWaits) -> Option<String> {
 
 fn missing_dots(waits: &ItemWaits) -> Option<String> {
     if waits.since.is_none() {
-        return Some("The items of this queue are not recorded for this time.".to_owned());
+        let sentence = match waits.is_summed {
+            true => "The items of this time are counted, but not recorded one by one.",
+            false => "The items of this queue are not recorded for this time.",
+        };
+        return Some(sentence.to_owned());
     }
 
     let drawn = waits.dots.len() as u64;

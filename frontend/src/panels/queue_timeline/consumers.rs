@@ -117,7 +117,14 @@ pub(super) fn consumer_rows(
     };
     let rows = virtual_rows(ListHandle::new(), kind, head, count, slice, row);
 
-    let is_empty = move || count.get() == 0 && picture.recording.timeline.value(|_| ()).is_some();
+    // The sums may have counted claims that have no lane.
+    let left_out = move || {
+        picture
+            .recording
+            .timeline
+            .value(|timeline| timeline.left_out)
+    };
+    let is_empty = move || count.get() == 0 && left_out() == Some(0);
     view! {
         {rows_box("lanes-box", count, rows)}
         {when(is_empty, || absence_note("No claim was seen in this period."))}

@@ -9,7 +9,7 @@ use crate::format::{format_duration_seconds, format_elapsed, format_number, or_u
 use crate::panels::queue_timeline::state::QueuePicture;
 use crate::state::Rewind;
 use crate::text::items_per_minute;
-use crate::timeline::{CHART_WIDTH, Steps, TimeRange, scale_top, unloaded_shape};
+use crate::timeline::{CHART_WIDTH, TimeRange, queue_steps, scale_top, unloaded_shape};
 
 /// The figures of one moment, as they are shown.
 #[derive(Clone, PartialEq)]
@@ -26,10 +26,7 @@ impl Figures {
         let value = |columns: fn(&QueueHistory) -> &Vec<Option<f64>>| {
             picture
                 .history
-                .last_value(|history| {
-                    Steps::of_columns(history.from, history.column_ms, columns(history))
-                        .value_at(at)
-                })
+                .last_value(|history| queue_steps(history, columns(history)).value_at(at))
                 .flatten()
         };
         let depth = value(|history| &history.depth);
@@ -70,9 +67,7 @@ impl Figures {
 pub(super) fn depth_chart(picture: QueuePicture) -> AnyView {
     let range = picture.recording.range;
     let steps = Memo::new(move |_| {
-        let steps = |history: &QueueHistory| {
-            Steps::of_columns(history.from, history.column_ms, &history.depth)
-        };
+        let steps = |history: &QueueHistory| queue_steps(history, &history.depth);
         picture.history.last_value(steps).unwrap_or_default()
     });
 

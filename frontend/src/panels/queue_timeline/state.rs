@@ -178,7 +178,7 @@ impl QueuePicture {
                 .is_some_and(|queue| queue.in_flight.is_some())
                 || recording
                     .timeline
-                    .last_value(|timeline| timeline.contenders.is_empty())
+                    .last_value(|timeline| timeline.contenders.is_empty() && timeline.left_out == 0)
                     == Some(false)
         });
 

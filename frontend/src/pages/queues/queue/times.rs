@@ -9,6 +9,10 @@ use crate::components::when;
 use crate::format::{Level, or_unknown};
 use crate::panels::histogram::{marked_histogram, percentile_figures, percentile_text};
 use crate::panels::queue_timeline::QueuePicture;
+use crate::timeline::complete_details;
+
+/// The percentiles of some durations, and the counts in the buckets of their histogram.
+type Recorded = (Option<Percentiles>, Vec<u32>);
 
 #[derive(Clone, Copy, PartialEq)]
 enum Phase {
@@ -26,6 +30,36 @@ pub(super) fn times_panel(picture: QueuePicture) -> AnyView {
     .into_any()
 }
 
+/// Returns the durations from the queue's sums, unless those lack some details. Reactive.
+fn summed(picture: QueuePicture, phase: Phase) -> Option<Recorded> {
+    // After an error the last answer is not used, because it may be for another range.
+    if picture.history.last_error().is_some() {
+        return None;
+    }
+
+    picture.history.last_value(|history| {
+        let details = complete_details(history)?;
+        Some(match phase {
+            Phase::Processing => (details.attempted, details.attempted_histogram.clone()),
+            Phase::Waiting => (details.waited, details.waited_histogram.clone()),
+        })
+    })?
+}
+
+/// Returns the durations of the recorded claims or items. Reactive.
+fn of_single_records(picture: QueuePicture, phase: Phase) -> Option<Recorded> {
+    let (timeline, waits) = (picture.recording.timeline, picture.waits);
+
+    match phase {
+        Phase::Processing if timeline.last_error().is_some() => None,
+        Phase::Waiting if waits.last_error().is_some() => None,
+        Phase::Processing => {
+            timeline.last_value(|all| (all.durations.held, all.durations.held_histogram.clone()))
+        }
+        Phase::Waiting => waits.last_value(|all| (all.waited, all.waited_histogram.clone())),
+    }
+}
+
 fn distribution(picture: QueuePicture, phase: Phase) -> AnyView {
     let recording = picture.recording;
     let (class, testid, title) = match phase {
@@ -38,17 +72,7 @@ fn distribution(picture: QueuePicture, phase: Phase) -> AnyView {
     };
 
     let recorded = Memo::new(move |_| {
-        let recorded = match phase {
-            // After an error nothing is shown, because the last answer may be for another range.
-            Phase::Processing if recording.timeline.last_error().is_some() => None,
-            Phase::Waiting if picture.waits.last_error().is_some() => None,
-            Phase::Processing => recording
-                .timeline
-                .last_value(|all| (all.durations.held, all.durations.held_histogram.clone())),
-            Phase::Waiting => picture
-                .waits
-                .last_value(|all| (all.waited, all.waited_histogram.clone())),
-        };
+        let recorded = summed(picture, phase).or_else(|| of_single_records(picture, phase));
         recorded.unwrap_or_default()
     });
     let counts = Memo::new(move |_| recorded.read().1.clone());
