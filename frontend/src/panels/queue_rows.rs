@@ -11,7 +11,7 @@ use zooscope_protocol::{Queue, QueueState, ZnodePath};
 
 use crate::components::{
     Lines, ListHandle, duration, dynamic, highlighted, level_class, level_mark, mute_pill,
-    path_text, rows_box, text_of, worst_level,
+    path_text, rows_box, short_time, text_of, worst_level,
 };
 use crate::format::{Level, format_number, or_unknown};
 use crate::lists::QueueGroup;
@@ -218,10 +218,12 @@ fn state(QueueRow { queue, problem, .. }: QueueRow) -> AnyView {
         let time = elapsed.map(|_| duration(move || elapsed, || Level::Ok));
         Some(view! { {before} {time} {after} })
     };
+    let as_of = Memo::new(move |_| queue.read().as_ref()?.as_of);
+    let age = move || Some(format!("As of {} · ", short_time(as_of.get()?)));
 
     view! {
         <span class="state-name">{dynamic(move || label.get())}</span>
-        <span class="state-note">{dynamic(detail)}</span>
+        <span class="state-note">{dynamic(age)} {dynamic(detail)}</span>
     }
     .into_any()
 }

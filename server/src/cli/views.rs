@@ -246,10 +246,11 @@ fn consumers(QueueBody { queue, claims, .. }: &QueueBody, now: Timestamp) -> Str
     };
 
     let title = format!(
-        "{}: queue, {}, depth {}",
+        "{}: queue, {}, depth {}{}",
         Tone::Name.paint(cell(&queue.path)),
         one_line(&queue.recipe.to_string()),
-        queue.depth
+        queue.depth,
+        age_note(queue)
     );
     format!("{}\n{rows}", Stream::Output.wrap(&title))
 }
@@ -493,7 +494,7 @@ fn queues(mut page: Page<QueueBody>) -> String {
     let row = |QueueBody {
                    queue, oldest_ms, ..
                }| {
-        let state = queue.state.map(|state| state.label());
+        let state = cell(queue.state.map(|state| state.label())) + &age_note(&queue);
         let Queue {
             path,
             kind,
@@ -507,7 +508,7 @@ fn queues(mut page: Page<QueueBody>) -> String {
         let oldest = duration(oldest_ms);
         [
             cell(path),
-            cell(state),
+            state,
             cell(kind),
             cell(depth),
             cell(in_flight),
@@ -523,6 +524,12 @@ fn queues(mut page: Page<QueueBody>) -> String {
         ],
         page.items.into_iter().map(row),
     )
+}
+
+/// Returns the text to append to a queue whose figures are older than the requested moment.
+fn age_note(queue: &Queue) -> String {
+    let note = queue.as_of.map(|at| format!(" (as of {at:#})"));
+    note.unwrap_or_default()
 }
 
 fn per_minute(per_second: f64) -> String {

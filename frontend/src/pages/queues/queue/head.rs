@@ -8,8 +8,8 @@ use zooscope_protocol::{FindingCode, QueueState, Timestamp};
 
 use crate::components::{
     Icon, LinkSubject, application_chip, configured_links, duration, dynamic, elapsed, icon,
-    level_class, level_mark, mute_pill, path_links, prose, recipe_facts, settings_button, text_of,
-    when,
+    level_class, level_mark, mute_pill, path_links, prose, recipe_facts, settings_button,
+    short_time, text_of, when,
 };
 use crate::format::{Level, member_name};
 use crate::panels::cells::places_beside_name;
@@ -97,6 +97,12 @@ pub(super) fn headline(picture: QueuePicture, own_problem: ProblemMemo) -> AnyVi
     };
     let is_urgent = move || level.get() == Level::Critical;
 
+    let as_of = sampled.select(|detail| detail.queue.as_ref()?.as_of);
+    let age = move || {
+        let time = short_time(as_of.get()?);
+        Some(view! { <span data-testid="queue-as-of">"Figures as of " <b>{time}</b></span> })
+    };
+
     view! {
         <div class="lock-head">
             <span class=move || format!("emblem level-{}", level_class(level.get()))>{icon(Icon::QUEUE)}</span>
@@ -106,6 +112,7 @@ pub(super) fn headline(picture: QueuePicture, own_problem: ProblemMemo) -> AnyVi
                     {dynamic(sentence)}
                 </p>
                 <p class="lock-facts" data-testid="queue-facts">
+                    {dynamic(age)}
                     {suspect_link(picture)}
                     {when(move || blocker.read().is_some(), move || claim_time(picture))}
                     {when(move || blocker.read().is_none(), move || state_facts(picture))}
