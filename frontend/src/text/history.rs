@@ -1,12 +1,12 @@
 //! Texts about the past, for the time bar, timelines and incidents. A period is *thinned out* if
 //! its short holds were removed from the recording to save space.
 
-use zooscope_protocol::Timestamp;
 use zooscope_protocol::history::contention::TurnFigures;
 use zooscope_protocol::history::event::ContenderEnd;
 use zooscope_protocol::history::{Direction, ThinnedPeriod};
+use zooscope_protocol::{Timestamp, ZnodePath};
 
-use crate::format::{format_duration, format_rate, format_timestamp};
+use crate::format::{escape_invisible, format_duration, format_rate, format_timestamp};
 use crate::text::{and_more, many};
 use crate::timeline::{LockMoment, TimeRange, WorstHold};
 
@@ -47,17 +47,25 @@ pub fn thinned_periods(
     ))
 }
 
-/// Describes the acquisition rate of a lock, and what its percentiles cover. `is_partial` says that
-/// some acquisitions may be missing.
-pub fn summed_acquisitions(figures: &TurnFigures, is_partial: bool) -> String {
+/// Describes the acquisition rate of a lock or of its `family`, and what its percentiles cover.
+/// `is_partial` says that some acquisitions may be missing.
+pub fn summed_acquisitions(
+    figures: &TurnFigures,
+    is_partial: bool,
+    family: Option<&ZnodePath>,
+) -> String {
     let Some(count) = figures.acquisitions else {
         return "The number of acquisitions is unknown for this period.".to_owned();
     };
 
     let acquisitions = at_least(many(count, "acquisition", "acquisitions"), is_partial);
     let rate = format_rate(Some(count as f64 * 60_000.0 / figures.recorded_ms as f64));
+    let subject = match family {
+        Some(pattern) => format!("All locks {}", escape_invisible(pattern.as_str())),
+        None => "In this period".to_owned(),
+    };
     format!(
-        "In this period: {acquisitions}, or {rate} a minute. The percentiles count finished holds and waits, and are within 4\u{a0}%."
+        "{subject}: {acquisitions}, or {rate} a minute. The percentiles count finished holds and waits, and are within 4\u{a0}%."
     )
 }
 

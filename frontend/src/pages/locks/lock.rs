@@ -50,6 +50,7 @@ struct Slowness {
     is_wide: Memo<bool>,
     /// Whether the recording has kept only the longest holds in a part of the timeline's range.
     is_thinned: Memo<bool>,
+    period: Memo<Period>,
     /// Whether the page is still waiting for the profile. It waits so that its layout does not
     /// change a moment after it appears.
     is_awaited: Memo<bool>,
@@ -66,7 +67,7 @@ impl Slowness {
         // The profile supplies the explanation of the slowness. It ignores a zoom to a short span,
         // so that the explanation stays while the user looks at single turns. In a thinned period
         // it follows every zoom, because it supplies the distributions there.
-        let profile = Profile::follow(move || {
+        let period = Memo::new(move |_| {
             let zoom = rewind
                 .zoom
                 .get()
@@ -74,9 +75,12 @@ impl Slowness {
             let span = span
                 .get()
                 .unwrap_or_else(|| router.option(SPAN, &CHART_SPANS));
+            zoom.map_or(Period::Last(span.max(HOUR_MS)), Period::Fixed)
+        });
+        let profile = Profile::follow(move || {
             state.has_holds().then(|| ProfileChoice {
                 path: Some(path.clone()),
-                period: zoom.map_or(Period::Last(span.max(HOUR_MS)), Period::Fixed),
+                period: period.get(),
                 limit: MAX_CLIENTS,
                 ..ProfileChoice::default()
             })
@@ -109,6 +113,7 @@ impl Slowness {
             story,
             is_wide,
             is_thinned,
+            period,
             is_awaited: Memo::new(move |_| {
                 profile.is_awaited.get() && !is_stuck.get() && state.has_holds()
             }),
@@ -274,6 +279,7 @@ fn panels(state: LockState, slowness: Slowness, path: &ZnodePath, problem: Probl
         profile,
         is_wide,
         is_thinned,
+        period,
         ..
     } = slowness;
     let lanes_path = path.clone();
@@ -292,6 +298,9 @@ fn panels(state: LockState, slowness: Slowness, path: &ZnodePath, problem: Probl
     let lock = path.to_string();
     let remedy_path = path.clone();
 
+    let family = Memo::new(move |_| state.lock.read().as_ref()?.family.clone());
+    let summed = move || dynamic(move || thinned_durations(profile, family.get(), period));
+
     let unknown_watches =
         Memo::new(move |_| UnknownWatches::note(&state.line.read().as_ref()?.unknown_watches));
     let watches_note =
@@ -304,7 +313,7 @@ fn panels(state: LockState, slowness: Slowness, path: &ZnodePath, problem: Probl
         <div class="lock-panels">
             {when(move || is_wide.get(), move || profile_durations(profile))}
             {when(move || has_turns() && !is_thinned.get(), move || distribution::distributions(state))}
-            {when(move || has_turns() && is_thinned.get(), move || thinned_durations(profile))}
+            {when(move || has_turns() && is_thinned.get(), summed)}
             {when(move || !state.may_be_shared(), move || remedies::remedy_section(state.line, &remedy_path))}
         </div>
         {dynamic(move || unknown_watches.get().map(watches_note))}

@@ -2,6 +2,7 @@
 //! also cover holds that were thinned out of the recording.
 
 use leptos::prelude::*;
+use zooscope_protocol::ZnodePath;
 use zooscope_protocol::history::Percentiles;
 use zooscope_protocol::history::contention::TurnFigures;
 
@@ -9,7 +10,7 @@ use super::waiting::change_of;
 use crate::components::{dynamic, footnote, time_shapes};
 use crate::format::{format_latency, or_unknown};
 use crate::panels::histogram::{percentile_figures, scale_labels};
-use crate::panels::profile::Profile;
+use crate::panels::profile::{Period, Profile, ProfileChoice};
 use crate::text;
 use crate::timeline::HistogramScale;
 
@@ -32,7 +33,23 @@ pub(super) fn profile_durations(profile: Profile) -> AnyView {
 
 /// Renders the distributions below the lanes of a thinned period. A note gives the number of
 /// acquisitions, because the lanes show only the longest holds.
-pub(super) fn thinned_durations(profile: Profile) -> AnyView {
+///
+/// A lock of a large family is often used only once, so it gets the distributions of its `family`.
+pub(super) fn thinned_durations(
+    own: Profile,
+    family: Option<ZnodePath>,
+    period: Memo<Period>,
+) -> AnyView {
+    let profile = family.clone().map_or(own, |pattern| {
+        Profile::follow(move || {
+            Some(ProfileChoice {
+                path: Some(pattern.clone()),
+                period: period.get(),
+                limit: 1,
+                ..ProfileChoice::default()
+            })
+        })
+    });
     let durations = use_durations(profile);
 
     let note = Memo::new(move |_| {
@@ -41,6 +58,7 @@ pub(super) fn thinned_durations(profile: Profile) -> AnyView {
             Some(text::summed_acquisitions(
                 &durations.read().as_ref()?.now,
                 is_partial,
+                family.as_ref(),
             ))
         })
     });
