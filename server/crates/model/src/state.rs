@@ -498,14 +498,16 @@ impl ClusterState {
         queue_at(directory.clone()).or_else(|| queue_at(outer_directory(directory)?))
     }
 
-    /// Whether a deleted znode was never read, and was a child of a queue but no item. The stat of
-    /// its directory would make it look like an item that left at once.
-    pub fn is_unread_other_child(&self, path: &ZnodePath) -> bool {
+    /// Whether a path is that of a child of a queue that is no item. If such a znode is deleted
+    /// before it is read, the stat of its directory makes it look like an item that left at once.
+    pub fn is_other_child(&self, path: &ZnodePath) -> bool {
         !self.observations.queues.is_empty()
+            && !self.observations.lacks_events
             && (path.parent())
                 .and_then(|directory| self.queue_of_items(&directory))
-                .is_some_and(|(_, queue)| queue.is_other_child(path.name()))
-            && self.tree.get(path).is_none()
+                .is_some_and(|(_, queue)| {
+                    !queue.has_claims_beside_items() && queue.is_other_child(path.name())
+                })
     }
 
     /// All queues, by path.

@@ -216,7 +216,7 @@ impl Read for LockTimelineRequest {
             // The short claims of a queue are the first to be thinned out.
             let is_thinned = is_queue && !timeline.thinned.is_empty();
             if let Some(sums) = &sums
-                && (start > from || is_thinned && queue_figures(sums, lock).attempts.is_some())
+                && (start > from || is_thinned && has_all_attempts(sums, lock))
             {
                 timeline = widen_timeline(sums, timeline, from);
             }
@@ -289,33 +289,23 @@ impl Read for ItemWaitsRequest {
         }
 
         let path = self.path.clone();
-        let figures = with_sums(&source, move |read| {
-            Ok(queue_figures(
-                &read((from, to), Scope::Queue(&path))?,
-                &path,
-            ))
-        });
-        let figures = figures.await.unwrap_or_default();
+        let sums = with_sums(&source, move |read| read((from, to), Scope::Queue(&path)));
+        let sums = sums.await.unwrap_or_default();
 
         // If the range has too many items, only enough are read to draw its end.
-        let read_items = figures
-            .finished
-            .zip(figures.unread)
-            .map(|(all, unread)| all.saturating_sub(unread));
-        let max_rows = match read_items > Some(MAX_READ_ITEMS as u64) {
+        let items = sums
+            .queue_cells(&self.path)
+            .iter()
+            .filter_map(|cell| cell.sums.items);
+        let rows: u64 = items.map(|it| it.ended().saturating_sub(it.unread)).sum();
+        let max_rows = match rows > MAX_READ_ITEMS as u64 {
             true => ItemWaits::MAX_DOTS,
             false => MAX_READ_ITEMS,
         };
-        let recorder = source.unredacted.recorder();
-        let waits = recorder.item_waits(self.path, from, to, max_rows).await?;
 
-        let is_whole = waits
-            .since
-            .is_some_and(|since| since <= from || Some(since) == recorder.first_recorded());
-        Ok(match is_whole {
-            true => waits,
-            false => widen_waits(waits, figures),
-        })
+        let recorder = source.unredacted.recorder();
+        let waits = recorder.item_waits(self.path.clone(), from, to, max_rows);
+        Ok(widen_waits(&sums, &self.path, waits.await?, from))
     }
 }
 
@@ -400,6 +390,13 @@ async fn with_sums<T: Send + 'static>(
         })
     })
     .await
+}
+
+/// Whether the sums have the durations of all attempts of a queue.
+fn has_all_attempts(sums: &SumsRange, queue: &ZnodePath) -> bool {
+    let figures = queue_figures(sums, queue);
+    let details = figures.details.filter(|_| figures.attempts.is_some());
+    details.is_some_and(|details| details.recorded_ms >= figures.recorded_ms)
 }
 
 fn present_queue(source: &Source, path: &ZnodePath) -> Option<Box<Queue>> {

@@ -308,7 +308,7 @@ impl<'a> Replay<'a> {
 
             if let Effect::Deleted(cause) = change.kind {
                 self.remember_secrets(&change.path);
-                if self.state.revision.is_unread_other_child(&change.path) {
+                if self.state.revision.is_other_child(&change.path) {
                     other_children.push(change.path.clone());
                 }
                 ends.extend(

@@ -543,7 +543,7 @@ impl Mirror {
     /// [`Input::OtherChildren`].
     pub(super) fn skip_other_children<'a>(&self, deleted: impl Iterator<Item = &'a ZnodePath>) {
         let current = self.current();
-        let others = deleted.filter(|path| current.is_unread_other_child(path));
+        let others = deleted.filter(|path| current.is_other_child(path));
         let others = Vec::from_iter(others.cloned());
 
         if !others.is_empty() {

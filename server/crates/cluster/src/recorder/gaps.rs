@@ -31,11 +31,6 @@ impl Recorder {
         without_overlaps(gaps)
     }
 
-    /// The start of the oldest file.
-    pub fn first_recorded(&self) -> Option<Timestamp> {
-        self.periods.lock().files.iter().map(|it| it.since).min()
-    }
-
     /// Why nothing is recorded now. `None` while the recording runs, and before its first file.
     pub fn open_gap_cause(&self) -> Option<GapCause> {
         self.periods.lock().open_gap.as_ref()?.cause.fact().cloned()

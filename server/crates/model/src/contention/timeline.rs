@@ -116,7 +116,10 @@ fn lock_durations(range: &SumsRange, lock: &ZnodePath) -> LockDurations {
 
 fn queue_durations(range: &SumsRange, queue: &ZnodePath) -> LockDurations {
     let figures = queue_figures(range, queue);
-    let details = figures.details.unwrap_or_default();
+    let details = figures
+        .details
+        .filter(|it| it.recorded_ms >= figures.recorded_ms);
+    let details = details.unwrap_or_default();
 
     LockDurations {
         acquisitions: requests(range, queue).sum(),

@@ -36,8 +36,8 @@ pub enum Input<'a> {
     /// need memory to list every deleted znode. The settings, the lessons and the released holders
     /// are kept.
     NoTree(Box<ClusterInfo>),
-    /// These znodes came and went before the mirror read them, and were
-    /// [no items](ClusterState::is_unread_other_child) of the queues around them.
+    /// These znodes were deleted, and were [no items](ClusterState::is_other_child) of the queues
+    /// around them. The tree may never have had them.
     OtherChildren(Vec<ZnodePath>),
     /// A second has passed. Queues are sampled, and old observations expire.
     Tick,

@@ -250,7 +250,7 @@ impl ItemLedger {
         let mut ended = earlier.unwrap_or_default();
         match end {
             ItemEnd::Claimed(claim) => ended.add(claim, before, None),
-            ItemEnd::AfterClaim(claim) => self.withdraw_return(&mut ended, claim.czxid),
+            ItemEnd::AfterClaim { claim, .. } => self.withdraw_return(&mut ended, claim.czxid),
             ItemEnd::Taken | ItemEnd::Unknown => {}
         }
 

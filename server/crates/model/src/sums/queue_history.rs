@@ -2,12 +2,12 @@
 
 use std::cmp::Reverse;
 
-use zooscope_protocol::ZnodePath;
 use zooscope_protocol::history::item_history::ItemWaits;
 use zooscope_protocol::history::queue::{
     AttemptFigures, ConsumerFigures, InnerLockFigures, PriorityFigures, QueueDetailFigures,
     QueueFigures, QueueHistory,
 };
+use zooscope_protocol::{Timestamp, ZnodePath};
 
 use super::queue_sums::{AttemptSums, ItemSums, QueueDetails, QueueSums};
 use super::range::{ClientName, SumsRange};
@@ -76,15 +76,40 @@ pub fn queue_figures(range: &SumsRange, queue: &ZnodePath) -> QueueFigures {
     }
 }
 
-/// Replaces the figures of single items by those of the sums, if these have all their details.
-pub fn widen_waits(waits: ItemWaits, figures: QueueFigures) -> ItemWaits {
+/// Replaces the figures of single items by those of the sums, if the items cover less of the time
+/// from `from` on, and the sums have all their details.
+pub fn widen_waits(
+    range: &SumsRange,
+    queue: &ZnodePath,
+    waits: ItemWaits,
+    from: Timestamp,
+) -> ItemWaits {
+    /// The sums and the recording of items do not begin at the same moment.
+    const TOLERANCE_MS: u64 = 1_000;
+
+    let since = waits.since.unwrap_or(range.until);
+    let lost = range.gaps.iter().map(|gap| {
+        let until = gap
+            .until
+            .map_or(range.until, |until| until.min(range.until));
+        gap.since.max(since).millis_until(until)
+    });
+    let covered_ms = since.millis_until(range.until).saturating_sub(lost.sum());
+
+    let figures = queue_figures(range, queue);
+    let lacks_items =
+        waits.since.is_none() || since > from && figures.recorded_ms > covered_ms + TOLERANCE_MS;
     let ends = [figures.finished, figures.removed, figures.unknown_ends];
-    let Some((ended, details)) = ends.into_iter().sum::<Option<u64>>().zip(figures.details) else {
+    let ended = ends
+        .into_iter()
+        .sum::<Option<u64>>()
+        .filter(|_| lacks_items);
+    let details = figures
+        .details
+        .filter(|it| it.recorded_ms >= figures.recorded_ms);
+    let Some((ended, details)) = ended.zip(details) else {
         return waits;
     };
-    if details.recorded_ms < figures.recorded_ms {
-        return waits;
-    }
 
     let missed = figures.unread.unwrap_or(0);
     ItemWaits {

@@ -28,7 +28,7 @@ async fn rewind_of_many_busy_queues_is_right_or_says_its_age() {
     for queue in 0..QUEUES {
         run.create(&path(&format!("/t{queue}")), 0, "");
     }
-    for second in 0..24 {
+    for second in 0..29 {
         for queue in 0..QUEUES {
             run.create(&path(&format!("/t{queue}/entry-100-{second:010}")), 0, "");
         }
@@ -48,14 +48,14 @@ async fn rewind_of_many_busy_queues_is_right_or_says_its_age() {
     // Without sums, the samples remain, each with its time.
     let database = &run.recorder.sums.database;
     assert!(database.write(|it| it.execute_batch("DELETE FROM queue_column")));
-    let queues = queues_at(&run, 21_000).await;
+    let queues = queues_at(&run, 27_000).await;
     assert!(queues.iter().any(|queue| queue.as_of.is_some()));
     for queue in queues {
         let age_ms = queue
             .as_of
-            .map_or(0, |it| it.millis_until(Timestamp(START + 21_000)));
+            .map_or(0, |it| it.millis_until(Timestamp(START + 27_000)));
         assert!(
-            u64::from(queue.depth) + age_ms.max(10_000) / 1_000 >= 21,
+            u64::from(queue.depth) + age_ms.max(10_000) / 1_000 >= 27,
             "{queue:?}"
         );
     }

@@ -359,7 +359,7 @@ fn upgrade_adds_the_acquisitions_of_single_znode_locks() {
 
     let old = format!(
         "INSERT INTO place VALUES (1, '/order-1');
-         INSERT INTO coverage (width, start, recorded_ms, items) VALUES (1000, {START}, 1000, 0), (60000, {START}, 1000, 0);
+         INSERT INTO coverage (width, start, recorded_ms, items) SELECT column1, {START}, 1000, 0 FROM (VALUES (1000), (5000), (15000), (60000));
          INSERT INTO wait VALUES (1000, {START}, 1, 0, NULL, 10, 1), (60000, {START}, 1, 0, NULL, 10, 1);"
     );
     assert!(store.database.write(|database| {

@@ -14,6 +14,8 @@ use crate::recognize::recipes::DetectedQueue;
 use crate::saturating_u32;
 use crate::tree::{Tree, Znode};
 
+/// The directory in which each transaction of a console creates a marker.
+const MARKERS: &str = "/zooscope/ops";
 /// The maximum number of [`EndedClaim`]s that are remembered for each queue.
 const MAX_ENDED_CLAIMS: usize = 100;
 /// A consumer that deletes its item within this time after its claim has finished the item.
@@ -60,13 +62,14 @@ pub(crate) enum ItemEvent {
 pub(crate) enum ItemEnd {
     /// The item left under this claim.
     Claimed(Claim),
-    /// The item left with this claim, whose end looked like a return. The mirror reads claims and
-    /// items separately, so it can show the end of the claim first.
-    AfterClaim(Claim),
+    /// The item left just after this claim, whose end looked like a return. The mirror reads claims
+    /// and items separately, so it can show the end of the claim first even if `is_atomic`: one
+    /// transaction has deleted both.
+    AfterClaim { claim: Claim, is_atomic: bool },
     /// A consumer took the item, but the queue has no claims, or the claim was too short to be
     /// read.
     Taken,
-    /// The item left without a claim, or together with its directory.
+    /// The item left without a claim, together with its directory, or perhaps by an action.
     Unknown,
 }
 
@@ -109,18 +112,24 @@ impl ItemTracker {
         names: &ChangedNames<'_>,
         change: &Change<'_>,
     ) -> Vec<ItemEvent> {
-        self.count_deletions(queue, names, change);
         self.count_unread_claims(queue, names, change);
 
         let before = QueueItems::of(change.old_tree, &change.old_catalog.member_indexes, queue);
         let after = QueueItems::of(change.tree, &change.catalog.member_indexes, queue);
         let [mut left, mut arrived, mut claimed] = <[Vec<ItemEvent>; 3]>::default();
 
+        // An action deletes an item as a consumer would. It may come from another console, or be
+        // replayed from a data directory, so that only its marker shows it.
+        let has_action = ZnodePath::parse(MARKERS).is_ok_and(|it| names.contains_key(&it));
+
         for name in changed_items(queue, names) {
             let mut old = item_with_claim(before.as_ref(), &name, change.old_tree);
             let is_gone = |(item, _): &mut (ItemFacts, _)| was_deleted(&item.path, change);
             if let Some((item, claim)) = old.take_if(is_gone) {
-                let end = self.end_of(&item, claim, queue, change);
+                let end = match self.end_of(&item, claim, queue, change) {
+                    ItemEnd::Taken if has_action => ItemEnd::Unknown,
+                    end => end,
+                };
                 left.push(ItemEvent::Left { item, end });
             }
 
@@ -171,7 +180,7 @@ impl ItemTracker {
         counter.settle(directory)
     }
 
-    /// Notes that a child that was no item came and went unread.
+    /// Notes that a child was deleted that was no item.
     pub(super) fn skip_child(&mut self) {
         if let Some(counter) = &mut self.deletions {
             counter.explain(1);
@@ -196,11 +205,15 @@ impl ItemTracker {
         // If the items have changed after the end of the claim, another consumer may have finished
         // the item. That consumer's claim would show in the stat of the claims.
         let ended = self.ended_claims.extract_if(.., |it| it.item == item.path);
-        if let Some(ended) = ended.last()
-            && ended.may_be_finished(directory, change.at)
-            && (directory.stat().pzxid <= ended.ended_by || self.unread_claims == 0)
+        if let Some(ended) = ended
+            .last()
+            .filter(|it| it.may_be_finished(directory, change.at))
         {
-            return ItemEnd::AfterClaim(ended.claim);
+            let is_atomic = directory.stat().pzxid <= ended.ended_by;
+            if is_atomic || self.unread_claims == 0 {
+                let claim = ended.claim;
+                return ItemEnd::AfterClaim { claim, is_atomic };
+            }
         }
 
         if !queue.shows_attempts() {
@@ -231,11 +244,14 @@ impl ItemTracker {
         self.ended_claims.insert(0, ended);
     }
 
-    fn count_deletions(
+    /// Notes the children that a change has deleted. `has_events` says that [`Self::skip_child`]
+    /// has been called for those that were no items.
+    pub(super) fn count_deletions(
         &mut self,
         queue: &DetectedQueue,
         names: &ChangedNames<'_>,
         change: &Change<'_>,
+        has_events: bool,
     ) {
         let Some(directory) = change.tree.get(&queue.items) else {
             return;
@@ -252,8 +268,13 @@ impl ItemTracker {
         });
 
         if old.is_some() {
+            // The watch event of another child has explained its deletion already.
+            let has_event = |child: &ZnodePath| {
+                let is_readable = change.old_tree.get(child).is_some_and(Znode::readable);
+                has_events && is_readable && queue.is_other_child(child.name())
+            };
             let children = children(&queue.items, names);
-            let deleted = children.filter(|child| was_deleted(child, change));
+            let deleted = children.filter(|child| was_deleted(child, change) && !has_event(child));
             counter.explain(saturating_u32(deleted.count()));
         }
     }

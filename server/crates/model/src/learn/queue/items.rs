@@ -24,9 +24,11 @@ impl Observations {
         }
 
         let names = names_by_parent(change.differences);
+        let has_events = change.is_complete && !self.lacks_events;
         for (path, queue) in queues {
             let events = match self.queue_mut(path) {
                 Some(record) => {
+                    (record.tracker).count_deletions(&queue, &names, change, has_events);
                     let mut events = record.tracker.update(&queue, &names, change);
                     record.learn(&queue, &mut events, change);
                     events
@@ -42,7 +44,7 @@ impl Observations {
         }
     }
 
-    /// Notes the children of queues that were no items, and came and went unread.
+    /// Notes one deleted child that was no item, for each of these queues.
     pub(crate) fn skip_children(&mut self, queues: impl Iterator<Item = ZnodePath>) {
         for queue in queues {
             if let Some(record) = self.queue_mut(&queue) {
@@ -104,7 +106,12 @@ impl Observations {
     fn learn_claims(&mut self, queue: &ZnodePath, events: &[ItemEvent], change: &Change<'_>) {
         let claims = events.iter().filter_map(|event| match event {
             ItemEvent::Left {
-                end: ItemEnd::Claimed(claim) | ItemEnd::AfterClaim(claim),
+                end:
+                    ItemEnd::Claimed(claim)
+                    | ItemEnd::AfterClaim {
+                        claim,
+                        is_atomic: true,
+                    },
                 ..
             } => Some(claim),
             _ => None,
