@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use proptest::collection::vec;
 use proptest::prelude::*;
-use zooscope_model::{Input, Revision, views};
+use zooscope_model::{Input, ItemLedger, Record, Revision, Tree, views};
 use zooscope_protocol::tree::recipe::DeclaredKind;
 use zooscope_protocol::{ClusterStatus, Declaration, Timestamp};
 
-use crate::support::{at, declaration, declarations, info, thread_cpu_time};
+use crate::support::{at, declaration, declarations, info, live_revision, thread_cpu_time};
 use crate::test_tree::{TestTree, hex};
 
 /// Generates a run of 2 to 89 seconds. Each entry has the number of items that are created in that
@@ -62,6 +62,29 @@ fn check_ratio(label: &str, short: &(Revision, TestTree), long: &(Revision, Test
         ratio < f64::from(MAX_RATIO),
         "one change in {label} of 100,000 costs {ratio:.1} times as much as in one of 100"
     );
+}
+
+#[test]
+fn queue_that_becomes_readable_has_no_arrivals() {
+    let item = |number: u32| format!("/q/entry-100-{number:010}");
+    let mut zk = TestTree::default();
+    for number in 0..5 {
+        zk.create(&item(number), 0, b"job");
+    }
+    zk.delete(&item(0));
+
+    let mut private = Tree::default();
+    private.put(&at("/q"), Record::private(&at("/q"), None, zk.now()));
+    let before = live_revision(private, zk.now());
+    let readable = zk.after(&before);
+    let later = readable.tick(Timestamp(readable.at.0 + 1_000)).unwrap();
+    assert_eq!(views::queue(&later, &at("/q")).unwrap().depth, 4);
+
+    let mut ledger = ItemLedger::default();
+    ledger.update(&before, &readable, readable.at, true);
+    ledger.update(&readable, &later, later.at, true);
+    let steps = ledger.take(&later, later.at, |_, _| false);
+    assert!(steps.is_empty(), "{steps:?}");
 }
 
 mod heavy {

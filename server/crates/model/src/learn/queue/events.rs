@@ -136,7 +136,7 @@ impl ItemTracker {
             let Some((item, claim)) = item_with_claim(after.as_ref(), &name, change.tree) else {
                 continue;
             };
-            if change.old_tree.get(&item.path).is_none() || was_deleted(&item.path, change) {
+            if was_created(&item.path, change) {
                 arrived.push(ItemEvent::Arrived {
                     item: item.clone(),
                     replaces: None,
@@ -263,7 +263,9 @@ impl ItemTracker {
         self.deletions.take_if(|counter| counter.czxid != czxid);
         let counter = self.deletions.get_or_insert_with(|| match old {
             Some(old) => DeletionCounter::new(old),
-            None if change.is_complete => DeletionCounter::from_creation(directory),
+            None if change.is_complete && was_created(&queue.items, change) => {
+                DeletionCounter::from_creation(directory)
+            }
             None => DeletionCounter::new(directory),
         });
 
@@ -343,6 +345,12 @@ fn item_with_claim(
         })
     });
     Some((item, claim))
+}
+
+/// Whether a change has created a znode that the new tree has. A znode that the console merely
+/// could not list before does not count.
+fn was_created(path: &ZnodePath, change: &Change<'_>) -> bool {
+    change.old_tree.lacks(path) || was_deleted(path, change)
 }
 
 /// Whether a change has deleted a znode. A znode that the console merely may no longer read or list
