@@ -130,6 +130,22 @@ pub(super) fn partial_rounds(
     rounds.collect()
 }
 
+/// Returns the times of the other rounds of a file up to a time, the oldest first. A round in which
+/// no queue had changed has left no trace.
+pub(super) fn whole_rounds(
+    file: &Connection,
+    partial: &[PartialRound],
+    until: Timestamp,
+) -> rusqlite::Result<Vec<Timestamp>> {
+    let sql = "SELECT DISTINCT at FROM queue_sample WHERE at <= ? ORDER BY at";
+    let mut select = file.prepare(sql)?;
+    let rounds = select.query_map([until.0], |row| Ok(Timestamp(row.get(0)?)))?;
+    let mut rounds = rounds.collect::<rusqlite::Result<Vec<_>>>()?;
+
+    rounds.retain(|at| partial.binary_search_by_key(at, |round| round.at).is_err());
+    Ok(rounds)
+}
+
 /// Returns the queues at a moment. Those whose samples may be outdated have `as_of`.
 pub(super) fn read_samples(file: &Connection, at: Timestamp) -> rusqlite::Result<Vec<Queue>> {
     // SQLite takes `sample` from the row with the greatest `at`.

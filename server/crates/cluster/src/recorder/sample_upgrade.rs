@@ -14,7 +14,7 @@ use zooscope_protocol::history::RecordingGap;
 use zooscope_protocol::{Timestamp, ZnodePath};
 
 use super::periods::{Periods, RecordedFile};
-use super::queue_samples::{ROUND_MS, partial_rounds};
+use super::queue_samples::{ROUND_MS, partial_rounds, whole_rounds};
 use crate::sums::Sums;
 use crate::sums::levels::narrowest_column;
 use crate::sums::queues::first_column;
@@ -75,6 +75,7 @@ fn read_spans(file: &RecordedFile, until: Timestamp) -> rusqlite::Result<Vec<Spa
     let until = until.min(file.until);
     let file = open_read_only(&file.path)?;
     let partial = partial_rounds(&file, until)?;
+    let whole = whole_rounds(&file, &partial, until)?;
 
     let sql = "SELECT value, at, sample, lead(at) OVER own, lead(sample) OVER own FROM queue_sample JOIN value ON id = queue
                WINDOW own AS (PARTITION BY value ORDER BY queue_sample.rowid) ORDER BY at";
@@ -94,8 +95,12 @@ fn read_spans(file: &RecordedFile, until: Timestamp) -> rusqlite::Result<Vec<Spa
 
         let since = Timestamp(row.get(1)?);
         let next_at = row.get::<_, Option<i64>>(3)?.map_or(until, Timestamp);
-        // A partial round may have skipped a change of this queue.
-        let skipped = partial.get(partial.partition_point(|round| round.at <= since));
+
+        // A whole round without a new sample confirms this one. A partial round after that may
+        // have skipped a change of the queue.
+        let last_whole = whole[..whole.partition_point(|at| *at < next_at)].last();
+        let confirmed = last_whole.map_or(since, |at| since.max(*at));
+        let skipped = partial.get(partial.partition_point(|round| round.at <= confirmed));
         spans.push(Span {
             queue,
             since,

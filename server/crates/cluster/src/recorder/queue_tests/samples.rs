@@ -182,3 +182,17 @@ fn old_sample_ends_at_a_round_that_may_have_skipped_it() {
         );
     }
 }
+
+#[test]
+fn old_sample_outlasts_a_burst_if_a_round_confirms_it() {
+    let history = upgraded(|file| {
+        add(file, 0, &sample("/q", 3, 0, Some(0.0)));
+        for (at_ms, others) in [(20_000, 50), (30_000, 1), (40_000, 50)] {
+            for other in 0..others {
+                add(file, at_ms, &sample(&format!("/t{other}"), 1, 0, None));
+            }
+        }
+    });
+    assert_eq!(history.depth[..40], [Some(3.0); 40]);
+    assert_eq!(history.depth[40], None);
+}
