@@ -19,11 +19,13 @@ use crate::problems::Monitor;
 use crate::recorder::{Recorder, RecordingThread};
 use crate::summary::Summary;
 use crate::sums::MAX_RANGE_MS;
+use crate::sums::levels::narrowest_column;
 
 const EVENTS_PER_BATCH: usize = 32;
 const MAX_QUEUED_BATCHES: usize = 8;
 const REVISIONS_PER_COMMIT: u32 = 10_000;
 const QUEUE_SAMPLE_MS: u64 = 10_000;
+const COLUMNS_PER_SAVE: i64 = 20;
 
 #[derive(Debug)]
 pub(crate) struct ReplayRecorder {
@@ -92,11 +94,29 @@ impl ReplayRecorder {
             false => self.end,
         };
 
-        let mut sums = self.recorder.sums.collector.lock();
-        if self.newest.at < oldest {
-            sums.advance(at.min(oldest));
+        let sums = &self.recorder.sums;
+        let mut now = self.newest.at;
+        if now < oldest {
+            now = at.min(oldest);
+            sums.collector.lock().advance(now);
         }
-        sums.advance_by_columns(at);
+
+        // Each queue has sums in each column, so a long pause is saved in parts. It could
+        // otherwise take gigabytes of memory.
+        loop {
+            let step_ms = COLUMNS_PER_SAVE * narrowest_column(now, self.end);
+            now = Timestamp(now.0.saturating_add(step_ms));
+            if now >= at {
+                break;
+            }
+
+            let mut collector = sums.collector.lock();
+            collector.advance_by_columns(now);
+            collector.add_steps(&[], now);
+            drop(collector);
+            sums.save(Duration::ZERO);
+        }
+        sums.collector.lock().advance_by_columns(at);
     }
 
     fn instant(&self, at: Timestamp) -> Instant {
