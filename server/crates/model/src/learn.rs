@@ -56,7 +56,7 @@ pub use lock::turns::{CountedTurn, TurnOutcome};
 pub(crate) use lock::{Labels, LockTrack, MAX_TENURES, StalledWaiter, Tenure, hold_key};
 pub(crate) use missing_sessions::MissingSessions;
 pub(crate) use queue::QueueRecord;
-pub(crate) use queue::backlog::{BacklogTrend, backlog};
+pub(crate) use queue::backlog::BacklogTrend;
 pub(crate) use queue::events::{Claim, ItemEnd, ItemEvent, ItemTracker, QueueEvents};
 pub(crate) use queue::flow::QueueFlow;
 pub(crate) use queue::returning_items::{ReturningItem, ReturningItems, ZnodeId};

@@ -110,6 +110,21 @@ impl<'a> QueueItems<'a> {
         (count < MAX_SCANNED).then_some(count)
     }
 
+    /// Counts the items of a delay queue that are due. It counts from both ends, so it is linear in
+    /// the smaller of the two parts.
+    pub(crate) fn due_count(&self, at: Timestamp) -> usize {
+        let ordered = &self.members.ordered;
+        for (count, (early, late)) in ordered.iter().zip(ordered.iter().rev()).enumerate() {
+            if early.primary > at.0 {
+                return count;
+            }
+            if late.primary <= at.0 {
+                return self.len() - count;
+            }
+        }
+        0
+    }
+
     pub(crate) fn first(&self) -> Option<Item> {
         self.window(0, 1).pop()
     }

@@ -10,7 +10,7 @@ use zooscope_protocol::{Member, QueueKind, SessionId, Timestamp, ZnodePath, Zxid
 
 use super::names::{ClientKey, Names, add_host};
 use super::queue_sums::{AttemptSums, InnerLockSums, QueueLevel, QueueSums};
-use crate::learn::{Claim, ItemEnd, ItemEvent, TurnEvent, backlog};
+use crate::learn::{Claim, ItemEnd, ItemEvent, QueueFlow, TurnEvent};
 use crate::recognize::family_patterns::family_pattern;
 use crate::recognize::recipes::TakenItems;
 use crate::revision::Revision;
@@ -96,7 +96,7 @@ impl QueueProfiler {
             let followed = self.queues.entry(queue.path.clone());
             let followed = followed.or_insert_with(|| FollowedQueue::new(self.since));
             followed.advance(at);
-            followed.state = QueueState::of(revision, &queue.path, at).unwrap_or_default();
+            followed.state = QueueState::of(revision, &queue.path).unwrap_or_default();
 
             for event in &queue.events {
                 if let ItemEvent::Claimed { claim, .. } = event {
@@ -169,7 +169,7 @@ impl QueueProfiler {
     /// Follows a queue in the state of `revision`. Its claims are listed if the events do not
     /// account for them: at the start, and when the console has learned where the claims are.
     fn align(&mut self, path: &ZnodePath, mut queue: FollowedQueue, revision: &Revision) {
-        let Some(state) = QueueState::of(revision, path, self.since) else {
+        let Some(state) = QueueState::of(revision, path) else {
             return;
         };
         let in_flight = state.claims.as_ref().and(state.in_flight).unwrap_or(0);
@@ -297,7 +297,7 @@ impl QueueProfiler {
 }
 
 impl QueueState {
-    fn of(revision: &Revision, path: &ZnodePath, at: Timestamp) -> Option<Self> {
+    fn of(revision: &Revision, path: &ZnodePath) -> Option<Self> {
         let Some(queue) = revision.queue(path) else {
             return views::queue(revision, path).map(|backlog| Self {
                 depth: backlog.depth,
@@ -306,15 +306,23 @@ impl QueueState {
             });
         };
 
-        // Dead letters wait for no consumer.
-        let items = revision.items(queue);
-        let items = items.filter(|_| queue.kind != QueueKind::DeadLetter);
+        let untaken = (queue.depth).saturating_sub(queue.taken_items.in_flight.unwrap_or(0));
+        let waiting = match queue.kind {
+            // Dead letters wait for no consumer.
+            QueueKind::DeadLetter => 0,
+            // Counting the due items takes too long for each revision, so each tick does it.
+            QueueKind::Delay => {
+                let flow = revision.observations.flow(path);
+                flow.and_then(QueueFlow::backlog).unwrap_or(0).min(untaken)
+            }
+            _ => untaken,
+        };
         Some(Self {
             depth: queue.depth,
             in_flight: queue.taken_items.in_flight,
             oldest: queue.oldest,
             consumers: revision.observations.consumer_count(path, queue),
-            waiting: Some(items.map_or(0, |items| backlog(queue, &items, at))),
+            waiting: Some(waiting),
             lacks_unread: !revision.observations.can_count_unread_items(path),
             claims: queue.claims.clone().filter(|_| queue.shows_attempts()),
         })

@@ -170,6 +170,25 @@ fn queue_without_claims_has_unknown_attempts() {
 }
 
 #[test]
+fn delay_queue_counts_only_its_due_items_as_waiting() {
+    for due in [0, 150, 450, 600] {
+        let mut run = Simulation::new(Vec::new());
+        run.create(&path("/d"), 0, "");
+        for number in 0..600 {
+            let not_before = START + if number < due { -1 } else { 3_600_000 };
+            let item = path(&format!("/d/queue-|{not_before:08X}|{number:010}"));
+            run.create(&item, 0, &framed("job"));
+        }
+        run.settle();
+        run.settle();
+
+        let history = run.history("/d", &Unrestricted);
+        assert_eq!(history.depth[3], Some(600.0));
+        assert_eq!(history.waiting[3], Some(f64::from(due)));
+    }
+}
+
+#[test]
 fn only_a_lock_within_an_attempt_is_an_inner_lock() {
     let mut run = Simulation::new(Vec::new());
     let contender = |number: i64| path(&format!("/l/{number:032x}__lock__{number:010}"));

@@ -8,6 +8,7 @@ use zooscope_protocol::{Timestamp, ZnodePath};
 
 use super::{Entries, StoredSums};
 use crate::sums::clients::ClientLabels;
+use crate::sums::levels::HOUR_MS;
 use crate::sums::query::{RangeQuery, Scope};
 use crate::sums::stored::{decode, decode_bytes};
 
@@ -25,7 +26,7 @@ pub(in crate::sums) fn read(
     clients: &mut ClientLabels,
     range: &mut SumsRange,
 ) -> rusqlite::Result<()> {
-    let queues = visible_queues(database, query)?;
+    let queues = visible_queues(database, query, range.grid.from)?;
     if queues.is_empty() {
         return Ok(());
     }
@@ -66,14 +67,15 @@ pub(in crate::sums) fn read(
 fn visible_queues(
     database: &Connection,
     query: &RangeQuery<'_>,
+    from: Timestamp,
 ) -> rusqlite::Result<HashMap<i64, VisibleQueue>> {
     let mut select;
     let mut rows = if let Scope::Queue(path) = query.scope {
         select = database.prepare_cached("SELECT id, path, claims FROM queue WHERE path = ?")?;
         select.query([path.as_str()])?
     } else {
-        select = database.prepare_cached("SELECT id, path, claims FROM queue")?;
-        select.query([])?
+        select = database.prepare_cached("SELECT id, path, claims FROM queue WHERE used_at > ?")?;
+        select.query([from.0 - HOUR_MS])?
     };
 
     let reader = query.reader;

@@ -25,28 +25,20 @@ pub(crate) enum BacklogTrend {
 }
 
 /// Returns the number of items that are due and that no consumer has taken.
-pub(crate) fn backlog(queue: &DetectedQueue, items: &QueueItems<'_>, at: Timestamp) -> u32 {
-    /// The number of items of a delay queue that are examined. If all of these are due, the whole
-    /// queue counts as due.
-    const MAX_SCANNED: usize = 100;
-
-    let first_scheduled = |limit: usize| {
-        items
-            .window(0, limit)
-            .into_iter()
-            .position(|item| item.not_before > Some(at))
-    };
+pub(super) fn backlog(queue: &DetectedQueue, items: &QueueItems<'_>, at: Timestamp) -> u32 {
     let due = match queue.kind {
-        QueueKind::Delay => first_scheduled(1).or_else(|| first_scheduled(MAX_SCANNED)),
-        _ => None,
+        QueueKind::Delay => saturating_u32(items.due_count(at)),
+        _ => queue.depth,
     };
-
-    let taken = queue.taken_items.in_flight.unwrap_or(0);
-    due.map_or(queue.depth, saturating_u32)
-        .saturating_sub(taken)
+    due.saturating_sub(queue.taken_items.in_flight.unwrap_or(0))
 }
 
 impl QueueFlow {
+    /// The backlog at the last tick.
+    pub(crate) fn backlog(&self) -> Option<u32> {
+        Some(self.samples.back()?.backlog)
+    }
+
     /// Whether the backlog is larger than when the oldest claim began. If other consumers are still
     /// taking items, the backlog must have stayed larger for a while.
     pub(crate) fn has_grown_since_claim(&self, thresholds: &Thresholds) -> bool {

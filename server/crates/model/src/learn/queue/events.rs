@@ -262,7 +262,7 @@ impl ItemTracker {
 
         self.deletions.take_if(|counter| counter.czxid != czxid);
         let counter = self.deletions.get_or_insert_with(|| match old {
-            Some(old) => DeletionCounter::new(old),
+            Some(old) => DeletionCounter::since(old, directory),
             None if change.is_complete && was_created(&queue.items, change) => {
                 DeletionCounter::from_creation(directory)
             }

@@ -32,6 +32,16 @@ impl DeletionCounter {
         }
     }
 
+    /// Starts at an earlier state of the directory. Its stat may have counted a child that the
+    /// mirror has read only since.
+    pub(super) fn since(earlier: &Znode, directory: &Znode) -> Self {
+        let absent = absent_children(earlier).min(absent_children(directory));
+        Self {
+            accounted: earlier.stat().children_deleted().max(absent),
+            ..Self::new(directory)
+        }
+    }
+
     /// Starts at the creation of the directory.
     pub(super) fn from_creation(directory: &Znode) -> Self {
         Self {
