@@ -219,7 +219,9 @@ fn state(QueueRow { queue, problem, .. }: QueueRow) -> AnyView {
         Some(view! { {before} {time} {after} })
     };
     let as_of = Memo::new(move |_| queue.read().as_ref()?.as_of);
-    let age = move || Some(format!("As of {} · ", short_time(as_of.get()?)));
+    let age = move || {
+        Some(view! { <span class="as-of">"As of " {short_time(as_of.get()?)} " · "</span> })
+    };
 
     view! {
         <span class="state-name">{dynamic(move || label.get())}</span>
