@@ -70,7 +70,7 @@ pub fn queue_figures(range: &SumsRange, queue: &ZnodePath) -> QueueFigures {
         unknown_ends: items.map(|it| it.unknown_ends),
         unread: items.filter(|it| !it.lacks_unread).map(|it| it.unread),
         returned: sums.returned(),
-        mean_wait_ms: items.and_then(|it| it.waits.total_ms.checked_div(it.waits.count)),
+        mean_wait_ms: items.and_then(mean_wait_ms),
         attempts: items.and(sums.attempts).map(attempt_figures),
         details: sums.details.as_deref().map(detail_figures),
     }
@@ -156,6 +156,13 @@ impl<C: Ord> QueueSums<C> {
         let waiting_ms = self.counted()?.waiting_ms? as f64;
         (self.recorded_ms > 0).then(|| (waiting_ms / self.recorded_ms as f64 * 1e4).round() / 1e4)
     }
+}
+
+/// The items that were too short to be read have hardly waited. Without them, the mean would be
+/// that of the longer waits.
+fn mean_wait_ms(items: ItemSums) -> Option<u64> {
+    let count = items.waits.count;
+    (count > 0).then(|| items.waits.total_ms / count.saturating_add(items.unread))
 }
 
 fn attempt_figures(sums: AttemptSums) -> AttemptFigures {

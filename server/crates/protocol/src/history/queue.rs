@@ -69,7 +69,8 @@ pub struct QueueFigures {
     /// The items that left in another way: without a claim, or together with their directory.
     pub unknown_ends: Option<u64>,
     /// The items that came and went before the console could read them. They are included in
-    /// `arrived` and `finished`, but in no time. If this is `null`, such items are not counted.
+    /// `arrived` and `finished`, and with a wait of 0 in `mean_wait_ms`. If this is `null`, such
+    /// items are not counted.
     pub unread: Option<u64>,
     /// The attempts after which the item went back to the queue.
     pub returned: Option<u64>,

@@ -163,6 +163,7 @@ fn queue_without_claims_has_unknown_attempts() {
     let figures = run.figures("/p");
     assert_eq!(counts(&figures), [Some(5), None, Some(5), Some(0), Some(0)]);
     assert_eq!((figures.unread, figures.attempts), (Some(3), None));
+    assert_eq!(figures.mean_wait_ms, Some(1_000));
 
     let priorities = figures.details.unwrap().priorities.into_iter();
     let waits = priorities.map(|it| (it.priority, it.count, it.mean_wait_ms));
