@@ -188,10 +188,7 @@ async fn set_acls(console: &Console, path: &str, acl: &[AclEntry]) -> JobRequest
     };
     let tree = console.wait_for_target(path).await;
 
-    JobRequest {
-        action,
-        select: Selection::Tree(SelectedTree { tree }),
-    }
+    JobRequest::new(action, Selection::Tree(SelectedTree { tree }))
 }
 
 /// Starts a job and waits for its end.
@@ -287,10 +284,7 @@ async fn acls_of_subtree_are_replaced_and_restored() {
     let select = Selection::Job(SelectedJob::new(plan.digest));
     let restored = run_job(
         console,
-        &JobRequest {
-            action: JobAction::Restore {},
-            select,
-        },
+        &JobRequest::new(JobAction::Restore {}, select),
         "restore",
     )
     .await;

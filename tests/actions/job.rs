@@ -160,10 +160,7 @@ async fn job_checks_marked_items_and_can_be_stopped() {
         priority: Some(7),
         not_before: None,
     };
-    let request = JobRequest {
-        action: action.clone(),
-        select: select(&targets),
-    };
+    let request = JobRequest::new(action.clone(), select(&targets));
     let plan = console.plan_job(&request).await.unwrap();
     assert_eq!((plan.work.count, plan.work.excluded_count), (399, 1));
     assert_eq!(
@@ -174,10 +171,7 @@ async fn job_checks_marked_items_and_can_be_stopped() {
     // A selection that names an item twice is refused, and so is one that matches nothing.
     let twice = [targets[0].clone(), targets[0].clone()];
     let problem = console
-        .plan_job(&JobRequest {
-            action,
-            select: select(&twice),
-        })
+        .plan_job(&JobRequest::new(action, select(&twice)))
         .await
         .unwrap_err();
     assert_eq!(problem.code, RefusalCode::BadRequest);

@@ -13,20 +13,14 @@ use crate::Console;
 const RESTORE_TIMEOUT: Duration = Duration::from_secs(1_200);
 
 pub fn job_deletion(tree: Target) -> JobRequest {
-    JobRequest {
-        action: JobAction::Delete {},
-        select: Selection::Tree(SelectedTree { tree }),
-    }
+    JobRequest::new(JobAction::Delete {}, Selection::Tree(SelectedTree { tree }))
 }
 
 /// Restores everything that a job has deleted.
 pub async fn restore_job(console: &Console, job: &str) {
     let select = Selection::Job(SelectedJob::new(job.to_owned()));
     let plan = console
-        .plan_job(&JobRequest {
-            action: JobAction::Restore {},
-            select,
-        })
+        .plan_job(&JobRequest::new(JobAction::Restore {}, select))
         .await
         .unwrap();
     let ended = console.run_job(&plan, RESTORE_TIMEOUT).await;
@@ -46,7 +40,7 @@ pub fn job_request(action: JobAction, queue: &str, text: Option<&str>) -> JobReq
     let select = Selection::Queue(QueueFilter {
         queue,
         q: text.map(str::to_owned),
-        taken: None,
+        ..QueueFilter::default()
     });
-    JobRequest { action, select }
+    JobRequest::new(action, select)
 }

@@ -314,5 +314,5 @@ pub(crate) fn left_over_button(parent: ZnodePath) -> AnyView {
 
 fn deletion(cluster: String, scope: ZnodePath, select: Selection) -> Review {
     let action = JobAction::Delete {};
-    Review::new_job(cluster, scope, JobRequest { action, select })
+    Review::new_job(cluster, scope, JobRequest::new(action, select))
 }

@@ -101,10 +101,10 @@ impl Review {
     }
 
     pub(crate) fn undo_of_job(cluster: String, scope: ZnodePath, digest: String) -> Self {
-        let request = JobRequest {
-            action: JobAction::Restore {},
-            select: Selection::Job(SelectedJob::new(digest)),
-        };
+        let request = JobRequest::new(
+            JobAction::Restore {},
+            Selection::Job(SelectedJob::new(digest)),
+        );
 
         Self::new_job(cluster, scope, request)
     }

@@ -144,10 +144,10 @@ pub(super) async fn undo(
     flags: &ActionFlags,
 ) -> Result<(), Failure> {
     let request = match job {
-        Some(job) => PlanRequest::Job(JobRequest {
-            action: JobAction::Restore {},
-            select: Selection::Job(SelectedJob { job, allow_reorder }),
-        }),
+        Some(job) => PlanRequest::Job(JobRequest::new(
+            JobAction::Restore {},
+            Selection::Job(SelectedJob { job, allow_reorder }),
+        )),
         None => PlanRequest::Action(Action::Restore(Restore {
             audit_id: audit_id.unwrap_or_default(),
             allow_reorder,

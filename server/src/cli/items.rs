@@ -206,10 +206,9 @@ async fn poison_target(client: &Client, queue: &ZnodePath) -> Result<Option<Targ
 async fn first_items(client: &Client, queue: &ZnodePath) -> Result<Vec<ZnodePath>, Failure> {
     let request = QueueItemsRequest {
         path: queue.clone(),
-        after: None,
         limit: Some(MAX_CANDIDATES),
-        at: None,
+        ..QueueItemsRequest::default()
     };
-    let items = client.read(&request).await?.items;
+    let items = client.read(&request).await?.page.items;
     Ok(items.into_iter().map(|item| item.path).collect())
 }

@@ -6,6 +6,7 @@ mod items;
 pub mod job;
 mod job_request;
 pub mod operation;
+mod pace;
 mod plan;
 pub mod refusal;
 pub mod remedy;
@@ -29,10 +30,11 @@ pub use job_request::{
     JobAction, JobRequest, LeftOverFilter, QueueFilter, SelectedItems, SelectedJob, SelectedTree,
     SelectedTrees, Selection,
 };
+pub use pace::{InvalidRate, Pace, Rate};
 pub use plan::{
     AclGrant, ComparedVersion, Effect, EffectCode, ExcludedZnode, ExpectedZnode, FixableFinding,
-    Guard, GuardCode, Job, JobPlan, JobUnit, NamedLock, OperationPlan, Plan, Preview, SavedContent,
-    Step, TailPosition, TouchedZnode, Transaction, TransferPlan, Work,
+    Guard, GuardCode, ItemPlan, Job, JobPlan, JobUnit, NamedLock, OperationPlan, Plan, Preview,
+    SavedContent, Step, TailPosition, TouchedZnode, Transaction, TransferPlan, Work,
 };
 pub use refusal::{Refusal, RefusalCode};
 pub use requeue::{ItemState, RequeuePlace};

@@ -161,6 +161,7 @@ fn new_job(caller: &Caller, mut draft: JobDraft, permissions: BTreeSet<Permissio
         effects: Statement::all(draft.effects),
         confirm: Confirmation::by_count(Prompt::ItemCount, items.len()),
         work: Job {
+            items: None,
             action: draft.action,
             count: to_u32(items.len()),
             batches,

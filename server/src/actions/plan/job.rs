@@ -203,6 +203,7 @@ pub(in crate::actions) mod tests {
             confirm: Confirmation::by_count(Prompt::ItemCount, paths.len()),
             excluded: Vec::new(),
             work: Job {
+                items: None,
                 action: JobAction::Delete {},
                 count: to_u32(paths.len()),
                 batches: 1,

@@ -92,6 +92,9 @@ impl JobResults {
         let processed = tally.done + tally.changed + tally.failed + tally.unknown;
 
         let mut progress = JobProgress {
+            remaining_ms: None,
+            is_waiting: false,
+            deadline: None,
             state: job_state(state, stop_reason),
             stop_reason: stop_reason.cloned().map(Statement::from),
             count: tally.items,

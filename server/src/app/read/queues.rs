@@ -5,7 +5,8 @@ use zooscope_protocol::api::request::{QueueItemsRequest, QueueRequest, QueuesReq
 use zooscope_protocol::api::{Page, QueueBody};
 use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::stream::view::{ItemStart, ListQuery, QueueQuery};
-use zooscope_protocol::{Item, Refusal, ZnodePath};
+use zooscope_protocol::tree::item_page::{ItemPage, UndecidedItems};
+use zooscope_protocol::{Refusal, ZnodePath};
 
 use super::{Read, Source, check_limit, invalid_path, page_body};
 
@@ -42,7 +43,7 @@ impl Read for QueueRequest {
 }
 
 impl Read for QueueItemsRequest {
-    async fn answer(self, source: Source) -> Result<Page<Item>, Refusal> {
+    async fn answer(self, source: Source) -> Result<ItemPage, Refusal> {
         let limit = check_limit(self.limit, 100)?;
         let source = source.at(self.at).await?;
         let after = self.after.as_deref();
@@ -63,11 +64,18 @@ impl Read for QueueItemsRequest {
         let next = if has_more { items.last() } else { None };
 
         let now = source.visible.now();
-        Ok(Page {
+        let page = Page {
             revision: revision.id(),
             total: u64::from(queue.depth),
             next: next.map(|item| item.name.clone()),
             items: items.into_iter().map(|item| item.with_age(now)).collect(),
+        };
+        Ok(ItemPage {
+            page,
+            depth: queue.depth,
+            undecided: UndecidedItems::default(),
+            counts: None,
+            fields: Vec::new(),
         })
     }
 }

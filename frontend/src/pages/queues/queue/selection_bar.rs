@@ -175,16 +175,14 @@ fn job_button(context: QueueContext, control: ItemControl, action: JobAction) ->
                 queue: queue.clone(),
                 q,
                 taken,
+                ..QueueFilter::default()
             })
         } else {
             Selection::Items(SelectedItems {
                 targets: context.selection.targets(),
             })
         };
-        let request = JobRequest {
-            action: action.clone(),
-            select,
-        };
+        let request = JobRequest::new(action.clone(), select);
 
         reviews
             .open

@@ -111,10 +111,10 @@ impl OpenedAcl {
         let acl_version = self.version;
 
         if includes_tree {
-            let request = JobRequest {
-                action: JobAction::SetAcl { acl_version, acl },
-                select: Selection::Tree(SelectedTree { tree: target }),
-            };
+            let request = JobRequest::new(
+                JobAction::SetAcl { acl_version, acl },
+                Selection::Tree(SelectedTree { tree: target }),
+            );
             return Review::new_job(cluster, path, request);
         }
 

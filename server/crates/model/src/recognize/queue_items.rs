@@ -192,6 +192,7 @@ impl<'a> QueueItems<'a> {
         let data = item_data(self.queue.item_kind, visible.data());
 
         Some(Item {
+            attempts: None,
             path: self.queue.items.child(name).ok()?,
             name: name.to_string(),
             rank: self.rank(&child.position),

@@ -65,6 +65,7 @@ pub(super) fn backlog_items<'a>(
         let preview = znode.data().iter().take(Item::PREVIEW_BYTES);
 
         Item {
+            attempts: None,
             path: piece.clone(),
             name: names.join("/"),
             rank: format!("{:020}", stat.czxid.0),

@@ -8,8 +8,8 @@ use crate::tree::compare::ZnodeContent;
 use crate::{Refusal, RefusalCode, Timestamp, ZnodePath};
 
 pub use crate::action::{
-    Job, JobAction, JobPlan, JobRequest, LeftOverFilter, QueueFilter, SelectedItems, SelectedJob,
-    SelectedTree, SelectedTrees, Selection, TransferPlan,
+    ItemPlan, Job, JobAction, JobPlan, JobRequest, LeftOverFilter, Pace, QueueFilter, Rate,
+    SelectedItems, SelectedJob, SelectedTree, SelectedTrees, Selection, TransferPlan,
 };
 
 /// One page of the changes that a job makes to a subtree, in the order in which they are executed.
@@ -77,6 +77,13 @@ pub struct JobProgress {
     /// The number of items that the plan has left out. `count` does not include them.
     pub excluded: u32,
     pub began: Timestamp,
+    /// The estimated time until the job ends, in milliseconds. `None` once it has ended, while it
+    /// waits for the queue to shrink, and before its speed is known.
+    pub remaining_ms: Option<u64>,
+    /// Whether the job waits for the queue to fall below the depth in its pace.
+    pub is_waiting: bool,
+    /// When a slow job stops, even if items are left.
+    pub deadline: Option<Timestamp>,
     pub ended: Option<Timestamp>,
     /// One page of the results, in the order in which the items were processed. The stream sends
     /// only the first results, starting with the items that are not done. In a list of jobs, this

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::action::{DeadLetter, Due, GiveBack, Requeue, ReturnPosition, SetAcl};
+use crate::action::{DeadLetter, Due, GiveBack, Pace, Requeue, ReturnPosition, SetAcl};
 use crate::{AclEntry, Action, ActionKind, Target, ZnodePath};
 
 /// The request for the plan of a job.
@@ -13,6 +13,9 @@ pub struct JobRequest {
     /// The action on each item.
     pub action: JobAction,
     pub select: Selection,
+    /// Only for the items of a queue.
+    #[serde(default, skip_serializing_if = "Pace::is_unlimited")]
+    pub pace: Pace,
 }
 
 /// The operation for each item.
@@ -89,15 +92,22 @@ pub struct SelectedItems {
 }
 
 /// The items of a queue that match a filter.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct QueueFilter {
     pub queue: ZnodePath,
-    /// Selects the items whose name, preview or dead-letter reason contains this text, ignoring
+    /// Selects the items whose name, data or dead-letter reason contains this text, ignoring
     /// case. By default all items are selected.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub q: Option<String>,
+    /// Selects the items that match this filter, such as `tenant=acme older:1h`. It must not be
+    /// empty.
+    #[serde(default, rename = "where", skip_serializing_if = "Option::is_none")]
+    pub filter: Option<String>,
+    /// Selects only this many of the matching items: those that consumers would take last.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub newest: Option<u32>,
     /// If true, only items that a consumer has taken are selected. If false, only the other items
     /// are selected.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -143,6 +153,17 @@ pub struct SelectedJob {
     /// them. New items then come before them.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub allow_reorder: bool,
+}
+
+impl JobRequest {
+    /// Requests a job without limits on its pace.
+    pub fn new(action: JobAction, select: Selection) -> Self {
+        Self {
+            action,
+            select,
+            pace: Pace::default(),
+        }
+    }
 }
 
 impl SelectedJob {

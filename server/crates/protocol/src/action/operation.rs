@@ -217,7 +217,7 @@ impl<'de> Visitor<'de> for PlanRequestVisitor {
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<PlanRequest, A::Error> {
         let first_key: Option<String> = map.next_key()?;
-        let is_job = matches!(first_key.as_deref(), Some("action" | "select"));
+        let is_job = matches!(first_key.as_deref(), Some("action" | "select" | "pace"));
 
         let fields = MapAccessDeserializer::new(PeekedMap { first_key, map });
         if is_job {

@@ -10,10 +10,14 @@ use serde::{Deserialize, Serialize};
 
 #[cfg(feature = "facts")]
 use super::refusal::RefusedZnode;
-use super::{Action, Confirmation, CreateMode, JobAction, Refusal, Transfer, Warning, WarningCode};
+use super::{
+    Action, Confirmation, CreateMode, JobAction, Pace, QueueFilter, Rate, Refusal, Transfer,
+    Warning, WarningCode,
+};
 use crate::fact::{NameSources, Statement};
 use crate::tree::compare::{Comparison, ShownData};
-use crate::{AclEntry, Bytes, SessionId, Stat, Target, TeamNote, Timestamp, ZnodePath, Zxid};
+use crate::tree::item_page::UndecidedItems;
+use crate::{AclEntry, Bytes, Item, SessionId, Stat, Target, TeamNote, Timestamp, ZnodePath, Zxid};
 
 pub use effect::{AclGrant, Effect, EffectCode, JobUnit, NamedLock, SavedContent, TailPosition};
 pub use guard::{ComparedVersion, FixableFinding, Guard, GuardCode, TouchedZnode};
@@ -99,6 +103,26 @@ pub struct Job {
     pub excluded_count: u32,
     /// The details of an `import`, a `copy` or a `move`. Other jobs do not have this field.
     pub transfer: Option<Box<TransferPlan>>,
+    /// The details of a job on the items of a queue. Other jobs do not have this field.
+    pub items: Option<Box<ItemPlan>>,
+}
+
+/// How the items of a job were selected, and how fast the job processes them.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct ItemPlan {
+    /// `None` if the items were selected one by one.
+    pub filter: Option<QueueFilter>,
+    /// The number of selected items, before the limit of the pace.
+    pub matching: u32,
+    /// The items that may match the filter. The job leaves them alone.
+    pub undecided: UndecidedItems,
+    /// The first five items, with the beginning of their data.
+    pub samples: Vec<Item>,
+    pub pace: Pace,
+    /// The rate that the consumers can manage beside their other work. Only for `replay`, and only
+    /// if the console has seen them work.
+    pub proposed_rate: Option<Rate>,
 }
 
 /// The comparison from which an import, a copy or a move was planned.

@@ -41,7 +41,7 @@ use crate::stream::view::{ApplicationDetail, ApplicationList, Deadlock, FindingL
 use crate::tree::compare::{ComparedZnode, Comparison, Upload};
 use crate::tree::export::ExportSummary;
 use crate::tree::family::LockFamily;
-use crate::tree::queue::Item;
+use crate::tree::item_page::ItemPage;
 use crate::tree::recipe::{Declaration, RecipeTrial};
 use crate::tree::search::SearchPage;
 use crate::tree::session::SessionSource;
@@ -210,7 +210,7 @@ schemas! {
     OperationBody,
     OperationPlanBody,
     Option<Oversize>,
-    Page<Item>,
+    ItemPage,
     Page<LockBody>,
     Page<QueueBody>,
     PermissionsBody,

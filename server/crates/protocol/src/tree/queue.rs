@@ -139,6 +139,9 @@ pub struct Item {
     pub priority: Option<i64>,
     /// In a delay queue, the time before which no consumer takes the item.
     pub not_before: Option<Timestamp>,
+    /// How often consumers have taken the item, including a claim that still exists. `None` if the
+    /// console does not know it.
+    pub attempts: Option<u32>,
     /// The size of its data in bytes.
     pub size: u32,
     pub created: Timestamp,

@@ -72,6 +72,7 @@ pub(super) fn finish_job(
         effects: Statement::all(draft.effects),
         confirm,
         work: Job {
+            items: None,
             action: draft.action,
             count: to_u32(count),
             batches: transactions,

@@ -67,11 +67,16 @@ impl Redact for Job {
             selected,
             excluded_count: _,
             transfer,
+            items,
         } = self;
 
         selected.retain(|path| reader.can_see(path));
         if let Some(transfer) = transfer {
             transfer.redact(reader);
+        }
+        if let Some(items) = items {
+            items.samples.retain(|item| reader.can_see_data(&item.path));
+            items.samples.redact(reader);
         }
     }
 }

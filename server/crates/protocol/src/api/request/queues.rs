@@ -5,8 +5,9 @@ use serde::{Deserialize, Serialize};
 use super::Request;
 use crate::access::redact::{Reader, Redact};
 use crate::api::{Page, QueueBody};
+use crate::tree::item_page::ItemPage;
 use crate::tree::queue::QueueSort;
-use crate::{Item, Timestamp, ZnodePath};
+use crate::{Timestamp, ZnodePath};
 
 /// A page of queues.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -47,11 +48,23 @@ impl Request for QueueRequest {
 }
 
 /// A page of items, in the order in which consumers take them.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct QueueItemsRequest {
     pub path: ZnodePath,
+    /// Selects the items that match this filter, such as `tenant=acme older:1h`. By default all
+    /// items are selected.
+    #[serde(rename = "where")]
+    pub filter: Option<String>,
+    /// Counts the matching items by `priority`, by `attempts`, or by a field of their JSON.
+    pub count_by: Option<String>,
+    /// Whether the answer lists the fields that `count_by` offers.
+    #[serde(default)]
+    pub fields: bool,
+    /// Whether data that is longer than 4,096 bytes is read from ZooKeeper.
+    #[serde(default)]
+    pub all_data: bool,
     /// The name of the last item of the previous page.
     pub after: Option<String>,
     /// The maximum number of rows, 1 to 10,000. The default is 100.
@@ -62,7 +75,7 @@ pub struct QueueItemsRequest {
 
 impl Request for QueueItemsRequest {
     const PATH: &str = "/clusters/{cluster}/queues/items";
-    type Answer = Page<Item>;
+    type Answer = ItemPage;
 }
 
 impl Redact for QueueBody {
