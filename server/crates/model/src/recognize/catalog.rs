@@ -9,12 +9,14 @@ use std::sync::Arc;
 use imbl::ordmap::DiffItem;
 use imbl::{OrdMap, OrdSet};
 use zooscope_protocol::tree::recipe::DeclaredKind;
-use zooscope_protocol::{Confidence, LockKind, RecipeNames, Timestamp, ZnodePath, Zxid};
+use zooscope_protocol::{
+    Confidence, DeadLetterOrigin, LockKind, RecipeNames, Timestamp, ZnodePath, Zxid,
+};
 
 use crate::recognize::family_patterns::family_pattern;
 use crate::recognize::members::{
-    Declarations, Directory, INNER_LOCK_SUFFIX, MemberIndex, MemberIndexes, WatchEvidence,
-    classify_child,
+    DEAD_LETTER_PREFIX, Declarations, Directory, INNER_LOCK_SUFFIX, MemberIndex, MemberIndexes,
+    WatchEvidence, classify_child,
 };
 use crate::recognize::recipes::{
     ApplicationRoots, DetectedLock, DetectedQueue, Detection, Symptom, TakenItems,
@@ -218,6 +220,8 @@ impl Catalog {
                 children.entry(path.clone()).or_default();
             }
         }
+
+        add_dead_letters(differences, &mut children);
 
         // Update the member index of each directory whose children have changed.
         for (directory, names) in &children {
@@ -593,6 +597,31 @@ impl Catalog {
             store(&mut self.locks, path, lock);
             store(&mut self.queues, path, queue);
         }
+    }
+}
+
+/// Adds each dead letter whose `origin` has changed to the changed children of its directory,
+/// because the origin decides the position of the letter.
+fn add_dead_letters<'a>(
+    differences: &'a [Difference],
+    children: &mut BTreeMap<ZnodePath, Vec<&'a str>>,
+) {
+    let mut letters: BTreeMap<ZnodePath, BTreeSet<&str>> = BTreeMap::new();
+    for Difference { path, .. } in differences {
+        if path.name() == DeadLetterOrigin::ZNODE_NAME
+            && let Some(letter) = path.segments().rev().nth(1)
+            && letter.starts_with(DEAD_LETTER_PREFIX)
+            && let Some(directory) = path.parent().and_then(|letter| letter.parent())
+        {
+            letters.entry(directory).or_default().insert(letter);
+        }
+    }
+
+    // Each name must appear only once, or the index would count its member twice.
+    for (directory, mut names) in letters {
+        let known = children.entry(directory).or_default();
+        names.extend(known.iter().copied());
+        *known = Vec::from_iter(names);
     }
 }
 

@@ -282,6 +282,11 @@ impl<'a> QueueItems<'a> {
     /// Returns the position that an item with this name has in the queue, even if its znode is
     /// gone.
     fn position_of(&self, name: &str) -> Option<Position> {
+        // The position of a dead letter is in its origin, which is deleted with it.
+        if self.queue.kind == QueueKind::DeadLetter {
+            self.directory.child(name)?;
+        }
+
         // Some kinds are recognised by the start of their data. All items of a queue share that
         // start, so the first item can stand in for a deleted one.
         let deleted = self

@@ -256,7 +256,7 @@ const REGISTRY: Recipe = Recipe {
 /// `letter-<8 digits of a hash of the item's path>-<its czxid, 19 digits>`. Path and czxid identify
 /// an item as long as the ensemble exists, so a name is never used twice. The child `origin`
 /// contains a `DeadLetterOrigin` as JSON. It is a separate znode so that the item's data stays
-/// unchanged.
+/// unchanged. Letters are sorted by the former name in their origin.
 const DEAD_LETTERS: Recipe = Recipe {
     names: &["zooscope.DeadLetters"],
     evidence: Evidence::Run,

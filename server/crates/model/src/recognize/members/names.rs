@@ -12,6 +12,7 @@ use super::sequence;
 use super::{ClassifiedChild, ItemNameShape, MemberKind, Position, is_claim_directory};
 use crate::tree::{Name, Znode};
 
+mod dead_letter;
 mod zuul;
 
 pub(crate) use zuul::{REQUESTS, request_kind, request_priority};
@@ -354,29 +355,13 @@ impl NamedZnode<'_> {
     }
 
     fn kazoo_entry(&self) -> Option<ClassifiedChild> {
-        let (priority, number) = self.name.strip_prefix("entry-")?.split_at_checked(3)?;
-        let number = sequence::parse(number.strip_prefix('-')?)?;
+        let (priority, number) = parse_kazoo_entry(self.name)?;
         let kind = if self.is_claim() {
             MemberKind::KazooTaken
         } else {
             MemberKind::KazooEntry
         };
-        Some(self.member(kind, LockMode::Exclusive, parse_digits(priority)?, number))
-    }
-
-    fn dead_letter(&self) -> Option<ClassifiedChild> {
-        let (hash, czxid) = self
-            .name
-            .strip_prefix(DEAD_LETTER_PREFIX)?
-            .split_once('-')?;
-        let is_valid =
-            hash.len() == 8 && is_hex(hash) && czxid.len() == 19 && self.session.is_none();
-        if !is_valid {
-            return None;
-        }
-
-        let czxid = parse_digits(czxid)?;
-        Some(self.member(MemberKind::DeadLetter, LockMode::Exclusive, czxid, 0))
+        Some(self.member(kind, LockMode::Exclusive, priority, number))
     }
 
     fn queue_item(&self) -> Option<ClassifiedChild> {
@@ -599,6 +584,13 @@ fn other_label(label: &str) -> Option<(MemberKind, LockMode)> {
     }
     let guid = label.strip_prefix("zlock#")?.strip_suffix('#')?;
     is_uuid(guid).then_some((MemberKind::AccumuloLock, LockMode::Exclusive))
+}
+
+/// Returns the priority and the sequence number in the name of a kazoo item.
+fn parse_kazoo_entry(name: &str) -> Option<(i64, i32)> {
+    let (priority, number) = name.strip_prefix("entry-")?.split_at_checked(3)?;
+    let number = sequence::parse(number.strip_prefix('-')?)?;
+    Some((parse_digits(priority)?, number))
 }
 
 /// Parses the name of a Curator item after `queue-`. Returns its shape, sort key and sequence
