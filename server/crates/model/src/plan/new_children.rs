@@ -63,8 +63,7 @@ pub fn new_children(state: &ClusterState, directory: &ZnodePath) -> NewChildren 
 /// if the name of the claim cannot be derived from the item's name.
 pub fn item_claim(state: &ClusterState, item: &ZnodePath) -> Option<ZnodePath> {
     let (_, queue) = queue_with_items(state, &item.parent()?)?;
-    let has_same_names = !queue.has_claims_beside_items() && queue.item_kind.item_locks().is_none();
-    if !has_same_names {
+    if queue.item_kind.item_locks().is_some() {
         return None;
     }
 

@@ -41,8 +41,8 @@ pub enum Role {
     Claims,
 }
 
-/// How the name of a claim follows from the name of its item. One name always ends with the other.
-/// For example, Indoqa's queue claims `item-7` of `queue-1` as `queue-1|item-7`.
+/// How the name of a claim follows from the name of its item. For example, Indoqa's queue claims
+/// `item-7` of `queue-1` as `queue-1|item-7`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ClaimNames {
@@ -52,6 +52,10 @@ pub enum ClaimNames {
     ClaimPrefix(String),
     /// The name of the item has this text before that of the claim.
     ItemPrefix(String),
+    /// The claim is beside its item, and has this text after the item's name. The layout shows
+    /// that, so it is never saved as a lesson.
+    #[serde(skip)]
+    ClaimSuffix(String),
 }
 
 impl ClaimNames {
@@ -80,6 +84,7 @@ impl ClaimNames {
             Self::Same => Some(claim.into()),
             Self::ClaimPrefix(prefix) => claim.strip_prefix(prefix).map(Cow::from),
             Self::ItemPrefix(prefix) => Some(format!("{prefix}{claim}").into()),
+            Self::ClaimSuffix(suffix) => claim.strip_suffix(suffix).map(Cow::from),
         }
     }
 
@@ -88,6 +93,7 @@ impl ClaimNames {
             Self::Same => item.into(),
             Self::ClaimPrefix(prefix) => format!("{prefix}{item}").into(),
             Self::ItemPrefix(prefix) => item.strip_prefix(prefix).unwrap_or(item).into(),
+            Self::ClaimSuffix(suffix) => format!("{item}{suffix}").into(),
         }
     }
 

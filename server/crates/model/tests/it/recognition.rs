@@ -468,7 +468,7 @@ fn taskflow_job_board_shows_claims() {
         (queue.in_flight, queue.consumers, queue.findings.len()),
         (Some(2), Some(2), 0)
     );
-    assert!(queue.protection.is_some());
+    assert_eq!(queue.protection, None);
 
     for item in items(&recorded, &queue) {
         let owner = recorded.expected["owners"][item.path.as_str()].as_str();

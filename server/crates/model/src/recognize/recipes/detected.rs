@@ -18,7 +18,7 @@ use super::{KnownApplication, QueueLayout, Recipe, ReleaseRule, names_of};
 use crate::recognize::directory_findings;
 use crate::recognize::holders::{HolderRule, LockCounts, library_kinds};
 use crate::recognize::members::{
-    DeclaredRecipe, Directory, MemberKind, Members, claimed_item, sequence,
+    CLAIM_SUFFIXES, DeclaredRecipe, Directory, MemberKind, Members, claimed_item, sequence,
 };
 use crate::recognize::roles::ClaimNames;
 use crate::saturating_u32;
@@ -355,6 +355,12 @@ impl DetectedQueue {
             recipe.confidence = Confidence::Likely;
         }
 
+        let claim_names = if claims.as_ref() == Some(&items) {
+            ClaimNames::ClaimSuffix(claim_suffix(directory, item_kind).to_owned())
+        } else {
+            ClaimNames::Same
+        };
+
         Some(Self {
             recipe,
             kind,
@@ -368,7 +374,7 @@ impl DetectedQueue {
                 .collect(),
             items,
             claims,
-            claim_names: ClaimNames::Same,
+            claim_names,
         })
     }
 
@@ -462,6 +468,23 @@ impl DetectedQueue {
             ..self.clone()
         }
     }
+}
+
+/// The suffix of the claims that consumers create beside their items. Unless the library is known,
+/// the first claim shows it.
+fn claim_suffix(directory: &Directory<'_>, item_kind: MemberKind) -> &'static str {
+    let [of_taskflow, ..] = CLAIM_SUFFIXES;
+    let claims = directory.members(MemberKind::ItemClaim);
+    let first = claims.and_then(Members::first);
+
+    first
+        .filter(|_| item_kind != MemberKind::TaskflowJob)
+        .and_then(|claim| {
+            CLAIM_SUFFIXES
+                .into_iter()
+                .find(|suffix| claim.name.ends_with(suffix))
+        })
+        .unwrap_or(of_taskflow)
 }
 
 impl QueueLayout {

@@ -260,17 +260,13 @@ pub(super) fn is_locking_queue(directory: &Directory<'_>) -> bool {
 
 /// TaskFlow's `ZookeeperJobBoard`, 6.5 (`taskflow/jobs/backends/impl_zookeeper.py`). The data of a
 /// claim is JSON with its `owner`. A job stays on the board until its owner consumes it or moves it
-/// to `.trash`.
+/// to `.trash`. A worker creates its claim in a transaction that checks the job, so it cannot claim
+/// a job that the console has moved.
 pub(super) const TASKFLOW_JOB_BOARD: Recipe = Recipe {
     names: &["taskflow.JobBoard"],
     evidence: Evidence::Run,
     structure: Structure::Queue(QueueKind::Locking, QueueLayout::TaskFlow),
     layout: "`job<seq>` persistent, data JSON with a `uuid`, and `job<seq>.lock` ephemeral while a worker has claimed the job.",
-    protection: Some(Guidance::Untried {
-        known: "It is a TaskFlow job board.",
-        untried: "moving or deleting a job",
-        check: "the jobs with TaskFlow's job board API",
-    }),
     matches: |directory| directory.path.name() != ".trash",
     ..Recipe::DEFAULT
 };
