@@ -18,6 +18,7 @@ mod folders;
 mod incomplete_exports;
 mod item_actions;
 mod item_losses;
+mod item_order;
 mod job;
 mod job_approvals;
 mod job_reviews;

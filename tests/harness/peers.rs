@@ -21,6 +21,7 @@
 //! | `report` | for each object `client`, `session`, `state` ([`ObjectState`]) and `holds` |
 //! | `describe` *object* | what the library reports: `contenders`, `members`, `leader`, `length`, `value` … |
 //! | `put`, `take`, `finish`, `give_back`, `length`, `shards` *queue* | queues |
+//! | `put_all` *queue*, `data` | kazoo's `LockingQueue` only: adds several items in one transaction |
 //! | `close`, `open` *barrier*; `attempt`, `downgrade`, `revoke`, `resize`, `add` *object* | for single recipes |
 
 pub(crate) mod java;

@@ -107,6 +107,9 @@ def execute(command):
     if verb == "put":
         recipe.put(command["data"].encode(), command.get("priority", 100))
         return {}
+    if verb == "put_all":
+        recipe.inner.put_all([data.encode() for data in command["data"]], command.get("priority", 100))
+        return {}
     if verb == "take":
         data = recipe.take(command.get("timeout", 5))
         return {"data": None if data is None else data.decode()}

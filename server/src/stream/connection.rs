@@ -417,7 +417,7 @@ impl<'a> Connection<'a> {
 
             // This future is boxed because it is large, and would otherwise take memory in every
             // connection.
-            match Box::pin(past_content(visible, &view, at)).await {
+            match Box::pin(past_content(self.app, visible, &view, at)).await {
                 Ok((revision, content)) => {
                     let view = SharedView::new(content, None);
                     self.send_updates(&[Update::Snapshot { id, revision, view }])

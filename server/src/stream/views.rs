@@ -8,10 +8,10 @@ use zooscope_cluster::Problems;
 use zooscope_model::views::ContentSource;
 use zooscope_protocol::action::refusal::StreamRefusal;
 use zooscope_protocol::history::problem::ProblemKey;
-use zooscope_protocol::{Capabilities, Content, Refusal, RevisionId, Timestamp, View};
+use zooscope_protocol::{Capabilities, Content, QueueKind, Refusal, RevisionId, Timestamp, View};
 
 use super::subscriptions::{SharedView, ViewCache, ViewSource};
-use crate::access::Principal;
+use crate::access::{Principal, Visibility};
 use crate::actions::Actions;
 use crate::app::{App, EventCursor, VisibleCluster};
 
@@ -68,7 +68,9 @@ impl ViewSource for UserViews<'_> {
         let problems_id = || RevisionId(revision.id().0 + mirrored.problems_version());
 
         Some(match ContentSource::of(view) {
-            ContentSource::Revision(query) => cached(revision.id(), &|| revision.get(&query)),
+            ContentSource::Revision(query) => cached(revision.id(), &|| {
+                with_dead_letters(revision.get(&query), self.app, revision.visibility())
+            }),
             ContentSource::Problems(filter) => cached(problems_id(), &|| {
                 Content::Problems(visible.problems().list(filter))
             }),
@@ -104,6 +106,7 @@ impl ViewSource for UserViews<'_> {
 /// Returns the content of a view at a moment in the past. Views of problems work even for a moment
 /// that was not recorded, because their incidents are still known.
 pub(super) async fn past_content(
+    app: &App,
     cluster: VisibleCluster,
     view: &View,
     at: Timestamp,
@@ -112,7 +115,8 @@ pub(super) async fn past_content(
     let content = match ContentSource::of(view) {
         ContentSource::Revision(query) => {
             let revision = cluster.revision_at(at).await?;
-            return Ok((revision.id(), revision.get(&query)));
+            let content = with_dead_letters(revision.get(&query), app, revision.visibility());
+            return Ok((revision.id(), content));
         }
         ContentSource::Problems(filter) => {
             Content::Problems(cluster.problems_at(at).await.list(filter))
@@ -125,6 +129,20 @@ pub(super) async fn past_content(
     };
 
     Ok((RevisionId::default(), content))
+}
+
+/// Gives a queue the directory that `[[dead_letter]]` configures for it. The model knows only the
+/// default.
+fn with_dead_letters(mut content: Content, app: &App, visibility: &Visibility) -> Content {
+    if let Content::Queue(detail) = &mut content
+        && let Some(queue) = &detail.queue
+        && queue.kind != QueueKind::DeadLetter
+        && let Some(directory) = app.config.dead_letters.directory_for(&queue.path)
+    {
+        detail.dead_letters = visibility.can_see(&directory).then_some(directory);
+    }
+
+    content
 }
 
 fn problem_content(problems: Problems, key: &ProblemKey) -> Content {

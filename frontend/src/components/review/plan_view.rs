@@ -69,6 +69,7 @@ pub(super) fn is_folded(code: EffectCode) -> bool {
                 | EffectCode::CreatesMarkerDirectory
                 | EffectCode::DataAndAclKept
                 | EffectCode::InBatches
+                | EffectCode::MovedWithoutTtl
                 | EffectCode::NewStat
                 | EffectCode::OriginStored
                 | EffectCode::RestoredAsPersistent

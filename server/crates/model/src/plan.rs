@@ -5,8 +5,8 @@
 //! operator has reviewed. The digest covers the steps and guards. It does not cover the warnings
 //! and effects, such as the next holder, because they may change while the operator reads the plan.
 
-use zooscope_protocol::action::refusal::ZnodeRefusal;
-use zooscope_protocol::action::{Effect, Guard, Warning};
+use zooscope_protocol::action::refusal::{BatchRefusal, ZnodeRefusal};
+use zooscope_protocol::action::{Batch, Effect, Guard, Warning};
 use zooscope_protocol::{Action, Plan, Refusal, Step, Target};
 
 use crate::state::ClusterState;
@@ -40,6 +40,7 @@ mod unreadable;
 mod znodes;
 
 pub use checks::target;
+pub(crate) use dead_letter::default_directory as default_dead_letters;
 pub(crate) use fix::fixes;
 pub use holder::unchecked_locks;
 pub use left_out::check_mirrored;
@@ -67,6 +68,18 @@ use items::TakenPolicy;
 /// to its recipe.
 pub fn plan(state: &ClusterState, salt: &str, action: &Action) -> Result<Plan, Refusal> {
     Ok(draft(state, action, TakenPolicy::Refuse)?.finish(salt, action))
+}
+
+/// Plans one transaction of a job. Unlike an [`Action::Batch`], it may have any number of actions,
+/// so the caller must keep it within ZooKeeper's size limit. The cost is linear in the actions, and
+/// logarithmic in the depth of their queue.
+///
+/// # Errors
+/// If one of the actions is refused, or they cannot be combined.
+pub fn plan_batch(state: &ClusterState, salt: &str, actions: Vec<Action>) -> Result<Plan, Refusal> {
+    let mut draft = draft_batch(state, &actions)?;
+    warn_of_messages(state, &mut draft);
+    Ok(complete(state, draft)?.finish(salt, &Action::Batch(Batch { actions })))
 }
 
 /// Like [`plan`], but follows a *returning item*: an item that its consumers keep putting back into
@@ -120,14 +133,21 @@ pub(crate) fn assess(state: &ClusterState, action: &Action) -> Result<Vec<Warnin
 fn draft(state: &ClusterState, action: &Action, taken: TakenPolicy) -> Result<Draft, Refusal> {
     let mut draft = draft_without_notes(state, action, taken)?;
 
-    let znodes = draft.identities.iter().map(|znode| &znode.path);
-    if !matches!(action, Action::Create(_) | Action::SetAcl(_))
-        && let Some(warning) = messages_warning(state, znodes)
-    {
-        draft.warnings.insert(0, warning);
+    if let Action::Requeue(action) = action {
+        requeue::add_items_ahead(state, action, &mut draft)?;
+    }
+    if !matches!(action, Action::Create(_) | Action::SetAcl(_)) {
+        warn_of_messages(state, &mut draft);
     }
 
     complete(state, draft)
+}
+
+fn warn_of_messages(state: &ClusterState, draft: &mut Draft) {
+    let znodes = draft.identities.iter().map(|znode| &znode.path);
+    if let Some(warning) = messages_warning(state, znodes) {
+        draft.warnings.insert(0, warning);
+    }
 }
 
 /// Runs the checks that apply to every plan, and adds the notes from the declarations.
@@ -137,6 +157,11 @@ fn complete(state: &ClusterState, mut draft: Draft) -> Result<Draft, Refusal> {
     let order_warning = consumers::order_warning(state, &draft.steps);
     if let Some(warning) = order_warning.filter(|warning| !draft.warnings.contains(warning)) {
         draft.warnings.push(warning);
+    }
+
+    let is_move = |step: &Step| matches!(step, Step::Move { .. } | Step::Rename { .. });
+    if draft.steps.iter().any(is_move) {
+        draft.effects.push(Effect::MovedWithoutTtl);
     }
 
     let znodes = draft.identities.iter().map(|znode| &znode.path);
@@ -177,8 +202,21 @@ fn draft_without_notes(
         Action::Restore(_) | Action::Import(_) | Action::Copy(_) | Action::Move(_) => {
             Err(ZnodeRefusal::NoSavedZnodes.into())
         }
-        Action::Batch(batch) => batch::batch(&batch.actions, |action| {
-            draft_without_notes(state, action, TakenPolicy::Refuse)
-        }),
+        Action::Batch(batch) if batch.actions.len() > Batch::MAX_ACTIONS => {
+            Err(BatchRefusal::BatchTooLong.into())
+        }
+        Action::Batch(batch) => {
+            let mut draft = draft_batch(state, &batch.actions)?;
+            draft
+                .warnings
+                .extend(batch::size_warning(state, &draft.steps));
+            Ok(draft)
+        }
     }
+}
+
+fn draft_batch(state: &ClusterState, actions: &[Action]) -> Result<Draft, Refusal> {
+    batch::batch(actions, |action| {
+        draft_without_notes(state, action, TakenPolicy::Refuse)
+    })
 }

@@ -279,6 +279,7 @@ fn queue_detail() -> impl Strategy<Value = QueueDetail> {
             claims,
             remedies,
             detection_reason: None,
+            dead_letters: None,
         })
 }
 

@@ -5,29 +5,22 @@ use std::collections::BTreeSet;
 
 use zooscope_protocol::action::refusal::BatchRefusal;
 use zooscope_protocol::action::{
-    Batch, ComparedVersion, Confirmation, Effect, Guard, Prompt, QueueEnd, TailPosition,
+    ComparedVersion, Confirmation, Effect, Guard, Prompt, QueueEnd, SetData, TailPosition, Warning,
 };
 use zooscope_protocol::fact::Fact as _;
 use zooscope_protocol::{Action, Refusal, Step, ZnodePath};
 
+use super::checks::data_size;
 use super::draft::Draft;
 use crate::saturating_u32;
+use crate::state::ClusterState;
 
 pub(super) fn batch(
     actions: &[Action],
     plan: impl Fn(&Action) -> Result<Draft, Refusal>,
 ) -> Result<Draft, Refusal> {
-    if actions.len() > Batch::MAX_ACTIONS {
-        return Err(BatchRefusal::BatchTooLong.into());
-    }
     actions.iter().try_for_each(check_action)?;
-    combine(actions, plan)
-}
 
-fn combine(
-    actions: &[Action],
-    plan: impl Fn(&Action) -> Result<Draft, Refusal>,
-) -> Result<Draft, Refusal> {
     let first = actions.first().ok_or(BatchRefusal::EmptyBatch)?;
     let confirm = Confirmation::by_count(Prompt::ItemCount, actions.len());
 
@@ -36,6 +29,7 @@ fn combine(
     draft.guards.push(Guard::EachZnodeUnchanged { compared });
 
     let mut known = BTreeSet::new();
+    let mut directories = BTreeSet::new();
     for action in actions {
         if action.kind() != first.kind() {
             return Err(BatchRefusal::MixedBatch.into());
@@ -58,23 +52,17 @@ fn combine(
         }
 
         for step in plan.steps {
-            let is_known =
-                matches!(step, Step::CreateDirectory { .. }) && draft.steps.contains(&step);
-            if !is_known {
+            let is_new = match &step {
+                Step::CreateDirectory { path, .. } => directories.insert(path.clone()),
+                _ => true,
+            };
+            if is_new {
                 draft.steps.push(step);
             }
         }
 
         // Of the single actions' effects, only the changes of priority or time are kept, each once.
-        for mut effect in plan.effects {
-            // In a batch, the new positions of the items depend on each other, so they are not
-            // reported.
-            if let Effect::ItemMovedToTail {
-                position: TailPosition::NewPriority { ahead, others, .. },
-            } = &mut effect
-            {
-                (*ahead, *others) = (None, 0);
-            }
+        for effect in plan.effects {
             if changes_priority_or_time(&effect) && !draft.effects.contains(&effect) {
                 draft.effects.push(effect);
             }
@@ -95,6 +83,28 @@ fn combine(
     let count = saturating_u32(actions.len());
     draft.effects.push(Effect::AtomicBatch { count });
     Ok(draft)
+}
+
+/// Warns if a server with the default `jute.maxbuffer` may refuse the transaction. Such a server
+/// closes the connection without an answer.
+pub(super) fn size_warning(state: &ClusterState, steps: &[Step]) -> Option<Warning> {
+    /// An estimate for the paths and the ACL of a step.
+    const STEP_BYTES: usize = 256;
+    /// An estimate for the origin of a dead letter, whose reason is not known yet.
+    const ORIGIN_BYTES: usize = 1_024;
+
+    let data_sizes = steps.iter().map(|step| match step {
+        Step::Move { from, .. } | Step::Rename { from, .. } => {
+            state.tree.get(from).map_or(0, data_size) as usize
+        }
+        Step::CreateOrigin { .. } => ORIGIN_BYTES,
+        _ => 0,
+    });
+    let size = data_sizes.sum::<usize>() + steps.len() * STEP_BYTES;
+
+    (size > SetData::DEFAULT_MAX_DATA).then(|| Warning::LargeBatch {
+        size: saturating_u32(size),
+    })
 }
 
 fn changes_priority_or_time(effect: &Effect) -> bool {

@@ -85,7 +85,7 @@ pub(super) fn dead_letter(
 
 /// Returns the default dead-letter directory, which is a sibling of the queue. For a shard it is a
 /// sibling of the parent, because Curator's `QueueSharder` treats every child as a shard.
-fn default_directory(queue: &ZnodePath) -> Option<ZnodePath> {
+pub(crate) fn default_directory(queue: &ZnodePath) -> Option<ZnodePath> {
     let is_shard = queue.name().strip_prefix("queue-").is_some_and(is_uuid);
     let queue = if is_shard {
         queue.parent()?

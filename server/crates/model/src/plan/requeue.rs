@@ -72,6 +72,32 @@ pub(super) fn requeue(
     })
 }
 
+/// Adds to a new priority how many items are ahead of it. This scans the queue, and the positions
+/// in a batch depend on each other, so only the plan of a single item has the count.
+pub(super) fn add_items_ahead(
+    state: &ClusterState,
+    requeue: &Requeue,
+    draft: &mut Draft,
+) -> Result<(), Refusal> {
+    if let Some(Effect::ItemMovedToTail {
+        position:
+            TailPosition::NewPriority {
+                priority,
+                ahead,
+                others,
+            },
+    }) = draft.effects.first_mut()
+    {
+        let QueuedItem { items, item, .. } = QueuedItem::of(state, &requeue.target)?;
+        *ahead = items
+            .count_up_to_priority(*priority, &item.name)
+            .map(saturating_u32);
+        *others = saturating_u32(items.len().saturating_sub(1));
+    }
+
+    Ok(())
+}
+
 fn new_position(item: &QueuedItem<'_>, requeue: &Requeue) -> Effect {
     if requeue.to == QueueEnd::Head {
         return Effect::ItemMovedToHead;
@@ -82,8 +108,8 @@ fn new_position(item: &QueuedItem<'_>, requeue: &Requeue) -> Effect {
     let position = match (requeue.priority, time, item.queue.kind) {
         (Some(priority), ..) => TailPosition::NewPriority {
             priority,
-            ahead: (item.items.count_up_to_priority(priority, &item.item.name)).map(saturating_u32),
-            others,
+            ahead: None,
+            others: 0,
         },
         (_, Some(time), _) => TailPosition::NewTime { time },
         _ if others == 0 => TailPosition::OnlyItem,

@@ -14,6 +14,7 @@ use super::list::{ListPosition, page};
 use super::queue_state::verdict;
 use super::remedies::claim_remedies;
 use crate::judge::findings::{claim_limit, pause_limit};
+use crate::plan::default_dead_letters;
 use crate::recognize::queue_items::QueueItems;
 use crate::recognize::recipes::DetectedQueue;
 use crate::revision::Revision;
@@ -46,6 +47,12 @@ impl Query for QueueQuery<'_> {
             None => Vec::new(),
         };
 
+        // The server replaces this default if `[[dead_letter]]` configures another directory.
+        let dead_letters = queue
+            .as_ref()
+            .filter(|queue| queue.kind != QueueKind::DeadLetter)
+            .and_then(|_| default_dead_letters(path));
+
         QueueDetail {
             queue,
             remedies: claim_remedies(revision, &claims),
@@ -53,6 +60,7 @@ impl Query for QueueQuery<'_> {
             start,
             items: items.unwrap_or_default(),
             detection_reason: queue_detection_reason(revision, path),
+            dead_letters,
         }
     }
 }

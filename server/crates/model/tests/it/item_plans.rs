@@ -342,7 +342,7 @@ fn batch_states_a_new_priority() {
     };
 
     assert!(effects(Some(7))[0].to_string().contains("priority 7"));
-    assert_eq!(codes(&effects(None)), ["atomic_batch"]);
+    assert_eq!(codes(&effects(None)), ["atomic_batch", "moved_without_ttl"]);
 }
 
 fn give_back(

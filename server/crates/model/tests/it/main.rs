@@ -29,6 +29,7 @@ mod holder_check;
 mod hostile_input;
 mod item_ids;
 mod item_messages;
+mod item_order;
 mod item_plans;
 mod kafka;
 mod late_console;

@@ -365,6 +365,14 @@ worded_fact! {
         )]
         AboveDefaultMaxbuffer { path: FactPath, size: u32 },
 
+        /// `size` is the estimated size of the transaction in bytes.
+        #[sentence(
+            "ZooKeeper may refuse this by closing the connection. The batch has about {size} bytes, \
+             and a server accepts about 1 MB unless `jute.maxbuffer` is raised. Use smaller \
+             batches, or a job."
+        )]
+        LargeBatch { size: u32 },
+
         /// The plan would raise the usage of the subtree at `path` to `needed`, which is above its
         /// hard quota.
         #[sentence(above_hard_quota(path, *unit, *limit, *needed))]

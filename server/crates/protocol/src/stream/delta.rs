@@ -142,14 +142,18 @@ impl Delta {
                 total: b.total,
                 rows: RowChanges::between(&a.rows, &b.rows),
             }),
-            (Content::Queue(a), Content::Queue(b)) if a.start == b.start => Some(Self::Queue {
-                // If the queue is missing on either side, the whole content is replaced.
-                queue: a.queue.as_ref().and(b.queue.clone())?,
-                items: RowChanges::between(&a.items, &b.items),
-                claims: RowChanges::between(&a.claims, &b.claims),
-                remedies: RowChanges::between(&a.remedies, &b.remedies),
-                detection_reason: b.detection_reason.clone(),
-            }),
+            (Content::Queue(a), Content::Queue(b))
+                if a.start == b.start && a.dead_letters == b.dead_letters =>
+            {
+                Some(Self::Queue {
+                    // If the queue is missing on either side, the whole content is replaced.
+                    queue: a.queue.as_ref().and(b.queue.clone())?,
+                    items: RowChanges::between(&a.items, &b.items),
+                    claims: RowChanges::between(&a.claims, &b.claims),
+                    remedies: RowChanges::between(&a.remedies, &b.remedies),
+                    detection_reason: b.detection_reason.clone(),
+                })
+            }
             (Content::Sessions(a), Content::Sessions(b)) => Some(Self::Sessions {
                 total: b.total,
                 rows: RowChanges::between(&a.rows, &b.rows),

@@ -107,6 +107,13 @@ worded_fact! {
         #[sentence("Its data ({}) and its ACL stay the same.", bytes(*size))]
         DataAndAclKept { size: u32 },
 
+        /// Clients cannot see whether a znode has a TTL, so every plan that moves an item says
+        /// this.
+        #[sentence(
+            "A moved item is permanent, even if it had a TTL. ZooKeeper does not show a znode's TTL."
+        )]
+        MovedWithoutTtl,
+
         /// The item becomes a dead letter.
         #[sentence(item_dead_lettered(dead_letter))]
         ItemDeadLettered { dead_letter: FactPath },
@@ -274,13 +281,14 @@ worded_fact! {
 
         #[sentence(
             "The items move to the dead-letter queue, with their origin, your name and your \
-             reason. You can requeue them later."
+             reason. You can requeue them later, but they then return behind newer items."
         )]
         ItemsDeadLettered,
 
         #[sentence(
-            "The items return to the tail of their original queue, and consumers process them \
-             again. A priority or a due time is kept, and still decides the position."
+            "The items return to the tail of their original queue in their former order, and \
+             consumers process them again. A priority or a due time is kept, and still decides \
+             the position."
         )]
         ItemsReplayed,
 
@@ -386,10 +394,9 @@ fact!(
 );
 
 impl Effect {
-    /// The action that a job applies to the items of a queue. `None` for the jobs that work on
-    /// trees.
-    pub fn of_job(action: &JobAction) -> Option<Self> {
-        Some(match action {
+    /// What a job does to the items of a queue. Empty for the jobs that work on trees.
+    pub fn of_job(action: &JobAction) -> Vec<Self> {
+        let effect = match action {
             JobAction::Requeue {
                 priority: Some(priority),
                 ..
@@ -409,8 +416,17 @@ impl Effect {
             | JobAction::Restore {}
             | JobAction::Import {}
             | JobAction::Copy {}
-            | JobAction::Move {} => return None,
-        })
+            | JobAction::Move {} => return Vec::new(),
+        };
+
+        match action {
+            JobAction::Delete {}
+            | JobAction::GiveBack {
+                to: ReturnPosition::Same,
+                ..
+            } => vec![effect],
+            _ => vec![effect, Self::MovedWithoutTtl],
+        }
     }
 }
 

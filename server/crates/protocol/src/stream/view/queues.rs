@@ -51,6 +51,9 @@ pub struct QueueDetail {
     pub remedies: Vec<HolderRemedies>,
     /// Why the directory was recognised as a queue. `None` if the path is not a queue.
     pub detection_reason: Option<Statement<DetectionReason>>,
+    /// The directory to which the action `dead_letter` moves the queue's items. It may not exist
+    /// yet. `None` for a dead-letter directory itself, and if the directory is hidden.
+    pub dead_letters: Option<ZnodePath>,
 }
 
 impl Redact for Queue {
@@ -89,6 +92,7 @@ impl Redact for QueueDetail {
             claims,
             remedies,
             detection_reason,
+            dead_letters,
         } = self;
 
         queue.redact(reader);
@@ -96,5 +100,6 @@ impl Redact for QueueDetail {
         claims.redact(reader);
         remedies.redact(reader);
         detection_reason.redact(reader);
+        dead_letters.take_if(|directory| !reader.can_see(directory));
     }
 }

@@ -120,6 +120,7 @@ fn item_effects() -> Vec<Effect> {
         }),
         Effect::ItemGivenBack,
         Effect::DataAndAclKept { size: 1 },
+        Effect::MovedWithoutTtl,
         Effect::ItemDeadLettered {
             dead_letter: path("jobs-dead-letter/letter-1"),
         },

@@ -288,6 +288,7 @@ fn znode_warnings() -> Vec<Warning> {
             path: path("synonyms"),
             size: 2_000_000,
         },
+        Warning::LargeBatch { size: 1_200_000 },
         Warning::AboveHardQuota {
             path: path("mail"),
             unit: QuotaUnit::Znodes,
