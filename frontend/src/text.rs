@@ -127,8 +127,9 @@ pub fn saved_meanwhile(author: Option<&str>, new: i32, edited: i32) -> String {
 }
 
 // Texts of the search.
-pub const SEARCH_LIMITS: &str = "All terms must match. The first 4 KiB of a znode's data are searched, and the rest on request. Compressed data is not searched.";
-pub const ALL_DATA_LIMITS: &str = "A search of all data pauses after 10,000 large znodes or 256 MiB. Compressed data is not searched.";
+pub const SEARCH_LIMITS: &str = "All terms must match. The first 4 KiB of a znode's data are searched, and the rest on request.";
+pub const ALL_DATA_LIMITS: &str =
+    "A search of all data pauses after 10,000 large znodes or 256 MiB.";
 
 // Texts of the review dialog.
 pub const CHANGED_BODY: &str = "Nothing was changed. Review the new plan below, then accept it.";

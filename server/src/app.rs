@@ -1,6 +1,7 @@
 //! The state of the server. Only the submodules [`read`] and `visible` can reach the unredacted
 //! clusters.
 
+pub(crate) mod item_selection;
 pub mod read;
 mod setting_rights;
 mod visible;
@@ -348,4 +349,12 @@ impl ClusterContext {
     pub fn visible(&self) -> VisibleCluster {
         self.app.visible(&self.cluster, &self.principal)
     }
+}
+
+/// Runs slow work on another thread, so that it does not delay other requests.
+async fn in_background<T: Send + 'static>(
+    work: impl FnOnce() -> Result<T, Refusal> + Send + 'static,
+) -> Result<T, Refusal> {
+    let result = tokio::task::spawn_blocking(work).await;
+    result.map_err(|error| read::internal_error("a read crashed", &error))?
 }

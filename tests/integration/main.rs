@@ -22,6 +22,7 @@ mod harness_parts;
 mod holder_check;
 mod import_circles;
 mod invitations;
+mod item_filter;
 mod kazoo_recipes;
 mod keystores;
 mod lapses;

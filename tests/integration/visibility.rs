@@ -161,6 +161,7 @@ async fn assert_routes_leak_nothing(vic: &ApiClient, bob: &ApiClient, kazoo: &Pe
         "/clusters/test/queues",
         "/clusters/test/queues/at?path=/masked/queue",
         "/clusters/test/queues/items?path=/masked/queue",
+        "/clusters/test/queues/items?path=/masked/queue&where=size:%3E0&count_by=a&fields=true&all_data=true",
         "/clusters/test/deadlocks",
         "/clusters/test/applications",
         "/clusters/test/applications/at?key=/masked",

@@ -6,6 +6,7 @@ mod layers;
 mod protobuf;
 mod thrift;
 
+use zooscope_protocol::text::layers::JAVA_STREAM;
 use zooscope_protocol::text::protobuf::is_message;
 
 use base64::Engine as _;
@@ -88,7 +89,7 @@ impl ZnodeData {
     fn binary_formats(&self) -> Vec<Option<DataFormat>> {
         vec![
             self.bytes
-                .starts_with(&java::STREAM)
+                .starts_with(&JAVA_STREAM)
                 .then_some(DataFormat::Java),
             is_message(&self.bytes).then_some(DataFormat::Protobuf),
             thrift::fields(&self.bytes, 0).map(|_| DataFormat::Thrift),
@@ -271,7 +272,7 @@ mod tests {
     proptest::proptest! {
         #[test]
         fn any_bytes_give_a_bounded_text(
-            start in proptest::sample::select(vec![b"".as_slice(), &java::STREAM, b"\x0f\0\x01", b"\x19", b"header\n"]),
+            start in proptest::sample::select(vec![b"".as_slice(), &JAVA_STREAM, b"\x0f\0\x01", b"\x19", b"header\n"]),
             rest in proptest::collection::vec(proptest::prop_oneof![0..20_u8, 0x70..0x7d_u8, proptest::num::u8::ANY], 0..200),
         ) {
             let data = stored(&[start, &rest, &[0]].concat()).decoded();

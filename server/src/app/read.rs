@@ -20,7 +20,6 @@ use std::sync::Arc;
 
 use zooscope_cluster::Cluster;
 use zooscope_host::error_chain;
-use zooscope_model::views::StoredQuery;
 use zooscope_protocol::access::redact::Redact;
 use zooscope_protocol::action::refusal::RequestRefusal;
 use zooscope_protocol::api::Page;
@@ -29,7 +28,7 @@ use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::stream::view::ListPage;
 use zooscope_protocol::{PathError, Refusal, RevisionId, Timestamp, View, ZnodePath};
 
-use super::{App, ClusterContext, VisibleCluster};
+use super::{App, ClusterContext, VisibleCluster, in_background};
 use crate::access::Principal;
 use crate::access::visibility::VisibleRevision;
 
@@ -128,14 +127,6 @@ impl Source {
         self.visible.revision_at(at).await
     }
 
-    /// Returns whether the caller cannot read the data of a znode because of its ACL, as opposed to
-    /// a mask.
-    fn is_unreadable(&self, path: &ZnodePath) -> bool {
-        let znode = self.visible.revision().get(&StoredQuery(path));
-        let lacks_data = znode.is_some_and(|znode| !znode.record.readable);
-        lacks_data && self.visible.visibility.can_see_data(path)
-    }
-
     /// Returns a predicate for whether the caller may see a znode. The predicate can be sent to
     /// another thread.
     fn path_filter(&self) -> impl Fn(&ZnodePath) -> bool + Send + Sync + use<> {
@@ -167,14 +158,6 @@ fn page_body<T, B>(revision: RevisionId, page: ListPage<T>, body: impl Fn(T) -> 
         items: page.rows.into_iter().map(body).collect(),
         next: page.next.as_ref().map(ToString::to_string),
     }
-}
-
-/// Runs slow work on another thread, so that it does not delay other requests.
-async fn in_background<T: Send + 'static>(
-    work: impl FnOnce() -> Result<T, Refusal> + Send + 'static,
-) -> Result<T, Refusal> {
-    let result = tokio::task::spawn_blocking(work).await;
-    result.map_err(|error| internal_error("a read crashed", &error))?
 }
 
 /// Logs a failure of the server, and returns a refusal that does not reveal the cause.

@@ -10,6 +10,7 @@ use zooscope_cluster::{
     zookeeper,
 };
 use zooscope_host::error_chain;
+use zooscope_model::views::StoredQuery;
 use zooscope_protocol::access::redact::Reader as _;
 use zooscope_protocol::access::redact::Redact as _;
 use zooscope_protocol::action::refusal::{ReadRefusal, RequestRefusal};
@@ -32,7 +33,7 @@ use crate::alerts;
 
 /// A cluster as a caller may see it. Its methods are shared by several reads, the stream, exports
 /// and metrics.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct VisibleCluster {
     cluster: MirroredCluster,
     pub(super) visibility: Visibility,
@@ -42,7 +43,7 @@ pub struct VisibleCluster {
 }
 
 /// The moment to which a [`VisibleCluster`] is pinned.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 struct PinnedMoment {
     position: Position,
     time: Timestamp,
@@ -376,6 +377,28 @@ impl VisibleCluster {
     /// a hidden znode gets the same refusal as any other.
     pub fn missing_znode(&self, path: &ZnodePath) -> ReadRefusal {
         self.left_out(path).unwrap_or_else(|| missing_znode(path))
+    }
+
+    /// Returns the refusal for a path at which the caller sees no queue.
+    pub(super) fn missing_queue(&self, queue: &ZnodePath) -> ReadRefusal {
+        if let Some(refusal) = self.left_out(queue) {
+            return refusal;
+        }
+
+        let path = Verbatim::new(queue.as_str());
+        if self.is_unreadable(queue) {
+            ReadRefusal::QueueUnreadable { path }
+        } else {
+            ReadRefusal::NoSuchQueue { path }
+        }
+    }
+
+    /// Returns whether the caller cannot read the data of a znode because of its ACL, as opposed to
+    /// a mask.
+    pub(super) fn is_unreadable(&self, path: &ZnodePath) -> bool {
+        let znode = self.revision().get(&StoredQuery(path));
+        let lacks_data = znode.is_some_and(|znode| !znode.record.readable);
+        lacks_data && self.visibility.can_see_data(path)
     }
 
     /// The refusal to show the children of a znode, if they are left out.

@@ -3,9 +3,9 @@
 //! The scanner looks for their marker bytes and builds no objects. So it needs no classes, but may
 //! mistake other bytes for a string. Source: Java Object Serialization Specification, section 6.4.
 
-use crate::format::escape_invisible;
+use zooscope_protocol::text::layers::JAVA_STREAM;
 
-pub(super) const STREAM: [u8; 4] = [0xac, 0xed, 0, 5];
+use crate::format::escape_invisible;
 
 const CLASS_DESCRIPTION: u8 = 0x72;
 const STRING: u8 = 0x74;
@@ -17,7 +17,7 @@ const MAX_WASTED_BYTES: usize = 256 * 1024 * 1024;
 /// Returns one class or string per line, and stops soon after `max` bytes.
 pub(super) fn classes_and_strings(data: &[u8], max: usize) -> String {
     let mut text = String::new();
-    let mut rest = data.strip_prefix(&STREAM).unwrap_or_default();
+    let mut rest = data.strip_prefix(&JAVA_STREAM).unwrap_or_default();
 
     let mut wasted_bytes = 0;
 

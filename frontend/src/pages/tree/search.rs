@@ -32,6 +32,7 @@ const TERMS: [(&str, &str); 15] = [
     (r"/node-\d+/", "Name or data matches the regular expression"),
     ("name:lock", "Name contains the word"),
     ("data:10.0.0.7", "Data contains the word"),
+    ("pool.size>10", "A field of JSON has such a value"),
     ("path:/app/**", "At or below the path"),
     ("size:>100k", "More than 100 kB of data"),
     ("children:>1000", "More than 1000 children"),

@@ -59,7 +59,7 @@ pub(crate) use queue::QueueRecord;
 pub(crate) use queue::backlog::BacklogTrend;
 pub(crate) use queue::events::{Claim, ItemEnd, ItemEvent, ItemTracker, QueueEvents};
 pub(crate) use queue::flow::QueueFlow;
-pub(crate) use queue::returning_items::{ReturningItem, ReturningItems, ZnodeId};
+pub(crate) use queue::returning_items::{Attempts, ReturningItem, ReturningItems, ZnodeId};
 pub(crate) use queue::rhythm::Crawl;
 use queue_roles::QueueRoles;
 use zxid_ages::ZxidAges;

@@ -21,6 +21,9 @@ mod families;
 mod findings;
 mod frames;
 mod hosts;
+mod item_counts;
+mod item_filter;
+mod item_scan;
 mod lines;
 mod list;
 mod lock_selection;
@@ -41,10 +44,14 @@ mod znodes;
 pub use causes::causes;
 pub use frames::{ContentQuery, ContentSource};
 pub use hosts::NamedHostsQuery;
+pub use item_counts::CountBy;
+pub use item_filter::ItemFilter;
+pub use item_scan::{ItemPageQuery, ItemScan, ItemSelection, ItemSelectionQuery};
 pub use locks::{lock, lock_detection_reason, lock_member, lock_of, lock_paths};
 pub use queue_series::{QueueGauges, QueueSeries, QueueSeriesQuery};
 pub use queues::{
-    all_queues, item_count, items, items_after, queue, queue_detection_reason, queue_paths,
+    all_queues, is_queue, item, item_count, items, items_after, queue, queue_detection_reason,
+    queue_paths,
 };
 pub use recipe_trial::{TrialQuery, trial};
 pub use remedies::remedies;

@@ -3,6 +3,7 @@
 pub mod diff;
 pub mod duration;
 pub mod escape;
+pub mod layers;
 pub mod moment;
 pub mod protobuf;
 pub mod size;

@@ -95,7 +95,7 @@ fn missing_lock(source: &Source, lock: &ZnodePath, at: Option<Timestamp>) -> Rea
     let path = Verbatim::new(lock.as_str());
     if at.is_some_and(|at| source.visible.is_thinned_at(at)) {
         ReadRefusal::LockThinnedOut { path }
-    } else if source.is_unreadable(lock) {
+    } else if source.visible.is_unreadable(lock) {
         ReadRefusal::LockUnreadable { path }
     } else {
         ReadRefusal::NoSuchLock { path }

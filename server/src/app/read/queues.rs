@@ -1,14 +1,16 @@
 //! Answers requests about queues and their items.
 
-use zooscope_protocol::action::refusal::ReadRefusal;
+use zooscope_model::views::{CountBy, ItemPageQuery};
+use zooscope_protocol::Refusal;
+use zooscope_protocol::action::job::QueueFilter;
+use zooscope_protocol::action::refusal::RequestRefusal;
 use zooscope_protocol::api::request::{QueueItemsRequest, QueueRequest, QueuesRequest};
 use zooscope_protocol::api::{Page, QueueBody};
-use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::stream::view::{ItemStart, ListQuery, QueueQuery};
-use zooscope_protocol::tree::item_page::{ItemPage, UndecidedItems};
-use zooscope_protocol::{Refusal, ZnodePath};
+use zooscope_protocol::tree::item_page::ItemPage;
 
 use super::{Read, Source, check_limit, invalid_path, page_body};
+use crate::app::item_selection::{parse_parameter, scan_items};
 
 impl Read for QueuesRequest {
     async fn answer(self, source: Source) -> Result<Page<QueueBody>, Refusal> {
@@ -38,57 +40,48 @@ impl Read for QueueRequest {
         });
 
         let body = QueueBody::of_detail(detail, source.visible.now());
-        body.ok_or_else(|| missing_queue(&source, &self.path).into())
+        body.ok_or_else(|| source.visible.missing_queue(&self.path).into())
     }
 }
 
 impl Read for QueueItemsRequest {
     async fn answer(self, source: Source) -> Result<ItemPage, Refusal> {
         let limit = check_limit(self.limit, 100)?;
-        let source = source.at(self.at).await?;
-        let after = self.after.as_deref();
-
-        let revision = source.visible.revision();
-        let detail = revision.get(&QueueQuery {
-            path: &self.path,
-            start: after.map_or(ItemStart::Index(0), ItemStart::After),
-            limit: limit + 1,
+        let context = &source.context;
+        let permit = self.all_data.then(|| {
+            let permit = context.app.searches.acquire(&context.principal);
+            permit.ok_or(RequestRefusal::TooManySearches)
         });
-        let queue = detail
-            .queue
-            .ok_or_else(|| missing_queue(&source, &self.path))?;
+        let permit = permit.transpose()?;
 
-        let mut items = detail.items;
-        let has_more = items.len() > limit;
-        items.truncate(limit);
-        let next = if has_more { items.last() } else { None };
-
-        let now = source.visible.now();
-        let page = Page {
-            revision: revision.id(),
-            total: u64::from(queue.depth),
-            next: next.map(|item| item.name.clone()),
-            items: items.into_iter().map(|item| item.with_age(now)).collect(),
+        let visible = source.visible.at(self.at, None).await?;
+        let revision = visible.revision();
+        let filter = QueueFilter {
+            queue: self.path,
+            filter: self.filter.filter(|text| !text.trim().is_empty()),
+            ..QueueFilter::default()
         };
-        Ok(ItemPage {
-            page,
-            depth: queue.depth,
-            undecided: UndecidedItems::default(),
-            counts: None,
-            fields: Vec::new(),
-        })
-    }
-}
 
-fn missing_queue(source: &Source, queue: &ZnodePath) -> ReadRefusal {
-    if let Some(refusal) = source.visible.left_out(queue) {
-        return refusal;
-    }
+        scan_items(
+            &visible,
+            revision,
+            filter,
+            self.all_data,
+            move |revision, scan| {
+                let _permit = permit;
+                let count_by = self.count_by.as_deref().filter(|field| !field.is_empty());
+                let count_by =
+                    count_by.map(|field| parse_parameter("count_by", field, CountBy::parse));
 
-    let path = Verbatim::new(queue.as_str());
-    if source.is_unreadable(queue) {
-        ReadRefusal::QueueUnreadable { path }
-    } else {
-        ReadRefusal::NoSuchQueue { path }
+                Ok(revision.get(&ItemPageQuery {
+                    scan,
+                    after: self.after.as_deref(),
+                    limit,
+                    count_by: count_by.transpose()?.as_ref(),
+                    lists_fields: self.fields,
+                }))
+            },
+        )
+        .await
     }
 }

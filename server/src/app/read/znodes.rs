@@ -142,7 +142,7 @@ impl Read for ChildrenRequest {
             after: self.after.as_deref(),
         });
         let found = found.ok_or_else(|| missing_znode(&range.path))?;
-        if found.total == 0 && source.is_unreadable(&range.path) {
+        if found.total == 0 && source.visible.is_unreadable(&range.path) {
             return Err(ReadRefusal::ZnodeUnreadable.into());
         }
 

@@ -214,6 +214,24 @@ impl<'a> QueueItems<'a> {
         })
     }
 
+    /// Returns the name, the stat and the visible znode of each visible item, in queue order.
+    pub(crate) fn znodes(&self) -> impl Iterator<Item = (&'a str, Stat, &'a Znode)> + use<'a> {
+        let (directory, visible_directory) = (self.directory, self.visible_directory);
+        self.names().filter_map(move |name| {
+            let visible = visible_directory.child(name)?;
+            let znode = match std::ptr::eq(directory, visible_directory) {
+                true => visible,
+                false => directory.child(name)?,
+            };
+            Some((&**name, znode.stat(), visible))
+        })
+    }
+
+    pub(crate) fn priority_of(&self, name: &str) -> Option<i64> {
+        let (name, znode) = self.directory.named_child(name)?;
+        self.priority(&self.classify(name, znode)?)
+    }
+
     pub(crate) fn facts(&self, name: &str) -> Option<ItemFacts> {
         let (name, znode) = self.directory.named_child(name)?;
         let child = self.classify(name, znode)?;
@@ -228,7 +246,7 @@ impl<'a> QueueItems<'a> {
         })
     }
 
-    fn dead_letter_origin(&self, znode: &Znode) -> Option<DeadLetterOrigin> {
+    pub(crate) fn dead_letter_origin(&self, znode: &Znode) -> Option<DeadLetterOrigin> {
         let is_dead_letter = self.queue.item_kind == MemberKind::DeadLetter;
         let origin = is_dead_letter.then(|| znode.child(DeadLetterOrigin::ZNODE_NAME))??;
         serde_json::from_slice(origin.data()).ok()

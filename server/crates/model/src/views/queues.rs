@@ -14,6 +14,7 @@ use super::list::{ListPosition, page};
 use super::queue_state::verdict;
 use super::remedies::claim_remedies;
 use crate::judge::findings::{claim_limit, pause_limit};
+use crate::learn::Attempts;
 use crate::plan::default_dead_letters;
 use crate::recognize::queue_items::QueueItems;
 use crate::recognize::recipes::DetectedQueue;
@@ -250,8 +251,29 @@ pub fn items_after(
     })
 }
 
+/// Returns the item with this znode path, or `None` if the znode is no item of a queue.
+pub fn item(revision: &Revision, path: &ZnodePath) -> Option<Item> {
+    let (queue, _) = revision.queue_of_items(&path.parent()?)?;
+    queue_items(revision, &queue, |items| {
+        Vec::from_iter(items.item(path.name()))
+    })?
+    .pop()
+}
+
+/// Returns the attempts of a queue's items. Returns `None` if the queue has no claims, or if the
+/// attempts would reveal hidden ones.
+pub(super) fn visible_attempts<'a>(
+    revision: &'a Revision,
+    path: &ZnodePath,
+) -> Option<&'a Attempts> {
+    let record = revision.observations.queues.get(path)?;
+    let claims = record.detected.claims.as_ref()?;
+    let is_known = record.detected.shows_attempts() && !revision.hides_znodes_below(claims);
+    is_known.then_some(&record.returning_items.attempts)
+}
+
 /// Returns a page of items, or `None` if there is no queue at the path.
-fn queue_items(
+pub(super) fn queue_items(
     revision: &Revision,
     path: &ZnodePath,
     select: impl FnOnce(&QueueItems<'_>) -> Vec<Item>,
@@ -266,7 +288,9 @@ fn queue_items(
     };
 
     let mut items = select(&visible);
+    let attempts = visible_attempts(revision, path);
     for item in &mut items {
+        item.attempts = attempts.and_then(|attempts| attempts.of(&item.name, item.czxid));
         if let Some((claim, _)) = visible.claim(&item.name) {
             add_consumer(revision, item, &claim);
         }

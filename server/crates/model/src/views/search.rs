@@ -1,18 +1,24 @@
 //! Searches the znodes of a tree, page by page. Paths are built only for matches.
 
-use std::borrow::Cow;
-use std::cmp::Ordering;
-use std::ops::ControlFlow;
+pub(super) mod fields;
+pub(super) mod language;
+pub(super) mod messages;
+mod number;
 
-use regex::bytes::{Match, Regex, RegexBuilder};
-use zooscope_protocol::text::duration::{ParseDurationError, parse_duration};
+use std::borrow::Cow;
+use std::ops::{ControlFlow, Range};
+
+use regex::bytes::{Regex, RegexBuilder};
 use zooscope_protocol::text::escape::url_decoded;
 use zooscope_protocol::tree::search::{Excerpt, SearchMatch, SearchPage};
-use zooscope_protocol::zookeeper::ids::ParseIdError;
 use zooscope_protocol::zookeeper::path_pattern::PatternProgress;
 use zooscope_protocol::{PathPattern, SessionId, Stat, Timestamp, ZnodePath};
 
-use crate::recognize::members::invalid_regex;
+use self::fields::FieldTerm;
+pub use self::language::SearchQueryError;
+use self::language::{Comparison, Place, Quantity, Subject, Term, compile, parse_terms};
+use self::messages::Decoder;
+use self::number::Operator;
 use crate::tree::{Coverage, Tree, Znode};
 
 const MAX_EXCERPT_CHARS: usize = 200;
@@ -28,20 +34,11 @@ pub struct SearchQuery {
     bare_paths: Vec<(PathPattern, TextTerm)>,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("character {position}: {reason}")]
-pub struct SearchQueryError {
-    /// The position at which the invalid term starts, counted from 1.
-    pub position: usize,
-    reason: String,
-}
-
 /// Compares a numeric property of a znode with a limit.
 #[derive(Debug, Clone)]
 struct Condition {
     number: fn(&Znode, Timestamp) -> u64,
-    expected: Ordering,
-    limit: u64,
+    comparison: Comparison,
     /// Whether `number` is only a lower bound.
     is_lower_bound: fn(&Znode) -> bool,
 }
@@ -56,6 +53,8 @@ struct TextTerm {
     in_ancestors: bool,
     /// The term as a part of a path. Set only for a word that contains a slash.
     path_part: Option<PathPart>,
+    /// The term as a comparison of a JSON field. Data matches if it has the text or such a field.
+    field: Option<FieldTerm>,
 }
 
 /// Successive segments of a path, such as `gateway/datasource/max`.
@@ -77,6 +76,7 @@ struct Search<'a, T, R> {
     limit: usize,
     is_time_up: T,
     read_data: R,
+    decoder: Decoder,
     /// The path of the current znode.
     names: Vec<&'a str>,
     /// The terms that the names of the current znode's ancestors match.
@@ -109,6 +109,7 @@ pub fn search<'a>(
         limit,
         is_time_up,
         read_data,
+        decoder: Decoder::default(),
         names: Vec::new(),
         inherited: 0,
         page,
@@ -232,16 +233,22 @@ impl<'a, T: FnMut() -> bool, R: FnMut(&ZnodePath) -> Option<Vec<u8>>> Search<'a,
 
     fn search_texts(&mut self, znode: &Znode) {
         let query = self.query;
-        let mut data = znode.readable().then(|| Cow::from(znode.data()));
-        let mut is_match = self.matches(data.as_deref());
+        let whole;
+        let has_data = znode.readable() && query.texts.iter().any(|text| text.in_data);
+        let mut forms = match has_data {
+            true => self.decoder.forms(znode.data(), znode.has_whole_data()),
+            false => Vec::new(),
+        };
+        let mut is_match = self.matches(&forms);
         let is_truncated = znode.readable() && znode.stat().data_length > Tree::DATA_BYTES as i32;
         if !is_match && is_truncated && self.may_match() {
             match self.path().and_then(|path| (self.read_data)(&path)) {
                 Some(read) => {
                     self.page.read += 1;
                     self.page.read_bytes += read.len() as u64;
-                    is_match = self.matches(Some(&read));
-                    data = Some(Cow::from(read));
+                    whole = read;
+                    forms = self.decoder.forms(&whole, true);
+                    is_match = self.matches(&forms);
                 }
                 None => self.page.truncated += 1,
             }
@@ -250,15 +257,16 @@ impl<'a, T: FnMut() -> bool, R: FnMut(&ZnodePath) -> Option<Vec<u8>>> Search<'a,
         if is_match && let Some(path) = self.path() {
             self.page
                 .items
-                .push(query.describe(path, &znode.stat(), data.as_deref()));
+                .push(query.describe(path, &znode.stat(), &forms));
         }
     }
 
     /// Whether every text term occurs in the current znode or in the name of an ancestor, and at
-    /// least one occurs in the znode itself. `data` is `None` if the data may not be read.
-    fn matches(&self, data: Option<&[u8]>) -> bool {
+    /// least one occurs in the znode itself. `forms` is empty if the data may not be read.
+    fn matches(&self, forms: &[Cow<'_, [u8]>]) -> bool {
         let is_own = |text: &TextTerm| {
-            text.is_in_name(&self.names) || data.is_some_and(|data| text.is_in_data(data))
+            text.is_in_name(&self.names)
+                || forms.iter().any(|data| text.find_in_data(data).is_some())
         };
 
         let mut open = self.open_texts().peekable();
@@ -288,26 +296,13 @@ impl<'a, T: FnMut() -> bool, R: FnMut(&ZnodePath) -> Option<Vec<u8>>> Search<'a,
 }
 
 impl SearchQuery {
-    /// The maximum number of text terms. Each is a regular expression, which may use a few MiB
-    /// while it runs.
-    const MAX_TEXTS: usize = 10;
-    const MAX_REGEX_BYTES: usize = 1024 * 1024;
-
     /// Parses a query.
     ///
     /// # Errors
     /// At the first invalid term, with its position in characters.
     pub fn parse(text: &str) -> Result<Self, SearchQueryError> {
         let mut query = Self::default();
-        let mut rest = text.trim_start();
-        while !rest.is_empty() {
-            let position = text[..text.len() - rest.len()].chars().count() + 1;
-            let parsed = query.parse_term(rest);
-            rest = parsed
-                .map_err(|reason| SearchQueryError { position, reason })?
-                .trim_start();
-        }
-
+        parse_terms(text, Subject::Znodes, |term| query.add(term))?;
         Ok(query)
     }
 
@@ -323,42 +318,39 @@ impl SearchQuery {
         texts.iter().any(is_own) && texts.iter().all(|text| is_own(text) || is_inherited(text))
     }
 
-    /// Adds the first term of a text, and returns the rest.
-    fn parse_term<'a>(&mut self, text: &'a str) -> Result<&'a str, String> {
-        const KEYS: [&str; 9] = [
-            "path", "name", "data", "size", "children", "below", "older", "newer", "owner",
-        ];
+    fn add(&mut self, term: Term<'_>) -> Result<(), String> {
+        let pattern = |path| PathPattern::parse_filter(path).map_err(|error| error.to_string());
+        let owned = |operator, limit| Condition {
+            number: owner,
+            comparison: Comparison { operator, limit },
+            is_lower_bound: |_| false,
+        };
 
-        let (key, value) = text
-            .split_once(':')
-            .filter(|(key, _)| KEYS.contains(key))
-            .unwrap_or(("", text));
-        let is_text = matches!(key, "" | "name" | "data");
-        if is_text && let Some((pattern, rest)) = split_regex(value) {
-            self.texts
-                .push(self.new_text(key, &mut RegexBuilder::new(pattern))?);
-            return Ok(rest);
-        }
-
-        let (word, rest) = split_word(value);
-        let is_bare = key.is_empty() && !value.starts_with('"');
-        if key == "path" || (is_bare && word.starts_with('/')) {
-            let pattern = PathPattern::parse_filter(word).map_err(|error| error.to_string())?;
-            if is_bare && !word.contains('*') && word.len() > 1 {
-                self.bare_paths.push((pattern, self.new_word(key, word)?));
-            } else {
-                self.paths.push(pattern);
+        match term {
+            Term::Word(place, word) => self.texts.push(TextTerm::word(place, word)?),
+            Term::Regex(place, regex) => self
+                .texts
+                .push(TextTerm::new(place, compile(regex, false)?)),
+            Term::Field(field, text) => self.texts.push(TextTerm {
+                field: Some(field),
+                ..TextTerm::word(Place::Anywhere, text)?
+            }),
+            Term::Path(path) => self.paths.push(pattern(path)?),
+            Term::BarePath(path) => {
+                let filter = pattern(path)?;
+                self.bare_paths
+                    .push((filter, TextTerm::word(Place::Anywhere, path)?));
             }
-        } else if is_bare && word == "ephemeral" {
-            let is_ephemeral = Condition::exact(owner, Ordering::Greater, 0);
-            self.conditions.push(is_ephemeral);
-        } else if is_text {
-            self.texts.push(self.new_word(key, word)?);
-        } else {
-            self.conditions.push(Condition::parse(key, word)?);
+            Term::Ephemeral => self.conditions.push(owned(Operator::Greater, 0)),
+            Term::Owner(session) => {
+                let session = session.0.cast_unsigned();
+                self.conditions.push(owned(Operator::Equal, session.into()));
+            }
+            Term::Number(quantity, comparison) => {
+                self.conditions.extend(Condition::new(quantity, comparison));
+            }
         }
-
-        Ok(rest)
+        Ok(())
     }
 
     /// Decides for each bare path whether it is a path filter or a text term, depending on whether
@@ -378,69 +370,29 @@ impl SearchQuery {
         query
     }
 
-    fn new_word(&self, key: &str, word: &str) -> Result<TextTerm, String> {
-        let text = self.new_text(
-            key,
-            RegexBuilder::new(&word_pattern(word)).case_insensitive(true),
-        )?;
-        let is_plain = key.is_empty();
-        Ok(TextTerm {
-            in_ancestors: is_plain,
-            path_part: is_plain.then(|| PathPart::parse(word)).flatten(),
-            ..text
-        })
-    }
-
-    fn new_text(&self, key: &str, pattern: &mut RegexBuilder) -> Result<TextTerm, String> {
-        if self.texts.len() + self.bare_paths.len() == Self::MAX_TEXTS {
-            return Err(format!(
-                "search for at most {} words; put a phrase in quotes",
-                Self::MAX_TEXTS
-            ));
-        }
-
-        let pattern =
-            pattern
-                .size_limit(Self::MAX_REGEX_BYTES)
-                .build()
-                .map_err(|error| match error {
-                    regex::Error::CompiledTooBig(_) => {
-                        "the regular expression is too large; use smaller repetitions".to_owned()
-                    }
-                    error => invalid_regex(&error),
-                })?;
-        Ok(TextTerm {
-            pattern,
-            in_names: key != "data",
-            in_data: key != "name",
-            in_ancestors: false,
-            path_part: None,
-        })
-    }
-
-    fn describe(&self, path: ZnodePath, stat: &Stat, data: Option<&[u8]>) -> SearchMatch {
-        let find = |is_searched: fn(&&TextTerm) -> bool, bytes: &[u8], max_before| {
-            let found = self
-                .texts
-                .iter()
-                .filter(is_searched)
-                .find_map(|text| text.pattern.find(bytes))?;
-            Some(excerpt(bytes, &found, max_before))
+    fn describe(&self, path: ZnodePath, stat: &Stat, forms: &[Cow<'_, [u8]>]) -> SearchMatch {
+        let in_name = |name: &str| {
+            let mut texts = self.texts.iter().filter(|text| text.in_names);
+            let found = texts.find_map(|text| text.pattern.find(name.as_bytes()))?;
+            Some(excerpt(name.as_bytes(), found.range(), MAX_EXCERPT_CHARS))
+        };
+        let in_data = |data: &[u8]| {
+            let found = self.texts.iter().find_map(|text| text.find_in_data(data))?;
+            Some(excerpt(data, found, 30))
         };
 
-        let in_name = |name: &str| find(|text| text.in_names, name.as_bytes(), MAX_EXCERPT_CHARS);
         let decoded = url_decoded(path.name()).and_then(|name| in_name(&name));
         let end_of_part = || {
             let name = path.name().as_bytes();
             let mut parts = self.texts.iter().filter_map(|text| text.path_part.as_ref());
-            parts.find_map(|part| Some(excerpt(name, &part.last.find(name)?, 0)))
+            parts.find_map(|part| Some(excerpt(name, part.last.find(name)?.range(), 0)))
         };
 
         SearchMatch {
             name: decoded
                 .or_else(|| in_name(path.name()))
                 .or_else(end_of_part),
-            data: data.and_then(|data| find(|text| text.in_data, data, 30)),
+            data: forms.iter().find_map(|data| in_data(data)),
             size: stat.data_length,
             changed: stat.mtime,
             path,
@@ -449,6 +401,26 @@ impl SearchQuery {
 }
 
 impl TextTerm {
+    fn new(place: Place, pattern: Regex) -> Self {
+        Self {
+            pattern,
+            in_names: place != Place::Data,
+            in_data: place != Place::Name,
+            in_ancestors: false,
+            path_part: None,
+            field: None,
+        }
+    }
+
+    fn word(place: Place, word: &str) -> Result<Self, String> {
+        let is_plain = place == Place::Anywhere;
+        Ok(Self {
+            in_ancestors: is_plain,
+            path_part: is_plain.then(|| PathPart::parse(word)).flatten(),
+            ..Self::new(place, compile(&word_pattern(word), true)?)
+        })
+    }
+
     /// Whether the term occurs in the last name of a path, or matches several segments that end in
     /// that name.
     fn is_in_name(&self, names: &[&str]) -> bool {
@@ -467,8 +439,13 @@ impl TextTerm {
                 || self.path_part.as_ref().is_some_and(ends_here))
     }
 
-    fn is_in_data(&self, data: &[u8]) -> bool {
-        self.in_data && self.pattern.is_match(data)
+    fn find_in_data(&self, data: &[u8]) -> Option<Range<usize>> {
+        if !self.in_data {
+            return None;
+        }
+
+        let text = self.pattern.find(data).map(|found| found.range());
+        text.or_else(|| self.field.as_ref()?.find(data).ok()?)
     }
 }
 
@@ -498,68 +475,38 @@ impl PathPart {
 }
 
 impl Condition {
-    fn exact(number: fn(&Znode, Timestamp) -> u64, expected: Ordering, limit: u64) -> Self {
-        Self {
+    /// Returns `None` for a quantity that only items have.
+    fn new(quantity: Quantity, comparison: Comparison) -> Option<Self> {
+        let new = |number: fn(&Znode, Timestamp) -> u64, is_lower_bound: fn(&Znode) -> bool| Self {
             number,
-            expected,
-            limit,
-            is_lower_bound: |_| false,
-        }
-    }
-
-    fn parse(key: &str, value: &str) -> Result<Self, String> {
-        let count = |number: fn(&Znode, Timestamp) -> u64, is_lower_bound: fn(&Znode) -> bool| {
-            let (expected, limit) = parse_comparison(value).ok_or_else(|| {
-                format!("write a number, for example `{key}:>1000` or `{key}:<10k`")
-            })?;
-            Ok(Self {
-                number,
-                expected,
-                limit,
-                is_lower_bound,
-            })
+            comparison,
+            is_lower_bound,
         };
 
-        let age = |expected| {
-            let age = parse_duration(value).map_err(|error| match error {
-                ParseDurationError::Ambiguous => error.to_string(),
-                ParseDurationError::Invalid => {
-                    format!("write an age, for example `{key}:30d` or `{key}:1h`")
-                }
-            })?;
-            let limit = u64::try_from(age.as_millis()).unwrap_or(u64::MAX);
-            Ok(Self::exact(
-                |znode, now| znode.stat().mtime.millis_until(now),
-                expected,
-                limit,
-            ))
-        };
-
-        match key {
-            "size" => count(
+        Some(match quantity {
+            Quantity::Size => new(
                 |znode, _| u64::try_from(znode.stat().data_length).unwrap_or_default(),
                 |_| false,
             ),
-            "children" => count(|znode, _| children(znode), has_uncounted_children),
-            "below" => count(
+            Quantity::Children => new(|znode, _| children(znode), has_uncounted_children),
+            Quantity::Below => new(
                 |znode, _| znode.descendants().max(children(znode)),
                 Znode::is_partial,
             ),
-            "older" => age(Ordering::Greater),
-            "newer" => age(Ordering::Less),
-            _ => {
-                let session = SessionId::from_any_base(value)
-                    .ok_or_else(|| ParseIdError::SessionId.to_string())?;
-                Ok(Self::exact(owner, Ordering::Equal, session.0 as u64))
-            }
-        }
+            Quantity::Age => new(|znode, now| znode.stat().mtime.millis_until(now), |_| false),
+            Quantity::Priority | Quantity::Attempts => return None,
+        })
     }
 
     fn holds(&self, znode: &Znode, now: Timestamp) -> bool {
         // A lower bound can prove that the real number is greater than the limit, but not that it
         // is equal or less.
-        let is_decidable = self.expected == Ordering::Greater || !(self.is_lower_bound)(znode);
-        is_decidable && (self.number)(znode, now).cmp(&self.limit) == self.expected
+        let is_minimum = matches!(
+            self.comparison.operator,
+            Operator::Greater | Operator::AtLeast
+        );
+        let is_decidable = is_minimum || !(self.is_lower_bound)(znode);
+        is_decidable && self.comparison.holds((self.number)(znode, now))
     }
 }
 
@@ -593,51 +540,10 @@ fn owner(znode: &Znode, _: Timestamp) -> u64 {
     znode.stat().ephemeral_owner as u64
 }
 
-/// Parses `>100k`, `<2m` or `0`.
-fn parse_comparison(text: &str) -> Option<(Ordering, u64)> {
-    let (expected, number) = match text.split_at_checked(1)? {
-        (">", number) => (Ordering::Greater, number),
-        ("<", number) => (Ordering::Less, number),
-        _ => (Ordering::Equal, text),
-    };
-    let (digits, unit) = match number.strip_suffix(['k', 'K']) {
-        Some(digits) => (digits, 1_000),
-        None => number
-            .strip_suffix(['m', 'M'])
-            .map_or((number, 1), |digits| (digits, 1_000_000)),
-    };
-    Some((expected, digits.parse::<u64>().ok()?.checked_mul(unit)?))
-}
-
-/// Splits `/regex/ rest`. A slash in a regular expression is written `\/`, which distinguishes it
-/// from a path.
-fn split_regex(text: &str) -> Option<(&str, &str)> {
-    let body = text.strip_prefix('/')?;
-    let mut is_escaped = false;
-    let end = body.find(|c| {
-        let is_end = c == '/' && !is_escaped;
-        is_escaped = c == '\\' && !is_escaped;
-        is_end
-    })?;
-
-    let pattern = &body[..end];
-    let rest = &body[end + 1..];
-    (end > 0 && (rest.is_empty() || rest.starts_with(char::is_whitespace)))
-        .then_some((pattern, rest))
-}
-
-/// Splits `word rest` or `"several words" rest`.
-fn split_word(text: &str) -> (&str, &str) {
-    match text.strip_prefix('"') {
-        Some(phrase) => phrase.split_once('"').unwrap_or((phrase, "")),
-        None => text.split_at(text.find(char::is_whitespace).unwrap_or(text.len())),
-    }
-}
-
 /// Cuts out the text around a match. The excerpt has at most `max_before` characters before the
 /// match, and at most [`MAX_EXCERPT_CHARS`] in total.
-fn excerpt(bytes: &[u8], found: &Match<'_>, max_before: usize) -> Excerpt {
-    let before = String::from_utf8_lossy(&bytes[..found.start()]);
+fn excerpt(bytes: &[u8], found: Range<usize>, max_before: usize) -> Excerpt {
+    let before = String::from_utf8_lossy(&bytes[..found.start]);
     let skipped = before.chars().count().saturating_sub(max_before);
     let mut left = MAX_EXCERPT_CHARS;
 
@@ -649,7 +555,7 @@ fn excerpt(bytes: &[u8], found: &Match<'_>, max_before: usize) -> Excerpt {
 
     Excerpt {
         before: take(&before, skipped),
-        matched: take(&String::from_utf8_lossy(found.as_bytes()), 0),
-        after: take(&String::from_utf8_lossy(&bytes[found.end()..]), 0),
+        matched: take(&String::from_utf8_lossy(&bytes[found.start..found.end]), 0),
+        after: take(&String::from_utf8_lossy(&bytes[found.end..]), 0),
     }
 }

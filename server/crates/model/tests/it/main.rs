@@ -27,6 +27,7 @@ mod held_locks;
 mod hidden_details;
 mod holder_check;
 mod hostile_input;
+mod item_filter;
 mod item_ids;
 mod item_messages;
 mod item_order;

@@ -8,6 +8,7 @@ use zooscope_model::{SearchQuery, Tree, Znode, search};
 use zooscope_protocol::tree::search::SearchPage;
 use zooscope_protocol::{Timestamp, ZnodePath};
 
+use crate::item_filter::zlib;
 use crate::properties::{apply, change};
 use crate::restricted::NameRules;
 use crate::support::at;
@@ -145,6 +146,23 @@ proptest! {
             Ok(query) => drop(search(&Tree::default(), &query, None, 1, NOW, || false, |_| None)),
             Err(error) => prop_assert!(error.position <= text.chars().count()),
         }
+    }
+}
+
+#[test]
+fn comparison_finds_text_and_json_fields() {
+    let mut zk = TestTree::default();
+    zk.create("/compressed", 0, &zlib(br#"{"timeout": 30}"#));
+    zk.create("/json", 0, br#"{"timeout": 30}"#);
+    zk.create("/other", 0, br#"{"timeout": 300}"#);
+    zk.create("/text", 0, b"timeout=30\npriority:5");
+
+    let page = search_all(&zk.tree, "timeout=30");
+    assert_eq!(paths(&page), ["/compressed", "/json", "/text"].map(at));
+    assert_eq!(page.items[0].data.as_ref().unwrap().matched, "30");
+    assert_eq!(paths(&search_all(&zk.tree, "timeout>30")), [at("/other")]);
+    for text in ["timeout=", "priority:5"] {
+        assert_eq!(paths(&search_all(&zk.tree, text)), [at("/text")]);
     }
 }
 

@@ -4,6 +4,7 @@
 //! delete the item and create a new one, which is recognised by its data, unless two items had the
 //! same data at the same time, or the queue's claims show that the consumer had finished.
 
+mod attempts;
 mod claims;
 
 use std::collections::VecDeque;
@@ -13,6 +14,7 @@ use std::sync::Arc;
 use imbl::OrdMap;
 use zooscope_protocol::{Timestamp, Zxid};
 
+pub(crate) use self::attempts::Attempts;
 use self::claims::ClaimedChange;
 use super::events::ItemEvent;
 use crate::learn::Change;
@@ -34,6 +36,7 @@ pub(crate) struct ReturningItems {
     departure_order: imbl::Vector<(Timestamp, u64)>,
     /// The hashes of the data that different items have had, the newest first.
     shared_data: Arc<[u64]>,
+    pub(crate) attempts: Attempts,
 }
 
 /// How a returning item is recognised.
@@ -113,7 +116,7 @@ impl ReturningItems {
             after,
         });
 
-        for event in events {
+        for event in &mut *events {
             match event {
                 ItemEvent::Left { item, .. } => {
                     let data = whole_data(before, item);
@@ -133,6 +136,9 @@ impl ReturningItems {
                 ItemEvent::Claimed { .. } | ItemEvent::Unread { .. } => {}
             }
         }
+
+        self.attempts
+            .update(events, change.is_complete && queue.shows_attempts());
     }
 
     pub(super) fn has_old(&self, now: Timestamp) -> bool {

@@ -1,0 +1,282 @@
+//! Decides whether one item matches a filter. The answer may be in doubt, and such an item is never
+//! selected.
+
+use std::borrow::Cow;
+
+use regex::bytes::Regex;
+use zooscope_protocol::tree::item_page::UndecidedItems;
+use zooscope_protocol::{DeadLetterOrigin, Stat, Timestamp};
+
+use super::search::fields::{FieldPath, FieldTerm, InvalidJson, without_padding};
+use super::search::language::{
+    Comparison, Place, Quantity, SearchQueryError, Subject, Term, compile, parse_terms,
+};
+use super::search::messages::{Cut, Message};
+
+/// Terms that an item must all match, for example `tenant=acme older:1h`. The default matches every
+/// item.
+#[derive(Debug, Clone, Default)]
+pub struct ItemFilter {
+    conditions: Vec<(Quantity, Comparison)>,
+    texts: Vec<TextTerm>,
+    fields: Vec<FieldTerm>,
+    taken: Option<bool>,
+}
+
+#[derive(Debug, Clone)]
+struct TextTerm {
+    pattern: Regex,
+    place: Place,
+    /// Whether the term may match anywhere in the former path of a dead letter. A word matches only
+    /// its former name, because all letters of a queue share the rest.
+    in_origin_path: bool,
+}
+
+/// The properties of an item apart from its data. Each is computed only if a term needs it.
+pub(super) trait ItemProperties {
+    fn name(&self) -> &str;
+    fn stat(&self) -> &Stat;
+    fn priority(&self) -> Option<i64>;
+    fn attempts(&self) -> Option<u32>;
+    fn is_taken(&self) -> bool;
+    /// The origin of a dead letter, or `None` for another item.
+    fn origin(&self) -> Result<Option<&DeadLetterOrigin>, Doubt>;
+}
+
+/// Why a question about an item has no answer.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Doubt {
+    Unread,
+    Unreadable,
+    MessagesDiffer,
+    UnknownAttempts,
+}
+
+pub(super) type Verdict = Result<bool, Doubt>;
+
+impl ItemFilter {
+    /// Parses a filter in the language of the search.
+    ///
+    /// # Errors
+    /// At the first invalid term, and if there is no term.
+    pub fn parse(text: &str) -> Result<Self, SearchQueryError> {
+        let mut filter = Self::default();
+        parse_terms(text, Subject::Items, |term| filter.add(term))?;
+
+        if filter.is_empty() {
+            let reason = "write a filter, such as `tenant=acme`".to_owned();
+            return Err(SearchQueryError {
+                position: 1,
+                reason,
+            });
+        }
+        Ok(filter)
+    }
+
+    /// Also requires a text, in any case: in the name, the data, or the reason or the former path
+    /// of a dead letter.
+    ///
+    /// # Errors
+    /// If the text is too long.
+    pub fn with_substring(mut self, text: &str) -> Result<Self, SearchQueryError> {
+        let pattern = compile(&regex::escape(text), true);
+        self.texts.push(TextTerm {
+            pattern: pattern.map_err(|reason| SearchQueryError {
+                position: 1,
+                reason,
+            })?,
+            place: Place::Anywhere,
+            in_origin_path: true,
+        });
+        Ok(self)
+    }
+
+    /// Also requires that a consumer has taken the item, or that none has.
+    #[must_use]
+    pub fn with_taken(self, taken: Option<bool>) -> Self {
+        Self { taken, ..self }
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.conditions.is_empty() && self.taken.is_none() && !self.has_text()
+    }
+
+    /// Whether a term looks at names or data.
+    pub(super) fn has_text(&self) -> bool {
+        !self.texts.is_empty() || !self.fields.is_empty()
+    }
+
+    /// Checks the terms that look at neither names nor data.
+    pub(super) fn check_properties(&self, item: &impl ItemProperties, now: Timestamp) -> Verdict {
+        let stat = || {
+            Some(item.stat())
+                .filter(|stat| stat.is_known())
+                .ok_or(Doubt::Unreadable)
+        };
+        let check = |&(quantity, comparison): &(Quantity, Comparison)| -> Verdict {
+            Ok(match quantity {
+                Quantity::Size => comparison.holds(stat()?.data_length),
+                Quantity::Age => {
+                    let created = match item.origin()? {
+                        Some(origin) => origin.created,
+                        None => stat()?.ctime,
+                    };
+                    comparison.holds(created.millis_until(now))
+                }
+                Quantity::Priority => item.priority().is_some_and(|it| comparison.holds(it)),
+                Quantity::Attempts => {
+                    comparison.holds(item.attempts().ok_or(Doubt::UnknownAttempts)?)
+                }
+                Quantity::Children | Quantity::Below => false,
+            })
+        };
+
+        let taken = self.taken.map(|taken| Ok(taken == item.is_taken()));
+        all(taken.into_iter().chain(self.conditions.iter().map(check)))
+    }
+
+    /// Checks the other terms. Each message of the item must match all of them.
+    pub(super) fn check_text(
+        &self,
+        item: &impl ItemProperties,
+        messages: &[Message<'_>],
+    ) -> Verdict {
+        if !self.has_text() {
+            return Ok(true);
+        }
+
+        unanimous(messages.iter().map(|message| {
+            let texts = self.texts.iter().map(|text| text.check(item, message));
+            let fields = (self.fields.iter())
+                .map(|field| Ok(in_json(message, |json| field.find(json))?.is_some()));
+            all(texts.chain(fields))
+        }))
+    }
+
+    fn add(&mut self, term: Term<'_>) -> Result<(), String> {
+        let text = |place, pattern| TextTerm {
+            pattern,
+            place,
+            in_origin_path: false,
+        };
+
+        match term {
+            Term::Word(place, word) => self
+                .texts
+                .push(text(place, compile(&regex::escape(word), true)?)),
+            Term::Regex(place, regex) => self.texts.push(text(place, compile(regex, false)?)),
+            Term::Field(field, _) => self.fields.push(field),
+            Term::Number(Quantity::Children | Quantity::Below, _)
+            | Term::Path(_)
+            | Term::BarePath(_)
+            | Term::Ephemeral
+            | Term::Owner(_) => {
+                return Err("this term is for znodes, not for items; put text in quotes".to_owned());
+            }
+            Term::Number(quantity, comparison) => self.conditions.push((quantity, comparison)),
+        }
+        Ok(())
+    }
+}
+
+impl TextTerm {
+    fn check(&self, item: &impl ItemProperties, message: &Message<'_>) -> Verdict {
+        let is_in = |text: &str| self.pattern.is_match(text.as_bytes());
+        if self.place != Place::Data && is_in(item.name()) {
+            return Ok(true);
+        }
+        if self.place == Place::Name {
+            return Ok(false);
+        }
+
+        // A match that ends at a cut proves nothing, because `$` and `\b` match there.
+        let found = self.pattern.find(&message.bytes);
+        if found.is_some_and(|found| message.cut.is_none() || found.end() < message.bytes.len()) {
+            return Ok(true);
+        }
+
+        if self.place == Place::Anywhere
+            && let Ok(Some(letter)) = item.origin()
+        {
+            let former = match self.in_origin_path {
+                true => letter.origin.as_str(),
+                false => letter.origin.name(),
+            };
+            if is_in(&letter.reason) || is_in(former) {
+                return Ok(true);
+            }
+        }
+        message.cut.map_or(Ok(false), |cut| Err(cut.into()))
+    }
+}
+
+impl Doubt {
+    pub(super) fn count_in(self, undecided: &mut UndecidedItems) {
+        *match self {
+            Self::Unread => &mut undecided.unread,
+            Self::Unreadable => &mut undecided.unreadable,
+            Self::MessagesDiffer => &mut undecided.partly_matching,
+            Self::UnknownAttempts => &mut undecided.unknown_attempts,
+        } += 1;
+    }
+}
+
+impl From<Cut> for Doubt {
+    fn from(cut: Cut) -> Self {
+        match cut {
+            Cut::Unread => Self::Unread,
+            Cut::Unreadable => Self::Unreadable,
+        }
+    }
+}
+
+/// Returns the value that a field has in all messages of an item.
+pub(super) fn field_value<'a>(
+    field: &FieldPath,
+    messages: &'a [Message<'_>],
+) -> Result<Option<Cow<'a, str>>, Doubt> {
+    unanimous(
+        messages
+            .iter()
+            .map(|message| in_json(message, |json| field.value(json))),
+    )
+}
+
+/// Joins verdicts that must all be true. One that is false decides, whatever is in doubt.
+pub(super) fn all(verdicts: impl IntoIterator<Item = Verdict>) -> Verdict {
+    let mut result = Ok(true);
+    for verdict in verdicts {
+        if verdict == Ok(false) {
+            return verdict;
+        }
+        result = result.and(verdict);
+    }
+    result
+}
+
+/// Returns the answer that all messages of an item give.
+fn unanimous<T: PartialEq>(answers: impl Iterator<Item = Result<T, Doubt>>) -> Result<T, Doubt> {
+    let mut first = None;
+    let mut doubt = None;
+    for answer in answers {
+        match answer {
+            Ok(answer) if first.as_ref().is_some_and(|first| *first != answer) => {
+                return Err(Doubt::MessagesDiffer);
+            }
+            Ok(answer) => first = Some(answer),
+            Err(reason) => doubt = doubt.or(Some(reason)),
+        }
+    }
+    doubt.map_or(first.ok_or(Doubt::Unreadable), Err)
+}
+
+/// Looks for a field in a message. The beginning of a message can only show that it is no object.
+fn in_json<'a, T>(
+    message: &'a Message<'_>,
+    find: impl FnOnce(&'a [u8]) -> Result<Option<T>, InvalidJson>,
+) -> Result<Option<T>, Doubt> {
+    match (message.cut, without_padding(&message.bytes).first()) {
+        (Some(cut), None | Some(b'{')) => Err(cut.into()),
+        _ => find(&message.bytes).map_err(|InvalidJson| Doubt::Unreadable),
+    }
+}
