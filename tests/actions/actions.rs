@@ -154,7 +154,7 @@ async fn repeated_execution_returns_first_outcome() {
         .get_data(&format!("/zooscope/ops/{}", first.audit_id))
         .await
         .unwrap();
-    assert_eq!(marker, b"committed");
+    assert!(marker.starts_with(b"committed release\n"), "{marker:?}");
 }
 
 #[tokio::test]

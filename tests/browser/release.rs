@@ -116,7 +116,7 @@ async fn released_lock_passes_to_next_waiter() {
         .get_data(&format!("/zooscope/ops/{audit}"))
         .await
         .unwrap();
-    assert_eq!(marker, b"committed");
+    assert!(marker.starts_with(b"committed release\n"), "{marker:?}");
 
     browser
         .wait_for_text(

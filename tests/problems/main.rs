@@ -1,6 +1,7 @@
 //! `make test-problems`: recognition, findings, incidents, alerts, the past and the demo, with
 //! ZooKeeper and kazoo. These tests wait for thresholds.
 
+mod actions_on_queues;
 mod applications;
 mod claim_places;
 mod console_faults;

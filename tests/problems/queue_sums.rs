@@ -101,7 +101,8 @@ async fn figures_are_equal_live_after_a_restart_and_from_files() {
         counts(&live)[..3],
         "{replayed:?}"
     );
-    assert_eq!(replayed.figures.unknown_ends, Some(1), "the dead letter");
+    let figures = &replayed.figures;
+    assert_eq!((figures.removed, figures.unknown_ends), (Some(1), Some(0)));
     assert!(replayed.depth.contains(&Some(6.0)), "{replayed:?}");
     assert!(replayed.figures.details.unwrap().attempted.is_some());
 }

@@ -21,6 +21,7 @@ const PROBE_INTERVAL: Duration = Duration::from_secs(5);
 impl AuditLog {
     /// Records how an action ended, now or as soon as the log is writable. The znodes in
     /// `unchanged` are removed from the action's snapshots.
+    /// Returns whether the outcome is written already.
     pub async fn conclude_action(
         &self,
         action: &AuditEntry,
@@ -28,7 +29,7 @@ impl AuditLog {
         detail: Option<Statement<AuditDetail>>,
         created: Option<&ZnodePath>,
         unchanged: BTreeSet<ZnodePath>,
-    ) {
+    ) -> bool {
         let entry = self.outcome_entry(action, outcome, detail, created);
         let pending = PendingOutcome { entry, unchanged };
         let write = move |store: &Store| {
@@ -36,9 +37,11 @@ impl AuditLog {
             write_pending(store)
         };
 
-        if let Err(error) = self.run_blocking(write).await {
-            tracing::error!(audit_id = action.audit_id, error = %error_chain(&error), "an outcome is not in the audit log yet");
+        let result = self.run_blocking(write).await;
+        if let Err(error) = &result {
+            tracing::error!(audit_id = action.audit_id, error = %error_chain(error), "an outcome is not in the audit log yet");
         }
+        result.is_ok()
     }
 
     /// Writes the queued outcomes. Fails if the log still lacks the outcome of a finished action.

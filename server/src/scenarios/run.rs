@@ -393,6 +393,14 @@ impl Run {
                     self.cluster().monitor.record_action(&znode);
                 }
             }
+            Command::Act {
+                action,
+                directory,
+                count,
+            } => {
+                let directory = ZnodePath::parse(directory).unwrap();
+                self.clients.shared.server.act(*action, &directory, *count);
+            }
             Command::StartConsole => {
                 let time = self.clock.clone();
                 let clock = Clock::new(move || timestamp(time.load(Ordering::Relaxed)));

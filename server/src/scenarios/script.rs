@@ -4,6 +4,7 @@ use std::f64::consts::TAU;
 use std::ops::RangeInclusive;
 
 use zooscope_protocol::Declaration;
+use zooscope_protocol::action::ActionKind;
 use zooscope_protocol::text::duration::parse_duration;
 
 pub(super) const SECOND: i64 = 1_000;
@@ -76,6 +77,12 @@ pub(super) enum Command {
         verb: Verb,
         name: String,
         options: Vec<String>,
+    },
+    /// A console acts on the first `count` items of a directory, in one transaction.
+    Act {
+        action: ActionKind,
+        directory: String,
+        count: usize,
     },
     StopConsole,
     StartConsole,
@@ -185,6 +192,11 @@ impl Script {
                 let table = format!("path = '{path}'\n{}", fields.join("\n"));
                 Command::Setting(toml::from_str(&table).expect(&table))
             }
+            ["console", action, directory, count] => Command::Act {
+                action: serde_json::from_value(action.into()).expect(action),
+                directory: directory.to_owned(),
+                count: count.parse().expect(count),
+            },
             ["dismiss"] => Command::Dismiss,
             ["look"] => Command::Look,
             ["explain", path, ref length @ ..] => Command::Explain {

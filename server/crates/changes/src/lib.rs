@@ -37,12 +37,13 @@ pub use transfer::{
 };
 pub use undo::{LiveTree, UndoInput, UndoneTransfer, plan_undo, undo_scopes};
 
+use zooscope_model::CommitMarker;
 use zooscope_protocol::ZnodePath;
 
 /// Returns the directory for commit markers. A commit marker is a znode that the console creates as
 /// part of each of its transactions, and that shows afterwards that the transaction was committed.
 pub fn marker_directory() -> ZnodePath {
-    ZnodePath::parse("/zooscope/ops").unwrap_or_else(|_| ZnodePath::root())
+    ZnodePath::parse(CommitMarker::DIRECTORY).unwrap_or_else(|_| ZnodePath::root())
 }
 
 /// Returns the deepest znode whose subtree contains all paths, or `None` if there are no paths.

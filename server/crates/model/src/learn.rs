@@ -28,6 +28,7 @@ use crate::recognize::recipes::{
 use crate::tree::thresholds::Thresholds;
 use crate::tree::{Difference, DifferenceKind, Tree};
 
+mod actions;
 pub(crate) mod baseline;
 mod change_counts;
 pub(crate) mod endings;
@@ -44,6 +45,7 @@ pub(crate) mod released_holders;
 pub(crate) mod watch_analysis;
 mod zxid_ages;
 
+pub(crate) use actions::RecentActions;
 pub(crate) use change_counts::ChangeCounts;
 use endings::Endings;
 use handovers::Handovers;
@@ -57,6 +59,7 @@ pub(crate) use lock::{Labels, LockTrack, MAX_TENURES, StalledWaiter, Tenure, hol
 pub(crate) use missing_sessions::MissingSessions;
 pub(crate) use queue::QueueRecord;
 pub(crate) use queue::backlog::BacklogTrend;
+use queue::counting::HeldEvent;
 pub(crate) use queue::events::{Claim, ItemEnd, ItemEvent, ItemTracker, QueueEvents};
 pub(crate) use queue::flow::QueueFlow;
 pub(crate) use queue::returning_items::{Attempts, ReturningItem, ReturningItems, ZnodeId};
@@ -86,6 +89,9 @@ pub(crate) struct Observations {
     pub(crate) turns: Arc<Vec<(ZnodePath, Vec<TurnEvent>)>>,
     /// What happened to the items of each queue between the previous revision and this one.
     pub(crate) item_events: Arc<Vec<QueueEvents>>,
+    pub(crate) actions: RecentActions,
+    /// The events of items that wait for a marker, the oldest first.
+    pub(crate) held_events: imbl::Vector<HeldEvent>,
     /// Whether the mirror has no recursive watch, whose events name even the znodes that are gone
     /// before they are read.
     pub(crate) lacks_events: bool,
@@ -159,6 +165,9 @@ impl Observations {
         let Change {
             catalog, changed, ..
         } = *change;
+        self.actions.read_markers(change);
+        self.count_held_events();
+
         // A free single-znode lock has no znode, so it appears in no difference when its parent is
         // deleted. Such locks are looked up below each deleted path.
         let deleted = change
@@ -194,7 +203,8 @@ impl Observations {
         self.endings
             .observe_cycles(change.tree, &mut self.lessons, change.at);
         self.handovers.update(change, &mut self.lessons);
-        self.queue_roles.update(change, &mut self.lessons);
+        self.queue_roles
+            .update(change, &self.actions, &mut self.lessons);
         self.observe_missed_holds(change);
         self.observe_items(change);
         self.observe_dead_letters(change);
@@ -472,6 +482,8 @@ impl Observations {
             }
         }
 
+        self.actions.forget_old(scene.at);
+        self.count_held_events();
         self.tick_queues(scene);
         changed
     }

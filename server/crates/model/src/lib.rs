@@ -3,6 +3,7 @@
 pub mod contention;
 mod judge;
 mod learn;
+mod marker;
 mod plan;
 mod recognize;
 mod revision;
@@ -17,6 +18,7 @@ pub use judge::lessons::{RunningStall, StallPeriod};
 pub use learn::lessons::{Lessons, PathLessons};
 pub use learn::released_holders::{ReleasedHolder, UnlockChain};
 pub use learn::{CountedTurn, TurnOutcome};
+pub use marker::CommitMarker;
 pub use plan::{
     CheckedTree, NewChildren, TreeLimit, acl_tree, application_warning, check_change,
     check_mirrored, check_reserved, checked_data_warning, deletable_tree, enclosing_lock,

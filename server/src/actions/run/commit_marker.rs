@@ -5,18 +5,21 @@
 //! committed and never can be. If the znode exists, its data shows the outcome. Reading is not
 //! enough, because the transaction could still be on its way.
 //!
+//! The data of a committed marker also tells all consoles what the transaction has done to the
+//! items of queues. See [`CommitMarker`].
+//!
 //! If an ACL or a hard quota prevents markers, the console can only check whether the deleted
 //! znodes are gone, which is not certain.
 
 use sha2::{Digest as _, Sha256};
 use zooscope_changes::marker_directory;
 use zooscope_cluster::zookeeper::{Error, SessionHandle, Write};
+use zooscope_model::CommitMarker;
 use zooscope_protocol::ZnodePath;
 use zooscope_protocol::action::CreateMode;
 
 use crate::clock;
 
-const COMMITTED: &[u8] = b"committed";
 const VOID: &[u8] = b"void";
 pub(super) const MARKER_LIFETIME_MS: u64 = 24 * 60 * 60 * 1_000;
 /// How many markers are checked for their age after each action.
@@ -43,10 +46,10 @@ pub(super) async fn create_parent(session: &SessionHandle) -> Result<bool, Error
 }
 
 /// The write that adds the marker to a transaction.
-pub(super) fn create_marker(id: &str) -> Write {
+pub(super) fn create_marker(id: &str, marker: &CommitMarker) -> Write {
     Write::Create {
         path: path(id),
-        data: Some(COMMITTED.to_vec()),
+        data: Some(marker.encode()),
         acl: None,
         mode: CreateMode::Persistent,
     }
@@ -113,7 +116,7 @@ pub(super) async fn was_committed(session: &SessionHandle, id: &str) -> Result<b
         Err(Error::NodeExists) => {
             session.sync().await?;
             let (data, _) = session.data(&path(id)).await?;
-            Ok(data.as_deref() == Some(COMMITTED))
+            Ok(data.as_deref().is_some_and(CommitMarker::is_committed))
         }
         Err(error) => Err(error),
     }

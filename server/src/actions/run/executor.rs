@@ -9,14 +9,16 @@
 //!
 //! The calls of [`reach`] are failpoints, at which tests pause the execution.
 
+use std::collections::HashSet;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use zooscope_changes::{Payloads, Saving};
+use zooscope_changes::{Payloads, Saving, marker_directory};
 use zooscope_cluster::Mirror;
 use zooscope_cluster::zookeeper::{CommitError, Error, SessionHandle};
 use zooscope_host::error_chain;
 use zooscope_host::failpoint::reach;
-use zooscope_model::{ReleasedHolder, Revision, is_item_free, plan_following, views};
+use zooscope_model::{CommitMarker, ReleasedHolder, Revision, is_item_free, plan_following, views};
 use zooscope_protocol::action::audit::{AuditDetail, AuditEntry, AuditIdentity, AuditOutcome};
 use zooscope_protocol::action::refusal::{AccessRefusal, ExecutionRefusal};
 use zooscope_protocol::action::{ExecutionResult, ExpectedZnode, SetData};
@@ -27,6 +29,7 @@ use zooscope_protocol::{Action, Outcome, Plan, Refusal, RefusalCode, RevisionId,
 
 use super::acl::{AclChange, replace_acls, resolve_acls};
 use super::commit_marker::{self, MARKER_LIFETIME_MS};
+use super::job_session::JobSession;
 use super::removal_marker::RemovalMarkers;
 use super::snapshots::snapshots;
 use super::transaction::{Commit, CommitResult, Failure, Transaction, VerifiedZnodes, read_znodes};
@@ -61,10 +64,14 @@ pub(super) struct Execution {
     /// the commit marker.
     pub(super) entry: AuditEntry,
     pub(super) payloads: Payloads,
-    /// The ZooKeeper session of a job, which uses one session for many transactions. If this is
-    /// `None`, the execution opens its own.
+    /// The sessions and markers of the job. A single action opens its own session.
+    pub(super) job_session: Option<Arc<JobSession>>,
+    /// The session that the transaction must use even if it is lost, because it owns the notice of
+    /// a move or has read the evidence for the batch.
     pub(super) session: Option<SessionHandle>,
     marker: Marker,
+    /// The markers that the transaction has created.
+    marker_paths: Vec<ZnodePath>,
 }
 
 /// Whether the transaction may run without a [commit marker](commit_marker), the znode that shows
@@ -114,8 +121,10 @@ impl Execution {
             permit,
             entry,
             payloads: Payloads::default(),
+            job_session: None,
             session: None,
             marker: Marker::Preferred,
+            marker_paths: Vec::new(),
         };
         execution.update_target();
 
@@ -237,8 +246,16 @@ impl Execution {
             caller.mirror.add_released_holders(&released);
         }
 
-        record_result(app, cluster, &self.entry, Some(&self.plan), &result).await;
+        let is_recorded = record_result(app, cluster, &self.entry, Some(&self.plan), &result).await;
         reach("concluded").await;
+
+        if let Some(job) = &self.job_session
+            && is_recorded
+            && !writes_tree(&self.plan)
+        {
+            let markers = std::mem::take(&mut self.marker_paths);
+            job.retire_markers(caller, markers).await;
+        }
 
         // No watch reports a changed ACL, so the mirror must read these znodes again.
         if let Some(changes) = AclChange::all_of(&self.plan) {
@@ -280,9 +297,10 @@ impl Execution {
             principal,
             ..
         } = caller;
-        let session = match self.session.clone() {
-            Some(session) => session,
-            None => open_session(&cluster.config).await?,
+        let session = match (self.session.clone(), &self.job_session) {
+            (Some(session), _) => session,
+            (None, Some(job)) => job.get(caller).await?,
+            (None, None) => open_session(&cluster.config).await?,
         };
 
         // `is_item_free` returns `None` unless the action is about a returning item.
@@ -346,8 +364,15 @@ impl Execution {
 
         let znodes = read_znodes(session, plan, payloads).await?;
         reach("read").await;
-        let mut has_marker =
-            commit_marker::create_parent(session).await? || self.marker == Marker::Required;
+        let revision = caller.mirror.current();
+        let has_parent =
+            self.job_session.is_some() && revision.tree.get(&marker_directory()).is_some();
+        let mut has_marker = has_parent
+            || commit_marker::create_parent(session).await?
+            || self.marker == Marker::Required;
+        let action = single_action(&plan.work.action).kind();
+        let marker = CommitMarker::of_plan(action, plan, &revision);
+        drop(revision);
         reach("prepared").await;
 
         // If the transaction gets no commit marker, the audit log must say so before the commit.
@@ -355,7 +380,7 @@ impl Execution {
         // was committed.
         let mut transaction = Transaction::build(session, plan, entry, payloads, &znodes).await?;
         if has_marker {
-            transaction.push(commit_marker::create_marker(&entry.audit_id), None);
+            transaction.push(commit_marker::create_marker(&entry.audit_id, &marker), None);
         } else {
             audit
                 .record_missing_marker(&entry.audit_id)
@@ -372,10 +397,15 @@ impl Execution {
         transaction.verify_again(session, plan, payloads).await?;
         reach("read_again").await;
 
+        // The mirror may show the changes before the reply arrives, and perhaps without a marker.
+        let marker_path = commit_marker::path(&entry.audit_id);
+        let mut announcement = Announcement::new(&caller.mirror, marker_path.clone(), marker);
+
+        let mut removals =
+            RemovalMarkers::of(plan, action, &entry.audit_id, &caller.mirror.current());
         let marker_index = has_marker.then(|| transaction.writes.len() - 1);
         let mut result = if has_marker {
-            let action = single_action(&plan.work.action).kind();
-            RemovalMarkers::of(plan, action, &entry.audit_id, &caller.mirror.current())
+            removals
                 .commit(session, &transaction, plan, payloads)
                 .await?
         } else {
@@ -405,13 +435,19 @@ impl Execution {
 
         match result {
             Ok(created) => {
+                announcement.created = Some(created.clone());
+                drop(announcement);
+                if has_marker {
+                    self.marker_paths = removals.paths().chain([marker_path]).collect();
+                }
                 reach("committed").await;
 
-                // Delete expired markers in the background. A job that shares one session between
-                // its transactions does that only after about one transaction in 16, because each
-                // pruning deletes many markers. It picks the transactions whose ID, a hexadecimal
-                // hash, starts with 0.
-                if self.session.is_none() || entry.audit_id.starts_with('0') {
+                // Delete expired markers in the background. A job does that only once.
+                let is_due = match &self.job_session {
+                    Some(job) => job.begin_pruning(caller).await,
+                    None => true,
+                };
+                if is_due {
                     let session = session.clone();
                     let audit_id = entry.audit_id.clone();
                     tokio::spawn(async move { commit_marker::prune(&session, &audit_id).await });
@@ -466,6 +502,48 @@ impl Execution {
             .await;
         saved.map_err(|error| Refusal::from(error).into())
     }
+}
+
+/// Tells the console's own mirror of a transaction before it is sent, and of its end when dropped.
+struct Announcement<'a> {
+    mirror: &'a Mirror,
+    path: ZnodePath,
+    marker: CommitMarker,
+    /// The created znodes, once the transaction is known to be committed.
+    created: Option<Vec<ZnodePath>>,
+}
+
+impl<'a> Announcement<'a> {
+    fn new(mirror: &'a Mirror, path: ZnodePath, marker: CommitMarker) -> Self {
+        mirror.await_markers(vec![path.clone()]);
+        Self {
+            mirror,
+            path,
+            marker,
+            created: None,
+        }
+    }
+}
+
+impl Drop for Announcement<'_> {
+    fn drop(&mut self) {
+        let commit = self
+            .created
+            .as_deref()
+            .map(|created| (&self.marker, created));
+        self.mirror.end_transaction(&self.path, commit);
+    }
+}
+
+/// Whether a plan copies, imports or restores znodes. Its markers must stay, because they show that
+/// no client has used these znodes yet.
+fn writes_tree(plan: &Plan) -> bool {
+    plan.work.steps.iter().any(|step| {
+        matches!(
+            step,
+            Step::Recreate { .. } | Step::SetData { .. } | Step::RaiseCounter { .. }
+        )
+    })
 }
 
 /// Whether a plan writes data that needs a raised `jute.maxbuffer`.
@@ -689,14 +767,15 @@ impl OpenAction {
     }
 }
 
-/// Records how an execution ended in the audit log, the journal and the metrics.
+/// Records how an execution ended in the audit log, the journal and the metrics. Returns whether
+/// the audit log has the outcome.
 async fn record_result(
     app: &App,
     cluster: &MirroredCluster,
     entry: &AuditEntry,
     plan: Option<&Plan>,
     result: &CommitResult,
-) {
+) -> bool {
     let (outcome, detail, created) = match result {
         Ok(commit) => {
             let gone = commit.gone.map(|gone| match gone {
@@ -747,13 +826,15 @@ async fn record_result(
 
     let skipped = result.iter().flat_map(|commit| &commit.skipped);
     let unchanged = skipped.map(|(path, _)| path.clone()).collect();
-    app.audit
+    let is_recorded = app
+        .audit
         .conclude_action(entry, outcome, detail, created, unchanged)
         .await;
 
     for path in &paths {
         cluster.add_action_to_incidents(path);
     }
+    is_recorded
 }
 
 /// Tells the recorder and the incidents which znodes a successful action has deleted, and which
@@ -787,6 +868,7 @@ fn record_removals(
     // back an item deletes the consumer's claim instead, which has another path, so there every
     // deleted znode counts.
     let is_return = matches!(plan.work.action, Action::GiveBack(_));
+    let paths: HashSet<&ZnodePath> = paths.iter().collect();
     let deleted = plan.work.deleted_znodes();
     for znode in deleted.filter(|znode| is_return || paths.contains(&znode.path)) {
         cluster.add_release_to_incidents(znode, user_name(entry));

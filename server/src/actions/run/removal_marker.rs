@@ -84,7 +84,7 @@ impl RemovalMarkers {
     /// # Errors
     /// Fails if a marker was refused and the planned znodes have changed since.
     pub(super) async fn commit(
-        mut self,
+        &mut self,
         session: &SessionHandle,
         transaction: &Transaction,
         plan: &Plan,
@@ -126,7 +126,13 @@ impl RemovalMarkers {
             transaction.verify_again(session, plan, payloads).await?;
         }
 
+        self.markers.clear();
         Ok(session.commit(&transaction.writes).await)
+    }
+
+    /// Returns the paths of the markers that the last attempt had.
+    pub(super) fn paths(&self) -> impl Iterator<Item = ZnodePath> {
+        self.markers.iter().map(Marker::path)
     }
 
     /// Fails if the znode that a marker stands for is gone, which means that another console or an
@@ -156,14 +162,15 @@ impl RemovalMarkers {
 }
 
 impl Marker {
-    /// Returns the write that creates the marker. Its name has the same form as that of a commit
-    /// marker, so that both kinds are pruned alike.
-    fn write(&self) -> Write {
+    /// The name has the same form as that of a commit marker, so that both kinds are pruned alike.
+    fn path(&self) -> ZnodePath {
         let parts = [self.removal.removed.0.to_string(), self.attempt.to_string()];
-        let id = commit_marker::execution_id("", &parts[0], &parts[1]);
+        commit_marker::path(&commit_marker::execution_id("", &parts[0], &parts[1]))
+    }
 
+    fn write(&self) -> Write {
         Write::Create {
-            path: commit_marker::path(&id),
+            path: self.path(),
             data: serde_json::to_vec(&self.removal).ok(),
             acl: None,
             mode: CreateMode::Persistent,

@@ -385,9 +385,9 @@ impl Transaction {
                         matches!(write, Write::Delete(claim, _) if claim.is_within(path))
                     }));
                 }
-                // A directory is not created if it exists, or if an earlier step creates it.
+                // A directory is not created if an earlier step is about it, or if it exists.
                 Step::CreateDirectory { path, .. }
-                    if session.exists(path).await? || !directories.insert(path) =>
+                    if !directories.insert(path) || session.exists(path).await? =>
                 {
                     continue;
                 }

@@ -9,6 +9,7 @@ mod evidence;
 mod move_notice;
 
 use std::collections::{BTreeSet, HashMap, HashSet, VecDeque};
+use std::sync::Arc;
 use std::time::Duration;
 
 use zooscope_changes::{Change, ChangeKind, MAX_BATCH_CHANGES, Part, TreeJob, batch_len};
@@ -20,9 +21,10 @@ use zooscope_protocol::{Refusal, RefusalCode, ZnodePath};
 use self::evidence::{Evidence, Skipped, all_of, refused_changes};
 use self::move_notice::{CrossMove, PostedNotice};
 use super::job::{BatchState, RunningJob};
+use super::job_session::JobSession;
 use super::transaction::Failure;
 use crate::actions::caller::Caller;
-use crate::actions::session::{open_session, request_refusal};
+use crate::actions::session::request_refusal;
 
 /// How long a finished job waits until the mirror shows its changes.
 const MIRROR_TIMEOUT: Duration = Duration::from_secs(60);
@@ -31,8 +33,7 @@ struct TreeRunner<'a> {
     job: &'a RunningJob,
     tree: &'a TreeJob,
     state: BatchState,
-    /// One session for each cluster. They are replaced after a failure.
-    sessions: HashMap<String, SessionHandle>,
+    sessions: Arc<JobSession>,
     cross_move: Option<&'a CrossMove>,
     notice: Option<PostedNotice>,
     /// The znodes whose creation or update was skipped. A move must not delete the original of such
@@ -52,7 +53,7 @@ pub(super) async fn run_tree(job: &RunningJob, tree: &TreeJob) -> Result<(), Sto
         job,
         tree,
         state: BatchState::new(MAX_BATCH_CHANGES),
-        sessions: HashMap::new(),
+        sessions: Arc::default(),
         cross_move: cross_move.as_ref(),
         notice: None,
         unwritten: HashSet::new(),
@@ -65,6 +66,7 @@ pub(super) async fn run_tree(job: &RunningJob, tree: &TreeJob) -> Result<(), Sto
     if let Some(notice) = runner.notice.take() {
         notice.remove().await;
     }
+    runner.sessions.finish().await;
 
     wait_for_mirrors(job, tree).await;
     result
@@ -159,10 +161,7 @@ impl<'a> TreeRunner<'a> {
 
         let (session, evidence) = match self.read_evidence(part, batch).await {
             Ok(read) => read,
-            Err(error) => {
-                self.sessions.clear();
-                return self.skip(part, batch, all_of(batch, &error), None);
-            }
+            Err(error) => return self.skip(part, batch, all_of(batch, &error), None),
         };
         self.skip(part, batch, evidence.objections(batch), None)?;
         self.remove_blocked(batch);
@@ -177,6 +176,7 @@ impl<'a> TreeRunner<'a> {
         let mut execution = execution.map_err(|refusal| job.give_up(item_paths(batch), refusal))?;
         execution.payloads = steps.payloads;
         execution.payloads.saving = self.tree.saving;
+        execution.job_session = Some(self.sessions.clone());
         execution.session = Some(session.clone());
 
         // If the audit log cannot be written, the next batch would fail too.
@@ -197,10 +197,9 @@ impl<'a> TreeRunner<'a> {
             }
             Err(Failure::Refused { refusal, path }) => {
                 // If one znode has caused the refusal, smaller batches lose less work to the next
-                // conflict. Otherwise the session may be at fault, so it is replaced.
-                match path {
-                    Some(_) => self.state.batch_limit = (batch.len() / 2).max(1),
-                    None => self.sessions.clear(),
+                // conflict.
+                if path.is_some() {
+                    self.state.batch_limit = (batch.len() / 2).max(1);
                 }
 
                 let skipped = refused_changes(&session, batch, path, &refusal).await;
@@ -217,28 +216,21 @@ impl<'a> TreeRunner<'a> {
         part: &Part,
         batch: &[&Change],
     ) -> Result<(SessionHandle, Evidence), Refusal> {
-        self.announce_move().await?;
         let own = self.session(&part.cluster).await?;
         let other = match &part.other_cluster {
             Some(cluster) => self.session(cluster).await?,
             None => own.clone(),
         };
+        // The notice comes last, because a replaced session has lost its notice.
+        self.announce_move().await?;
 
         let evidence = Evidence::read(batch, &own, &other, part.is_within_cluster()).await;
         Ok((own, evidence.map_err(request_refusal)?))
     }
 
-    async fn session(&mut self, cluster: &str) -> Result<SessionHandle, Refusal> {
-        if let Some(session) = self.sessions.get(cluster) {
-            return Ok(session.clone());
-        }
-
+    async fn session(&self, cluster: &str) -> Result<SessionHandle, Refusal> {
         let caller = self.job.caller.in_cluster(cluster)?;
-        let session = open_session(&caller.cluster.config).await;
-        let session = session.map_err(request_refusal)?;
-
-        self.sessions.insert(cluster.to_owned(), session.clone());
-        Ok(session)
+        self.sessions.get(&caller).await.map_err(request_refusal)
     }
 
     /// Skips the changes that depend on a change that was skipped earlier. They do not count as

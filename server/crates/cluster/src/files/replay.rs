@@ -10,7 +10,8 @@ use std::sync::Arc;
 
 use foldhash::fast::RandomState;
 use zooscope_model::{
-    Input, PutResult, Revision, SessionReport, Tree, may_mark_secrets, secrets_marked_by, views,
+    CommitMarker, Input, PutResult, Revision, SessionReport, Tree, may_mark_secrets,
+    secrets_marked_by, views,
 };
 use zooscope_protocol::cluster::files::Certainty;
 use zooscope_protocol::fact::mirror_error::MirrorError;
@@ -303,6 +304,11 @@ impl<'a> Replay<'a> {
             if is_in_lock && is_busy {
                 urgency = urgency.max(Urgency::KnownLock);
             } else if is_in_lock || change.ephemeral_owner.is_some() {
+                urgency = Urgency::WithWholeTree;
+            }
+
+            // A job may delete its marker again before the next tick.
+            if CommitMarker::is_at(&change.path) {
                 urgency = Urgency::WithWholeTree;
             }
 

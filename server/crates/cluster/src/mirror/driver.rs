@@ -16,7 +16,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep_until};
 use tokio_util::task::AbortOnDropHandle;
 use zooscope_host::failpoint;
-use zooscope_model::Tree;
+use zooscope_model::{CommitMarker, Tree};
 use zooscope_protocol::fact::mirror_error::MirrorError;
 use zooscope_protocol::{ClusterStatus, EventKind, Timestamp, ZnodePath, Zxid};
 
@@ -313,6 +313,12 @@ impl Driver {
         self.mirror
             .removals()
             .note_events(&changes, &self.mirror.current());
+
+        // These events arrive before any reply that shows the changes of their transactions.
+        let created = changes.iter().filter(|it| it.kind == EventKind::Created);
+        let markers = created.filter(|it| CommitMarker::is_at(&it.path));
+        self.mirror
+            .await_markers(markers.map(|it| it.path.clone()).collect());
 
         let deleted = changes.iter().filter(|it| it.kind == EventKind::Deleted);
         self.mirror.skip_other_children(deleted.map(|it| &it.path));

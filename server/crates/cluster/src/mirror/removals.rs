@@ -16,7 +16,7 @@ use std::collections::VecDeque;
 
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
-use zooscope_model::{Difference, DifferenceKind, ReleasedHolder, Revision, Tree};
+use zooscope_model::{CommitMarker, Difference, DifferenceKind, ReleasedHolder, Revision, Tree};
 use zooscope_protocol::action::ActionKind;
 use zooscope_protocol::{EventKind, ZnodePath, Zxid};
 
@@ -113,7 +113,7 @@ impl Removals {
                 continue;
             }
 
-            if is_marker(path) {
+            if CommitMarker::is_at(path) {
                 // Forget the evidence that depends on an earlier marker at this path. That marker
                 // has been deleted or replaced, so its czxid can no longer be looked up in the
                 // tree.
@@ -142,7 +142,7 @@ impl Removals {
         let mut has_new_marker = false;
 
         for Difference { path, kind } in differences {
-            if is_marker(path) {
+            if CommitMarker::is_at(path) {
                 let Some(marker) = after.get(path).filter(|_| before.tree.get(path).is_none())
                 else {
                     continue;
@@ -224,11 +224,6 @@ impl State {
             !is_proved
         });
     }
-}
-
-fn is_marker(path: &ZnodePath) -> bool {
-    let name = path.as_str().strip_prefix("/zooscope/ops/");
-    name.is_some_and(|name| !name.contains('/'))
 }
 
 /// Returns the zxid that changed the children of a znode's parent, if they changed exactly once

@@ -10,8 +10,8 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 use zooscope_host::clock::{Clock, ClockReading};
 use zooscope_model::{
-    Declarations, Difference, DifferenceKind, Input, Lessons, Record, ReleasedHolder, Revision,
-    SessionReport, StallPeriod, Tree, Znode, diff,
+    CommitMarker, Declarations, Difference, DifferenceKind, Input, Lessons, Record, ReleasedHolder,
+    Revision, SessionReport, StallPeriod, Tree, Znode, diff,
 };
 use zooscope_protocol::cluster::connection_test::ConnectCause;
 use zooscope_protocol::cluster::files::{Opening, OpeningStage};
@@ -536,6 +536,26 @@ impl Mirror {
                 Input::ForcedEnds(Vec::from_iter(czxids)),
                 self.clock().now(),
             ))
+        });
+    }
+
+    /// Announces transactions by the paths of their markers. See [`Input::AwaitedMarkers`].
+    pub fn await_markers(&self, markers: Vec<ZnodePath>) {
+        if !markers.is_empty() {
+            self.publish(|newest| {
+                Some(newest.apply(Input::AwaitedMarkers(markers), self.clock().now()))
+            });
+        }
+    }
+
+    /// Reports the end of a transaction of this console. See [`Input::OwnTransaction`].
+    pub fn end_transaction(
+        &self,
+        marker: &ZnodePath,
+        commit: Option<(&CommitMarker, &[ZnodePath])>,
+    ) {
+        self.publish(|newest| {
+            Some(newest.apply(Input::OwnTransaction(marker, commit), self.clock().now()))
         });
     }
 

@@ -53,8 +53,8 @@ pub(super) fn step_row(step: &ItemStep, removals: &Removals, masks: &[PathPatter
     match &step.kind {
         _ if step.is_of_application => None,
         StepKind::Left(item) => Some(item_row(step, item, removals, masks)),
-        StepKind::Unread(missed) => Some(Row {
-            missed: *missed,
+        StepKind::Unread { count, .. } => Some(Row {
+            missed: *count,
             ..queue_row(&step.queue, step.at)
         }),
         StepKind::Arrived | StepKind::Taken { .. } | StepKind::Returned { .. } => None,
@@ -64,7 +64,10 @@ pub(super) fn step_row(step: &ItemStep, removals: &Removals, masks: &[PathPatter
 /// Converts an item that has left its queue into a row, without the names that come from masked
 /// znodes.
 fn item_row(step: &ItemStep, item: &Departure, removals: &Removals, masks: &[PathPattern]) -> Row {
-    let removed_by = StoredAction::of(removals, &item.path, item.czxid);
+    // Only the console that has acted knows the user.
+    let marked = item.removed_by.map(|kind| ItemAction { kind, user: None });
+    let removed_by =
+        StoredAction::of(removals, &item.path, item.czxid).or_else(|| StoredAction::new(&marked?));
     let stored = |claim| StoredClaim::new(claim, (item.added, step.at), removals, masks);
     let claims = Vec::from_iter(item.claims.iter().map(stored));
 
@@ -198,9 +201,11 @@ impl StoredClaim {
 
 impl StoredAction {
     fn of(removals: &Removals, znode: &ZnodePath, czxid: Zxid) -> Option<Self> {
-        serde_json::to_string(removals.action(znode, czxid)?)
-            .ok()
-            .map(Self)
+        Self::new(removals.action(znode, czxid)?)
+    }
+
+    fn new(action: &ItemAction) -> Option<Self> {
+        serde_json::to_string(action).ok().map(Self)
     }
 
     pub(super) fn parse(self) -> Option<ItemAction> {

@@ -8,7 +8,7 @@ use zooscope_protocol::{Timestamp, ZnodePath, Zxid};
 use self::consumers::RecentConsumers;
 use self::events::ItemTracker;
 use self::flow::QueueFlow;
-use self::sample::Sample;
+use self::sample::{Sample, Shift};
 use super::lock::record::ALWAYS;
 use super::{Change, Observations, ReturningItems};
 use crate::recognize::recipes::{DetectedQueue, OrphanedClaim};
@@ -16,6 +16,7 @@ use crate::set_entry;
 
 pub(super) mod backlog;
 mod consumers;
+pub(super) mod counting;
 pub(super) mod events;
 pub(super) mod flow;
 pub(super) mod growth;
@@ -46,6 +47,11 @@ pub(crate) struct QueueRecord {
     pub(crate) tracker: ItemTracker,
     /// The counters of the next sample.
     pub(crate) counts: Sample,
+    /// What actions have done to the queue since the last tick, if anything.
+    pub(crate) shift: Option<Shift>,
+    /// The number of events that wait for a marker. `held` is their total effect.
+    pub(crate) held_count: usize,
+    pub(crate) held: Shift,
     /// Whether the mirror has stopped being live since the last tick.
     pub(crate) is_interrupted: bool,
     pub(crate) consumers: RecentConsumers,
@@ -126,6 +132,9 @@ impl Observations {
                 returning_items: ReturningItems::default(),
                 tracker: ItemTracker::default(),
                 counts: Sample::default(),
+                shift: None,
+                held_count: 0,
+                held: Shift::default(),
                 is_interrupted: false,
                 consumers: RecentConsumers::default(),
             })

@@ -9,8 +9,8 @@ use std::collections::BTreeMap;
 
 use zooscope_protocol::{Confidence, Timestamp, ZnodePath, Zxid};
 
-use super::Change;
 use super::recent::RecentMap;
+use super::{Change, RecentActions};
 use crate::learn::lessons::Lessons;
 use crate::recognize::members::{MemberKind, sequence};
 use crate::recognize::roles::{ClaimNames, Role};
@@ -84,11 +84,17 @@ struct Candidate {
 impl QueueRoles {
     /// Examines the deletions in one change, and stores the conclusions in `lessons`. Takes
     /// logarithmic time for each difference.
-    pub(super) fn update(&mut self, change: &Change<'_>, lessons: &mut Lessons) {
+    pub(super) fn update(
+        &mut self,
+        change: &Change<'_>,
+        actions: &RecentActions,
+        lessons: &mut Lessons,
+    ) {
         if !change.is_complete {
             return;
         }
 
+        let is_in_doubt = actions.awaited_since().is_some();
         let mut by_name: BTreeMap<&str, Vec<Departure>> = BTreeMap::new();
         let mut by_queue: BTreeMap<ZnodePath, Vec<&str>> = BTreeMap::new();
         let deleted = change
@@ -105,6 +111,9 @@ impl QueueRoles {
             let Some(departure) = Departure::of(path, change) else {
                 continue;
             };
+            if is_in_doubt || actions.deleted_by(path, departure.czxid).is_some() {
+                continue;
+            }
 
             if !departure.is_claim {
                 by_queue

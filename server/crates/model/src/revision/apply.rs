@@ -17,6 +17,7 @@ use crate::judge::lessons::StallPeriod;
 use crate::learn::lessons::Lessons;
 use crate::learn::released_holders::ReleasedHolder;
 use crate::learn::{Change, LockRecord};
+use crate::marker::CommitMarker;
 use crate::recognize::catalog::Catalog;
 use crate::recognize::lock_candidates::new_evidence;
 use crate::recognize::members::{Declarations, WatchEvidence};
@@ -39,6 +40,12 @@ pub enum Input<'a> {
     /// These znodes were deleted, and were [no items](ClusterState::is_other_child) of the queues
     /// around them. The tree may never have had them.
     OtherChildren(Vec<ZnodePath>),
+    /// The transactions with the markers at these paths may show in the next trees, perhaps before
+    /// their markers do.
+    AwaitedMarkers(Vec<ZnodePath>),
+    /// This console's transaction with the marker at this path has ended. If it was committed, this
+    /// has the marker and the created znodes, also if the marker could not be written.
+    OwnTransaction(&'a ZnodePath, Option<(&'a CommitMarker, &'a [ZnodePath])>),
     /// A second has passed. Queues are sampled, and old observations expire.
     Tick,
     /// The servers have reported their sessions. The watches in the report may show that a
@@ -86,7 +93,11 @@ impl Revision {
     pub fn apply(&self, input: Input<'_>, at: Timestamp) -> Self {
         let is_routine = matches!(
             input,
-            Input::Tree(..) | Input::Tick | Input::OtherChildren(_)
+            Input::Tree(..)
+                | Input::Tick
+                | Input::OtherChildren(_)
+                | Input::AwaitedMarkers(_)
+                | Input::OwnTransaction(..)
         );
         let mut next = self.successor(at);
 
@@ -176,6 +187,17 @@ impl Revision {
                 let directories = paths.iter().filter_map(ZnodePath::parent);
                 let queues = directories.filter_map(|it| Some(old.queue_of_items(&it)?.0));
                 self.state.observations.skip_children(queues);
+            }
+            Input::AwaitedMarkers(paths) => {
+                let at = self.at;
+                for path in paths {
+                    self.state.observations.actions.await_marker(path, at);
+                }
+            }
+            Input::OwnTransaction(path, commit) => {
+                let at = self.at;
+                self.state.observations.actions.end_own(path, commit, at);
+                self.state.observations.count_held_events();
             }
             Input::Sessions(report) => self.take_report(old, report),
             Input::Declarations(declarations) => {

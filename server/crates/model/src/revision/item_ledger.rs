@@ -6,6 +6,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
+use zooscope_protocol::action::ActionKind;
 use zooscope_protocol::{Member, Timestamp, ZnodePath, Zxid};
 
 use super::Revision;
@@ -37,6 +38,8 @@ pub struct ItemStep {
     /// False if it happened while the console was not watching. `at` is then the end of that gap.
     pub is_observed: bool,
     pub kind: StepKind,
+    /// The item of an arrival or the claim of a return, with its czxid.
+    znode: Option<(ZnodePath, Zxid)>,
 }
 
 #[derive(Debug, Clone)]
@@ -52,8 +55,12 @@ pub enum StepKind {
         claim: Zxid,
     },
     Left(Box<Departure>),
-    /// This many items came and went before the mirror could read them.
-    Unread(u32),
+    /// This many items came and went before the mirror could read them. `arrived` of them came from
+    /// producers, and the others from actions.
+    Unread {
+        count: u32,
+        arrived: u32,
+    },
 }
 
 /// An item whose znode was deleted.
@@ -63,6 +70,8 @@ pub struct Departure {
     pub czxid: Zxid,
     pub added: Timestamp,
     pub outcome: ItemOutcome,
+    /// The action that has deleted the item, according to a marker.
+    pub removed_by: Option<ActionKind>,
     /// The time from when the item was due until its first claim. Without a claim, the time until
     /// it left.
     pub wait_ms: u64,
@@ -124,6 +133,15 @@ impl ItemLedger {
                         at,
                         is_observed,
                         kind,
+                        znode: match event {
+                            ItemEvent::Arrived { item, .. } => {
+                                Some((item.path.clone(), item.czxid))
+                            }
+                            ItemEvent::Returned { claim, .. } => {
+                                Some((claim.path.clone(), claim.czxid))
+                            }
+                            _ => None,
+                        },
                     });
                 }
             }
@@ -131,8 +149,8 @@ impl ItemLedger {
     }
 
     /// Removes and returns the steps up to `until`, the oldest first. The revision `newest` shows
-    /// which items have come back since. `is_removed` says whether an action has deleted the znode
-    /// with a path and a czxid.
+    /// which items have come back since, and what actions have done. Their arrivals and returns are
+    /// left out. `is_removed` may know of further deleted znodes, by their path and czxid.
     pub fn take(
         &mut self,
         newest: &Revision,
@@ -148,15 +166,29 @@ impl ItemLedger {
 
         let count = self.pending.partition_point(|step| step.at <= until);
         let mut steps = Vec::with_capacity(count);
+        let actions = &newest.observations.actions;
         for mut step in self.pending.drain(..count) {
-            if let StepKind::Left(item) = &mut step.kind {
-                item.find_chain(newest, &step.queue);
-                let implied = item.settle(is_removed(&item.path, item.czxid));
-                steps.extend(implied.map(|kind| ItemStep {
-                    queue: step.queue.clone(),
-                    kind,
-                    ..step
-                }));
+            match (&mut step.kind, &step.znode) {
+                (StepKind::Arrived, Some((item, czxid))) if actions.has_created(item, *czxid) => {
+                    continue;
+                }
+                (StepKind::Returned { .. }, Some((claim, czxid)))
+                    if actions.deleted_by(claim, *czxid).is_some() || is_removed(claim, *czxid) =>
+                {
+                    continue;
+                }
+                (StepKind::Left(item), _) => {
+                    item.find_chain(newest, &step.queue);
+                    item.removed_by = actions.deleted_by(&item.path, item.czxid);
+                    let is_action = item.removed_by.is_some() || is_removed(&item.path, item.czxid);
+                    steps.extend(item.settle(is_action).map(|kind| ItemStep {
+                        queue: step.queue.clone(),
+                        kind,
+                        znode: None,
+                        ..step
+                    }));
+                }
+                _ => {}
             }
             steps.push(step);
         }
@@ -199,7 +231,7 @@ impl ItemLedger {
                 let departure = self.departure(item, end, queue, before, at);
                 Some(StepKind::Left(Box::new(departure)))
             }
-            ItemEvent::Unread { count } => Some(StepKind::Unread(*count)),
+            &ItemEvent::Unread { count, arrived } => Some(StepKind::Unread { count, arrived }),
         }
     }
 
@@ -265,6 +297,7 @@ impl ItemLedger {
                 ItemEnd::Unknown => ItemOutcome::Unknown,
                 _ => ItemOutcome::Finished,
             },
+            removed_by: None,
             wait_ms: item.due.millis_until(taken.unwrap_or(at)),
             claims: ended.claims,
             other_returns: ended
@@ -291,12 +324,11 @@ impl Departure {
         }
     }
 
-    /// Decides the outcome, and returns the step that it implies. If an action has replaced the
-    /// znode, the new one is an arrival after all.
+    /// Decides the outcome, and returns the step that it implies.
     fn settle(&mut self, is_removed: bool) -> Option<StepKind> {
         if is_removed {
-            let earlier = std::mem::replace(&mut self.outcome, ItemOutcome::Removed);
-            return (earlier == ItemOutcome::Requeued).then_some(StepKind::Arrived);
+            self.outcome = ItemOutcome::Removed;
+            return None;
         }
 
         self.ends_wait.then_some(StepKind::Taken {

@@ -12,7 +12,9 @@ use zooscope_protocol::ZnodePath;
 use super::Revision;
 use crate::learn::families::{Families, Family};
 use crate::learn::released_holders::ReleasedHolder;
-use crate::learn::{Acquisitions, LockRecord, LockTable, LockTrack, Observations, QueueRecord};
+use crate::learn::{
+    Acquisitions, LockRecord, LockTable, LockTrack, Observations, QueueRecord, RecentActions,
+};
 use crate::recognize::catalog::{Catalog, Directories, FamilyCounts, count_left_over};
 use crate::set_entry;
 use crate::state::ClusterState;
@@ -205,6 +207,8 @@ impl<R: TreeRules> Restriction<'_, R> {
             // No view uses these fields.
             turns: _,
             item_events: _,
+            actions: _,
+            held_events: _,
             lacks_events,
             wait_causes: _,
             endings,
@@ -258,6 +262,8 @@ impl<R: TreeRules> Restriction<'_, R> {
             clients,
             missing_sessions,
             symptoms,
+            actions: RecentActions::default(),
+            held_events: imbl::Vector::new(),
             endings,
             handovers,
             queue_roles,
@@ -335,6 +341,9 @@ impl<R: TreeRules> Restriction<'_, R> {
             has_had_private_items: _,
             tracker: _,
             counts: _,
+            shift: _,
+            held_count: _,
+            held: _,
             is_interrupted: _,
         } = record.as_ref();
 

@@ -119,7 +119,8 @@ impl QueueProfiler {
                     ..
                 } = event
                 {
-                    self.end_attempt(&queue.path, claim, at);
+                    let is_counted = !revision.observations.actions.explains(event);
+                    self.end_attempt(&queue.path, claim, at, is_counted);
                 }
             }
         }
@@ -223,7 +224,8 @@ impl QueueProfiler {
             .insert((consumer.czxid, consumer.path), attempt);
     }
 
-    fn end_attempt(&mut self, path: &ZnodePath, claim: &Claim, at: Timestamp) {
+    /// An attempt that an action has ended is not counted, but its consumer was busy until then.
+    fn end_attempt(&mut self, path: &ZnodePath, claim: &Claim, at: Timestamp, is_counted: bool) {
         let Some(queue) = self.queues.get_mut(path) else {
             return;
         };
@@ -239,13 +241,15 @@ impl QueueProfiler {
         }
 
         let ended = AttemptSums {
-            count: 1,
-            total_ms: attempt.since.millis_until(at),
+            count: u64::from(is_counted),
+            total_ms: u64::from(is_counted) * attempt.since.millis_until(at),
             busy_ms: attempt.charged_until.millis_until(at),
         };
         attempt.charge(&mut queue.sums, &ended);
-        let details = queue.sums.details.get_or_insert_default();
-        details.attempts.add(ended.total_ms);
+        if is_counted {
+            let details = queue.sums.details.get_or_insert_default();
+            details.attempts.add(ended.total_ms);
+        }
     }
 
     /// Counts a turn at a lock for the attempt during which it began. A wait or a hold counts when

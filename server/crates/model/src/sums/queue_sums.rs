@@ -53,7 +53,8 @@ pub struct ItemSums {
     pub removed: u64,
     pub unknown_ends: u64,
     pub returned: u64,
-    /// The items that were too short to be read. They are in `arrived` and `finished` too.
+    /// The items that were too short to be read. They are in `finished` too, and in `arrived`
+    /// unless an action has added them.
     pub unread: u64,
     /// Whether such items could not be counted.
     pub lacks_unread: bool,
@@ -179,10 +180,10 @@ impl<C: Ord + Clone> QueueSums<C> {
                 ItemOutcome::Requeued => items.returned += 1,
                 ItemOutcome::Unknown => items.unknown_ends += 1,
             },
-            StepKind::Unread(count) => {
-                for own in [&mut items.arrived, &mut items.finished, &mut items.unread] {
-                    *own += u64::from(*count);
-                }
+            StepKind::Unread { count, arrived } => {
+                items.arrived += u64::from(*arrived);
+                items.finished += u64::from(*count);
+                items.unread += u64::from(*count);
             }
             StepKind::Taken { wait_ms, priority } => {
                 let wait = WaitSums {

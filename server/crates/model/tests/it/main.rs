@@ -1,6 +1,7 @@
 //! Tests of the model with recorded, handmade and arbitrary trees.
 
 mod acl_plans;
+mod actions;
 mod annotations;
 mod application_causes;
 mod application_layouts;

@@ -14,8 +14,6 @@ use crate::recognize::recipes::DetectedQueue;
 use crate::saturating_u32;
 use crate::tree::{Tree, Znode};
 
-/// The directory in which each transaction of a console creates a marker.
-const MARKERS: &str = "/zooscope/ops";
 /// The maximum number of [`EndedClaim`]s that are remembered for each queue.
 const MAX_ENDED_CLAIMS: usize = 100;
 /// A consumer that deletes its item within this time after its claim has finished the item.
@@ -46,7 +44,7 @@ pub(crate) enum ItemEvent {
         item: ItemFacts,
         claim: Claim,
     },
-    /// The znode of an item was deleted. Only later is it known whether an action did that.
+    /// The znode of an item was deleted. The recent actions show whether one of them did that.
     Left {
         item: ItemFacts,
         end: ItemEnd,
@@ -54,6 +52,8 @@ pub(crate) enum ItemEvent {
     /// Items came and went before the mirror could read them.
     Unread {
         count: u32,
+        /// How many of them came from producers, and not from actions.
+        arrived: u32,
     },
 }
 
@@ -69,7 +69,7 @@ pub(crate) enum ItemEnd {
     /// A consumer took the item, but the queue has no claims, or the claim was too short to be
     /// read.
     Taken,
-    /// The item left without a claim, together with its directory, or perhaps by an action.
+    /// The item left without a claim, or together with its directory.
     Unknown,
 }
 
@@ -118,18 +118,11 @@ impl ItemTracker {
         let after = QueueItems::of(change.tree, &change.catalog.member_indexes, queue);
         let [mut left, mut arrived, mut claimed] = <[Vec<ItemEvent>; 3]>::default();
 
-        // An action deletes an item as a consumer would. It may come from another console, or be
-        // replayed from a data directory, so that only its marker shows it.
-        let has_action = ZnodePath::parse(MARKERS).is_ok_and(|it| names.contains_key(&it));
-
         for name in changed_items(queue, names) {
             let mut old = item_with_claim(before.as_ref(), &name, change.old_tree);
             let is_gone = |(item, _): &mut (ItemFacts, _)| was_deleted(&item.path, change);
             if let Some((item, claim)) = old.take_if(is_gone) {
-                let end = match self.end_of(&item, claim, queue, change) {
-                    ItemEnd::Taken if has_action => ItemEnd::Unknown,
-                    end => end,
-                };
+                let end = self.end_of(&item, claim, queue, change);
                 left.push(ItemEvent::Left { item, end });
             }
 

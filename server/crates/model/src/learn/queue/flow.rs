@@ -7,7 +7,7 @@ use zooscope_protocol::{Item, Timestamp, Zxid};
 use super::growth::QueueGrowth;
 use super::head::HeadItem;
 use super::rhythm::QueueRhythm;
-use super::sample::Sample;
+use super::sample::{Sample, Shift};
 use super::trend::DepthTrend;
 use crate::recognize::recipes::DetectedQueue;
 
@@ -38,6 +38,18 @@ impl QueueFlow {
     /// left since then.
     pub(crate) fn head_passed_over(&self) -> Option<Timestamp> {
         self.head?.passed_over(*self.samples.back()?)
+    }
+
+    /// Applies the effect of actions to all earlier samples.
+    pub(super) fn shift(&mut self, shift: Shift) {
+        for sample in &mut self.samples {
+            sample.shift(shift);
+        }
+        if let Some((_, backlog)) = &mut self.oldest_claim {
+            *backlog = backlog.saturating_add_signed(shift.backlog);
+        }
+        self.growth.shift(shift);
+        self.rhythm.shift(shift);
     }
 
     /// Adds a sample, and returns the number of items that have left since the previous one.

@@ -4,7 +4,7 @@
 //! the *low* of each period, the least depth that consumers have reached in it. A queue grows
 //! steadily if its lows keep rising.
 
-use super::sample::Sample;
+use super::sample::{Sample, Shift};
 
 /// The time after which growth is a problem is divided into this many periods. The low must rise
 /// this many times.
@@ -58,6 +58,16 @@ impl QueueGrowth {
         });
         if sample.depth < period.low.depth {
             period.low = sample;
+        }
+    }
+
+    pub(super) fn shift(&mut self, shift: Shift) {
+        if let Some(period) = &mut self.period {
+            period.low.shift(shift);
+        }
+        if let Some(rise) = &mut self.rise {
+            rise.first.shift(shift);
+            rise.highest.shift(shift);
         }
     }
 

@@ -8,6 +8,7 @@ use zooscope_protocol::{DeadLetterOrigin, QueueKind, ZnodePath};
 use super::QueueRecord;
 use super::events::{ItemEnd, ItemEvent, ItemTracker, QueueEvents};
 use super::returning_items::ReturningItems;
+use crate::learn::actions::{RecentActions, has_missed_markers};
 use crate::learn::baseline::{BaselineKey, Example, Measure, Uses};
 use crate::learn::{Change, Observations};
 use crate::recognize::recipes::DetectedQueue;
@@ -25,18 +26,20 @@ impl Observations {
 
         let names = names_by_parent(change.differences);
         let has_events = change.is_complete && !self.lacks_events;
+        let is_doubtful = has_missed_markers(change);
         for (path, queue) in queues {
-            let events = match self.queue_mut(path) {
+            let events = match self.queues.get_mut(path).map(Arc::make_mut) {
                 Some(record) => {
                     (record.tracker).count_deletions(&queue, &names, change, has_events);
                     let mut events = record.tracker.update(&queue, &names, change);
-                    record.learn(&queue, &mut events, change);
+                    record.follow_returns(&queue, &mut events, change, &self.actions);
                     events
                 }
                 // The queue is no longer recognised, because its last items have left.
                 None => ItemTracker::default().update(&queue, &names, change),
             };
 
+            self.count_events(path, &events, change.at, is_doubtful);
             if change.is_complete {
                 self.learn_claims(path, &events, change);
             }
@@ -104,7 +107,8 @@ impl Observations {
     /// Learns how long the consumers have had each item that has left. Items that were put back are
     /// ignored, because they do not show how long the work takes.
     fn learn_claims(&mut self, queue: &ZnodePath, events: &[ItemEvent], change: &Change<'_>) {
-        let claims = events.iter().filter_map(|event| match event {
+        let work = events.iter().filter(|event| !self.actions.explains(event));
+        let claims = work.filter_map(|event| match event {
             ItemEvent::Left {
                 end:
                     ItemEnd::Claimed(claim)
@@ -129,8 +133,14 @@ impl Observations {
 }
 
 impl QueueRecord {
-    /// Learns from the events of one change, and marks the arrivals that are returns.
-    fn learn(&mut self, queue: &DetectedQueue, events: &mut [ItemEvent], change: &Change<'_>) {
+    /// Finds the returning items in one change, and marks the arrivals that are returns.
+    fn follow_returns(
+        &mut self,
+        queue: &DetectedQueue,
+        events: &mut [ItemEvent],
+        change: &Change<'_>,
+        actions: &RecentActions,
+    ) {
         // Returning items are not tracked in the queues of applications, which requeue at their own
         // pace: each launcher of Nodepool locks a request before it declines it. Nor are they
         // tracked among dead letters, which are meant to stay.
@@ -140,14 +150,8 @@ impl QueueRecord {
         if is_ignored || change.tree.get(&queue.items).is_none() {
             self.returning_items = ReturningItems::default();
         } else {
-            self.returning_items.update(queue, events, change);
-        }
-
-        for event in events {
-            self.counts.count(event);
-            if let ItemEvent::Left { item, .. } = event {
-                self.newest_gone = self.newest_gone.max(item.czxid);
-            }
+            let work = events.iter_mut().filter(|event| !actions.explains(event));
+            self.returning_items.update(queue, work, change);
         }
     }
 }

@@ -97,10 +97,10 @@ impl ReturningItems {
     ///
     /// The events of deleted items come first, so an item that was deleted and created again in the
     /// same change is recognised by its data.
-    pub(super) fn update(
+    pub(super) fn update<'a>(
         &mut self,
         queue: &DetectedQueue,
-        events: &mut [ItemEvent],
+        events: impl Iterator<Item = &'a mut ItemEvent>,
         change: &Change<'_>,
     ) {
         let Change {
@@ -172,6 +172,14 @@ impl ReturningItems {
             .returned
             .iter()
             .find(|(_, item)| item.znode.czxid == czxid);
+        if let Some(key) = item.map(|(key, _)| key.clone()) {
+            self.returned.remove(&key);
+        }
+    }
+
+    /// Forgets the item that has this znode, which an action has created or deleted.
+    pub(super) fn forget_znode(&mut self, znode: &ZnodeId) {
+        let item = self.returned.iter().find(|(_, item)| item.znode == *znode);
         if let Some(key) = item.map(|(key, _)| key.clone()) {
             self.returned.remove(&key);
         }

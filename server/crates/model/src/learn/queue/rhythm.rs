@@ -4,7 +4,7 @@
 use zooscope_protocol::{Timestamp, ZnodePath, Zxid};
 
 use super::growth::MIN_GROWTH;
-use super::sample::Sample;
+use super::sample::{Sample, Shift};
 use crate::learn::baseline::{BaselineKey, Example, Measure, Uses};
 use crate::learn::endings::Endings;
 use crate::learn::lessons::Lessons;
@@ -32,6 +32,8 @@ pub(super) struct QueueTick<'a> {
     pub(super) head: Zxid,
     /// The number of items that have left since the previous tick.
     pub(super) departures: u32,
+    /// Whether an action has changed the items since the previous tick, or may have.
+    pub(super) has_action: bool,
     pub(super) sample: Sample,
 }
 
@@ -112,6 +114,16 @@ impl QueueRhythm {
         })
     }
 
+    pub(super) fn shift(&mut self, shift: Shift) {
+        if let Some(pause) = &mut self.pause {
+            pause.start.shift(shift);
+        }
+        if let Some(crawl) = &mut self.crawl {
+            crawl.first.shift(shift);
+            crawl.last.shift(shift);
+        }
+    }
+
     /// Notes that the mirror has stopped being live, so that the next ticks will be missing.
     pub(super) fn interrupt(&mut self) {
         self.interrupted_at = self.last_tick.take().or(self.interrupted_at);
@@ -137,6 +149,12 @@ impl QueueRhythm {
             pause.watched_ms = pause
                 .watched_ms
                 .saturating_add(last_tick.millis_until(tick.at));
+        }
+
+        // If an action has removed the last item, the pause says nothing about the consumers.
+        if tick.has_action && tick.departures == 0 && tick.due_since.is_none() {
+            self.pause = None;
+            self.crawl = None;
         }
 
         // The mirror may show that the last item has left before the counters do.

@@ -1,5 +1,7 @@
 //! The counts of a queue's items at one moment, from which its rates and its verdicts follow.
 
+use std::ops::{AddAssign, Neg};
+
 use zooscope_protocol::Timestamp;
 
 use super::events::ItemEvent;
@@ -9,7 +11,7 @@ use super::events::ItemEvent;
 #[derive(Debug, Clone, Copy, Default, PartialEq)]
 pub(crate) struct Sample {
     pub(crate) at: Timestamp,
-    /// The number of item znodes that were created. The next field counts those that were deleted.
+    /// The number of item znodes that clients have created. The next field counts their deletions.
     pub(crate) created: u32,
     pub(crate) deleted: u32,
     /// The number of items that came back under a new name. Each is in both counters above.
@@ -19,12 +21,42 @@ pub(crate) struct Sample {
     pub(super) backlog: u32,
 }
 
+/// A change of the depth and the backlog.
+#[derive(Debug, Clone, Copy, Default, PartialEq)]
+pub(crate) struct Shift {
+    pub(super) depth: i32,
+    pub(super) backlog: i32,
+}
+
+impl AddAssign for Shift {
+    fn add_assign(&mut self, other: Self) {
+        self.depth = self.depth.saturating_add(other.depth);
+        self.backlog = self.backlog.saturating_add(other.backlog);
+    }
+}
+
+impl Neg for Shift {
+    type Output = Self;
+
+    fn neg(self) -> Self {
+        Self {
+            depth: self.depth.saturating_neg(),
+            backlog: self.backlog.saturating_neg(),
+        }
+    }
+}
+
 impl Sample {
+    pub(super) fn shift(&mut self, shift: Shift) {
+        self.depth = self.depth.saturating_add_signed(shift.depth);
+        self.backlog = self.backlog.saturating_add_signed(shift.backlog);
+    }
+
     pub(super) fn count(&mut self, event: &ItemEvent) {
         let (created, deleted, requeued) = match event {
             ItemEvent::Arrived { replaces, .. } => (1, 0, u32::from(replaces.is_some())),
             ItemEvent::Left { .. } => (0, 1, 0),
-            ItemEvent::Unread { count } => (*count, *count, 0),
+            ItemEvent::Unread { count, arrived } => (*arrived, *count, 0),
             ItemEvent::Claimed { .. } | ItemEvent::Returned { .. } => return,
         };
 

@@ -10,7 +10,7 @@ use super::events::ItemEvent;
 use super::flow::QueueFlow;
 use super::head::HeadItem;
 use super::rhythm::QueueTick;
-use super::sample::Sample;
+use super::sample::{Sample, Shift};
 use crate::learn::{Observations, Scene};
 use crate::recognize::queue_items::QueueItems;
 
@@ -38,7 +38,7 @@ impl Observations {
 
     fn count_unread_items(&mut self, path: &ZnodePath, scene: &Scene<'_>) {
         let is_countable = self.can_count_unread_items(path);
-        let Some(record) = self.queue_mut(path) else {
+        let Some(record) = self.queues.get_mut(path).map(Arc::make_mut) else {
             return;
         };
         let Some(directory) = scene.tree.get(&record.detected.items) else {
@@ -51,8 +51,16 @@ impl Observations {
             return;
         }
 
+        let added = self.actions.take_unseen(directory.stat().czxid, count);
+        if added > 0 {
+            let depth = i32::try_from(added).unwrap_or(i32::MAX);
+            let backlog = depth;
+            *record.shift.get_or_insert_default() += Shift { depth, backlog };
+        }
+
         // The rates span a gap, so they include its items. The history leaves gaps out.
-        let event = ItemEvent::Unread { count };
+        let arrived = count - added;
+        let event = ItemEvent::Unread { count, arrived };
         record.counts.count(&event);
         if !is_after_gap {
             let queue = record.detected.clone();
@@ -87,14 +95,21 @@ impl Observations {
             };
         }
 
+        let shift = record.shift.take();
+        if let Some(shift) = shift {
+            flow.shift(shift);
+        }
+
         let items = QueueItems::of(tree, &catalog.member_indexes, queue);
         let first = items.as_ref().and_then(QueueItems::first);
-        let sample = Sample {
+        let mut sample = Sample {
             at,
             depth: queue.depth,
             backlog: items.map_or(0, |items| backlog(queue, &items, at)),
             ..record.counts
         };
+        // The counters lack the held events, so the depth must lack them too.
+        sample.shift(-record.held);
         let departures = czxid.map_or(0, |_| {
             flow.add(sample, queue, first.as_ref(), thresholds.growing)
         });
@@ -109,6 +124,7 @@ impl Observations {
             due_since: due.map(|first| first.not_before.or(queue.oldest).unwrap_or(at)),
             head: flow.head.map(HeadItem::czxid).unwrap_or_default(),
             departures,
+            has_action: shift.is_some() || record.held_count > 0,
             sample,
         };
         flow.rhythm
