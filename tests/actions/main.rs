@@ -15,6 +15,7 @@ mod config_reload;
 mod damaged_audit_log;
 mod export;
 mod folders;
+mod gentle_jobs;
 mod incomplete_exports;
 mod item_actions;
 mod item_losses;

@@ -2,14 +2,16 @@
 //! come from `zooscope-model` and `zooscope-changes`; this module gathers their input. It neither
 //! stores operations nor changes znodes.
 
+pub(super) mod batches;
 pub(super) mod conflict;
 mod defaults;
 mod effects;
-pub(super) mod items;
+mod items;
 pub(super) mod job;
 pub(super) mod passwords;
 pub(super) mod permissions;
 mod preview;
+mod proposed_rate;
 mod protection;
 pub(super) mod region;
 pub(super) mod revision;
@@ -213,6 +215,7 @@ async fn plan_by_selection(
     caller: &Caller,
     mut request: JobRequest,
 ) -> Result<PlannedJob, Refusal> {
+    check_pace(&request)?;
     request.action = resolve_job_defaults(request.action)?;
 
     // Applying the job's action to a made-up item gives a sample action, which shows the
@@ -265,6 +268,19 @@ async fn plan_by_selection(
     }
 
     plan_item_job(caller, revision, request, sample.permissions()).await
+}
+
+/// Refuses limits that the job could not keep.
+fn check_pace(request: &JobRequest) -> Result<(), OperationRefusal> {
+    let has_items = matches!(request.select, Selection::Items(_) | Selection::Queue(_));
+    if !has_items && !request.pace.is_unlimited() {
+        return Err(OperationRefusal::PaceWithoutItems);
+    }
+    if request.pace.while_below.is_some() && request.action != (JobAction::Replay {}) {
+        return Err(OperationRefusal::WhileBelowWithoutReplay);
+    }
+
+    Ok(())
 }
 
 /// Refuses to create a znode that could not be opened, and to act on such a path if it is too deep

@@ -6,6 +6,8 @@ mod commit_marker;
 pub(super) mod executor;
 mod items;
 mod job;
+mod job_session;
+mod pacing;
 mod removal_marker;
 mod snapshots;
 mod transaction;
@@ -19,8 +21,8 @@ use zooscope_protocol::action::audit::{AuditDetail, AuditOutcome};
 use zooscope_protocol::action::operation::{self as api, ExecutionBody};
 use zooscope_protocol::action::refusal::{ExecutionRefusal, OperationRefusal};
 use zooscope_protocol::api::ExecuteRequest;
-use zooscope_protocol::fact::Statement;
-use zooscope_protocol::{Outcome, Plan, Refusal};
+use zooscope_protocol::fact::{Statement, Verbatim};
+use zooscope_protocol::{Outcome, Plan, Refusal, ZnodePath};
 
 use self::executor::Execution;
 use self::items::run_items;
@@ -145,17 +147,13 @@ impl Runner {
     /// Hold `job_start` while calling this.
     async fn check_regions(&self, job: &PlannedJob) -> Result<(), Refusal> {
         let caller = &self.reviews.caller;
-        let running = self.reviews.running();
-        let mut taken = Vec::new();
-        for other in running.iter().filter_map(|operation| operation.job()) {
-            taken.extend(&other.regions);
-        }
 
-        for own in &job.regions {
-            for other in &taken {
-                if (own.is_written || other.is_written) && overlap(caller, own, other).await? {
-                    let path = (&own.top).into();
-                    return Err(OperationRefusal::JobsOverlap { path }.into());
+        for running in self.reviews.running() {
+            for other in running.job().map_or(&[][..], |other| &other.regions) {
+                for own in &job.regions {
+                    if (own.is_written || other.is_written) && overlap(caller, own, other).await? {
+                        return Err(overlap_refusal(caller, &running, &own.top).into());
+                    }
                 }
             }
         }
@@ -164,12 +162,26 @@ impl Runner {
     }
 }
 
+/// Names the running job, unless it is hidden from the caller.
+fn overlap_refusal(caller: &Caller, running: &Operation, path: &ZnodePath) -> OperationRefusal {
+    match operation_summary(caller, running) {
+        Ok(running) => OperationRefusal::OverlapsJob {
+            job: Verbatim::new(running.id),
+            user: Verbatim::new(running.requested_by),
+            action: running.kind,
+            path: path.into(),
+        },
+        Err(_) => OperationRefusal::JobsOverlap { path: path.into() },
+    }
+}
+
 async fn run_job(job: RunningJob) {
     let result = match &job.planned.work {
-        JobWork::Items(items) => run_items(&job, items).await,
+        JobWork::Items(items, saving) => run_items(&job, items, *saving).await,
         JobWork::Tree(tree) => run_tree(&job, tree).await,
     };
     let stop_reason = result.err();
+    job.session.finish().await;
 
     let ended = clock::now();
     job.reservation.finish(Report::Job { ended, stop_reason });

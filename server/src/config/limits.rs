@@ -21,7 +21,7 @@ pub struct Limits {
     pub streams_per_person: usize,
     pub sockets: usize,
     pub sockets_per_address: usize,
-    pub job_items: usize,
+    pub job_items: Option<usize>,
     pub subscriptions: usize,
     pub actions_per_minute: Option<u32>,
 }
@@ -37,7 +37,7 @@ impl Default for Limits {
             streams_per_person: 10,
             sockets: 2_000,
             sockets_per_address: 200,
-            job_items: 10_000,
+            job_items: None,
             subscriptions: 64,
             actions_per_minute: None,
         }
@@ -45,6 +45,17 @@ impl Default for Limits {
 }
 
 impl Limits {
+    /// The most items in a job.
+    pub fn job_items(&self) -> usize {
+        self.job_items.unwrap_or(200_000)
+    }
+
+    /// The most items that a request may list one by one. The limit is lower than that of a job,
+    /// because the body is parsed in memory before any permission is checked.
+    pub fn listed_items(&self) -> usize {
+        self.job_items.map_or(10_000, |items| items.min(100_000))
+    }
+
     pub fn memory_bytes(&self) -> Option<u64> {
         self.memory_mib.map(|mib| mib * 1024 * 1024)
     }
@@ -73,7 +84,7 @@ impl Limits {
             self.sockets_per_address,
             1..=100_000,
         )?;
-        check_range("limits.job_items", self.job_items, 1..=100_000)?;
+        check_range("limits.job_items", self.job_items(), 1..=1_000_000)?;
         check_range("limits.subscriptions", self.subscriptions, 1..=1_000)?;
 
         check_range(

@@ -202,7 +202,7 @@ impl<T: DeserializeOwned> FromRequest<App> for Body<T> {
 
     async fn from_request(request: Request, app: &App) -> Result<Self, HttpError> {
         let bytes = read_json(request, app).await?;
-        Ok(Self(json::parse(&bytes, app.config.limits.job_items)?))
+        Ok(Self(json::parse(&bytes, app.config.limits.listed_items())?))
     }
 }
 

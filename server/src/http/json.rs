@@ -30,12 +30,12 @@ struct ShapeCheck {
     max_values: usize,
 }
 
-/// Parses a body. `job_items` is the number of items that a job may select.
+/// Parses a body. `listed_items` is the number of items that it may select one by one.
 pub(super) fn parse<T: DeserializeOwned>(
     bytes: &[u8],
-    job_items: usize,
+    listed_items: usize,
 ) -> Result<T, RequestRefusal> {
-    check_shape(bytes, BASE_VALUES + VALUES_PER_ITEM * job_items)?;
+    check_shape(bytes, BASE_VALUES + VALUES_PER_ITEM * listed_items)?;
 
     let Json(value) = Json::from_bytes(bytes).map_err(|error| invalid(&error.body_text()))?;
     Ok(value)

@@ -78,7 +78,11 @@ pub async fn promise_steps(
         .filter_map(|step| change_of(revision, step))
         .collect();
 
-    let promise = check_undo(probe, revision, &mut changes).await?;
+    let promise = if is_within_limit(changes.iter()) {
+        check_undo(probe, revision, &mut changes).await?
+    } else {
+        Promise::above_limit()
+    };
     Ok(promise.statements(saved))
 }
 

@@ -4,33 +4,37 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use zooscope_changes::{common_ancestor, to_u32};
-use zooscope_host::secret::sha256_hex;
+use serde::Serialize;
+use sha2::{Digest as _, Sha256};
+use zooscope_changes::{Saving, common_ancestor, to_u32};
 use zooscope_model::{Revision, messages_warning, plan, views};
 use zooscope_protocol::action::job::{
-    Job, JobAction, JobPlan, JobRequest, QueueFilter, SelectedItems, Selection,
+    ItemPlan, Job, JobAction, JobPlan, JobRequest, Pace, SelectedItems, Selection,
 };
-use zooscope_protocol::action::refusal::{OperationRefusal, ReadRefusal, RequestRefusal};
+use zooscope_protocol::action::refusal::{OperationRefusal, RequestRefusal};
 use zooscope_protocol::action::{
-    Batch, Confirmation, Effect, ExcludedZnode, JobUnit, Prompt, SavedContent, Warning, WarningCode,
+    Confirmation, Effect, ExcludedZnode, IrreversibleChange, JobUnit, Prompt, SavedContent,
+    Warning, WarningCode,
 };
-use zooscope_protocol::fact::{Statement, Verbatim};
+use zooscope_protocol::fact::Statement;
+use zooscope_protocol::tree::item_page::UndecidedItems;
 use zooscope_protocol::{Action, Item, Plan, Refusal, Step, Target, TeamNote, ZnodePath};
 
+use super::batches::{batch_count, estimated_bytes};
 use super::defaults::resolve_defaults;
 use super::effects::marker_directory_effect;
 use super::job::{JobItem, JobWork, MAX_SELECTED_LISTED, PlannedJob};
 use super::permissions::{check_action, check_plan};
+use super::proposed_rate::proposed_rate;
 use super::region::Region;
 use super::revision::check_children_mirrored;
 use super::tree::promise::promise_steps;
 use crate::access::policy::Requirements;
-use crate::access::{Need, Permission, Visibility, permission};
+use crate::access::{Need, Permission, permission};
 use crate::actions::caller::Caller;
+use crate::app::item_selection::{ItemSelection, select_items};
 
-/// The size limit of a batch. It is the 512 KiB that servers before 3.6 accept, minus room for ACLs
-/// and the commit marker.
-const MAX_BATCH_BYTES: usize = 480 * 1024;
+const MAX_SAMPLES: usize = 5;
 
 /// The input from which a job and its plan are made.
 struct JobDraft {
@@ -43,8 +47,9 @@ struct JobDraft {
     warnings: Vec<Statement<Warning>>,
     notes: Vec<TeamNote>,
     effects: Vec<Effect>,
-    /// The steps of all items.
-    steps: Vec<Step>,
+    /// The steps of all items, if the job deletes them.
+    deletions: Vec<Step>,
+    saving: Saving,
 }
 
 /// Plans a job on the selected items. The user must already have been checked for the
@@ -55,37 +60,97 @@ pub(super) async fn plan_item_job(
     request: JobRequest,
     permissions: BTreeSet<Permission>,
 ) -> Result<PlannedJob, Refusal> {
-    let (owner, planned) = (caller.clone(), revision.clone());
-    let planning = tokio::task::spawn_blocking(move || plan_items(&owner, &planned, &request));
+    let selection = select(caller, &revision, &request).await?;
+
+    let (owner, planned, action) = (caller.clone(), revision.clone(), request.action.clone());
+    let planning = tokio::task::spawn_blocking(move || {
+        plan_items(&owner, &planned, action, selection.targets)
+    });
     let mut draft = planning.await.unwrap_or_else(|error| {
         tracing::error!(%error, "the planning of a job crashed");
         Err(RequestRefusal::InternalError.into())
     })?;
 
+    let paths = draft.items.iter().filter_map(|item| item.action.path());
+    let samples = paths
+        .take(MAX_SAMPLES)
+        .filter_map(|path| views::item(&revision, path));
+    let samples: Vec<Item> = samples.collect();
+    let origin = samples
+        .first()
+        .and_then(|item| item.dead_letter_origin.as_ref());
+
     if draft.action == (JobAction::Delete {}) {
-        let promise = promise_steps(caller, &revision, &draft.steps, SavedContent::Znodes);
-        // The promise consists of the warnings and effects that say whether the deletion can be
-        // undone.
-        let (warnings, effects) = promise.await?;
-        draft.warnings.splice(0..0, Statement::all(warnings));
-        draft.effects.extend(effects);
+        add_promise(caller, &revision, &mut draft).await?;
+        if draft.saving == Saving::Nothing && origin.is_none() {
+            draft
+                .warnings
+                .insert(1, Warning::DeadLettersKeepItems.into());
+        }
     }
-    Ok(new_job(caller, draft, permissions))
+
+    let destination = origin.filter(|_| draft.action == (JobAction::Replay {}));
+    let item_plan = ItemPlan {
+        filter: match request.select {
+            Selection::Queue(filter) => Some(filter),
+            _ => None,
+        },
+        matching: selection.matching,
+        undecided: selection.undecided,
+        pace: request.pace,
+        proposed_rate: destination.and_then(|origin| proposed_rate(caller, &origin.queue)),
+        samples,
+    };
+
+    let job = new_job(caller, draft, item_plan, permissions);
+    check_duration(&job.plan.work)?;
+    Ok(job)
+}
+
+/// Adds the warnings and effects that say whether a deletion can be undone.
+async fn add_promise(
+    caller: &Caller,
+    revision: &Revision,
+    draft: &mut JobDraft,
+) -> Result<(), Refusal> {
+    let promise = promise_steps(caller, revision, &draft.deletions, SavedContent::Znodes);
+    let (warnings, effects) = promise.await?;
+
+    if let [
+        Warning::NoUndo {
+            change: IrreversibleChange::AboveLimit { .. },
+        },
+    ] = warnings[..]
+    {
+        draft.saving = Saving::Nothing;
+    }
+    draft.warnings.splice(0..0, Statement::all(warnings));
+    draft.effects.extend(effects);
+    Ok(())
+}
+
+/// Refuses a job that would reach its deadline.
+fn check_duration(job: &Job) -> Result<(), OperationRefusal> {
+    let hours = job.duration_ms().unwrap_or(0).div_ceil(3_600_000);
+    let max_hours = Pace::MAX_HOURS;
+    if hours > max_hours {
+        return Err(OperationRefusal::JobTooSlow { hours, max_hours });
+    }
+
+    Ok(())
 }
 
 fn plan_items(
     caller: &Caller,
     revision: &Revision,
-    request: &JobRequest,
+    action: JobAction,
+    targets: Vec<Target>,
 ) -> Result<JobDraft, Refusal> {
     let visibility = caller.visibility();
-    let max_items = caller.app.config.limits.job_items;
-    let targets = select_targets(revision, &request.select, max_items, &visibility)?;
-    let action = request.action.clone();
-    let mut items = Vec::new();
+    let mut items = Vec::with_capacity(targets.len());
     let mut refused = Vec::new();
     let mut scope = None;
-    let mut steps = Vec::new();
+    let mut deletions = Vec::new();
     let mut warnings = Vec::new();
     let mut affected_paths = BTreeSet::new();
     let mut requirements = Requirements::default();
@@ -101,11 +166,13 @@ fn plan_items(
                 affected_paths.extend(permission::affected_paths(&plan));
                 requirements.merge(&required);
                 scope = common_ancestor(scope.iter().chain([&plan.scope]));
-                steps.extend(plan.work.steps);
+                if matches!(action, Action::Delete(_)) {
+                    deletions.extend(plan.work.steps);
+                }
                 merge_warnings(&mut warnings, plan.warnings);
                 items.push(JobItem {
+                    bytes: estimated_bytes(revision, &action),
                     action,
-                    bytes: estimated_bytes(revision, &path),
                 });
             }
             // An item that is hidden from the caller is not even listed as left out.
@@ -138,13 +205,19 @@ fn plan_items(
         affected_paths,
         refused,
         warnings,
-        steps,
+        deletions,
+        saving: Saving::default(),
     })
 }
 
-fn new_job(caller: &Caller, mut draft: JobDraft, permissions: BTreeSet<Permission>) -> PlannedJob {
+fn new_job(
+    caller: &Caller,
+    mut draft: JobDraft,
+    item_plan: ItemPlan,
+    permissions: BTreeSet<Permission>,
+) -> PlannedJob {
     let items = draft.items;
-    let batches = batch_count(&items);
+    let batches = batch_count(&items, item_plan.pace);
     draft.effects.push(Effect::InBatches {
         transactions: batches,
         unit: JobUnit::Items,
@@ -153,15 +226,22 @@ fn new_job(caller: &Caller, mut draft: JobDraft, permissions: BTreeSet<Permissio
     draft.effects.extend(markers);
 
     let salt = caller.digest_salt();
+    let header = (
+        salt,
+        &caller.principal.subject,
+        &draft.action,
+        &item_plan.filter,
+        item_plan.pace,
+    );
     let plan = JobPlan {
-        digest: plan_digest((&salt, &caller.principal.subject), &draft.action, &items),
+        digest: plan_digest(&header, &items),
         scope: draft.scope,
         warnings: draft.warnings,
         notes: draft.notes,
         effects: Statement::all(draft.effects),
         confirm: Confirmation::by_count(Prompt::ItemCount, items.len()),
         work: Job {
-            items: None,
+            items: Some(Box::new(item_plan)),
             action: draft.action,
             count: to_u32(items.len()),
             batches,
@@ -180,7 +260,7 @@ fn new_job(caller: &Caller, mut draft: JobDraft, permissions: BTreeSet<Permissio
     let regions = vec![Region::written(caller.name(), &plan.scope)];
     PlannedJob::new(
         plan,
-        JobWork::Items(items),
+        JobWork::Items(items, draft.saving),
         vec![need],
         draft.requirements,
         regions,
@@ -206,69 +286,68 @@ fn first_paths(items: &[JobItem]) -> Vec<ZnodePath> {
     paths.take(MAX_SELECTED_LISTED).cloned().collect()
 }
 
-fn select_targets(
-    revision: &Revision,
-    selection: &Selection,
-    max_items: usize,
-    visibility: &Visibility,
-) -> Result<Vec<Target>, Refusal> {
-    let targets: Vec<Target> = match selection {
-        Selection::Items(SelectedItems { targets }) => {
-            let paths: BTreeSet<_> = targets.iter().map(|target| &target.path).collect();
-            if paths.len() < targets.len() {
-                return Err(OperationRefusal::TargetSelectedTwice.into());
-            }
-            targets.clone()
-        }
+/// Returns the selected items in the order of their queue, up to the limit of the request.
+async fn select(
+    caller: &Caller,
+    revision: &Arc<Revision>,
+    request: &JobRequest,
+) -> Result<ItemSelection, Refusal> {
+    let max_items = caller.app.config.limits.job_items();
+    let limit = request
+        .pace
+        .limit
+        .map_or(usize::MAX, |limit| limit.get() as usize);
+
+    let mut selection = match &request.select {
+        Selection::Items(SelectedItems { targets }) => listed_items(revision, targets)?,
         Selection::Queue(filter) => {
             check_children_mirrored(&revision.tree, &filter.queue)?;
-
-            let items = views::items(revision, &filter.queue, 0, usize::MAX).ok_or_else(|| {
-                let path = Verbatim::new(filter.queue.as_str());
-                ReadRefusal::NoSuchQueue { path }
-            })?;
-
-            let is_selected =
-                |item: &&Item| is_selected(filter, item, visibility.can_see_data(&item.path));
-            items
-                .iter()
-                .filter(is_selected)
-                .take(max_items + 1)
-                .map(Target::from)
-                .collect()
+            let visible = caller.app.visible(&caller.cluster, &caller.principal);
+            select_items(
+                &visible,
+                revision.clone(),
+                filter,
+                true,
+                limit.min(max_items),
+            )
+            .await?
         }
         Selection::Tree(_) | Selection::Trees(_) | Selection::LeftOver(_) | Selection::Job(_) => {
-            Vec::new()
+            return Err(OperationRefusal::UnsupportedSelection.into());
         }
     };
 
-    if targets.len() > max_items {
+    if limit.min(selection.matching as usize) > max_items {
         let max = max_items as u64;
         return Err(OperationRefusal::TooManyItems { max }.into());
     }
-    Ok(targets)
+    if selection.matching == 0 && selection.undecided.total() > 0 {
+        let undecided = selection.undecided.total();
+        return Err(OperationRefusal::NoCertainMatch { undecided }.into());
+    }
+
+    selection.targets.truncate(limit);
+    Ok(selection)
 }
 
-/// Whether an item matches the filter. Its data is searched only if the caller may see it.
-fn is_selected(filter: &QueueFilter, item: &Item, can_see_data: bool) -> bool {
-    if filter
-        .taken
-        .is_some_and(|taken| taken != item.taken_by.is_some())
-    {
-        return false;
+/// Sorts items that were selected one by one, so that they keep their order when they are moved.
+fn listed_items(revision: &Revision, targets: &[Target]) -> Result<ItemSelection, Refusal> {
+    let paths: BTreeSet<_> = targets.iter().map(|target| &target.path).collect();
+    if paths.len() < targets.len() {
+        return Err(OperationRefusal::TargetSelectedTwice.into());
     }
-    let Some(text) = filter.q.as_deref().filter(|text| !text.is_empty()) else {
-        return true;
-    };
 
-    let text = text.to_lowercase();
-    let contains = |field: &str| field.to_lowercase().contains(&text);
-    let is_in_origin = || {
-        let origin = item.dead_letter_origin.as_ref();
-        origin.is_some_and(|origin| contains(&origin.reason) || contains(origin.origin.as_str()))
-    };
-    contains(&item.name)
-        || can_see_data && (contains(&String::from_utf8_lossy(&item.preview.0)) || is_in_origin())
+    let mut targets = targets.to_vec();
+    targets.sort_by_cached_key(|target| {
+        let position = views::item(revision, &target.path).map(|item| (item.rank, item.name));
+        (target.path.parent(), position)
+    });
+
+    Ok(ItemSelection {
+        matching: to_u32(targets.len()),
+        targets,
+        undecided: UndecidedItems::default(),
+    })
 }
 
 /// Adds each warning whose code is not in the list yet, except for warnings about a single item.
@@ -285,111 +364,30 @@ fn merge_warnings(warnings: &mut Vec<Statement<Warning>>, more: Vec<Statement<Wa
     }
 }
 
-fn estimated_bytes(revision: &Revision, path: &ZnodePath) -> usize {
-    let data = revision
-        .tree
-        .get(path)
-        .map_or(0, |znode| znode.stat().data_length);
-    // The path appears in several writes, and the `origin` znode of a dead letter takes up to 4
-    // KiB.
-    usize::try_from(data).unwrap_or(0) + 6 * path.as_str().len() + 4_096
-}
-
-/// Returns how many of the next items go into one transaction, which is at least one. Batches are
-/// small, because a consumer that takes one item delays all other items of its batch.
-pub(in crate::actions) fn next_batch<'a>(items: impl Iterator<Item = &'a JobItem>) -> usize {
-    let mut total = 0;
-    let mut directory = None;
-
-    let fitting = items.take(Batch::MAX_ACTIONS).take_while(|item| {
-        total += item.bytes;
-        // A batch stays in one directory, so that the permit for its items covers the whole
-        // transaction.
-        let parent = item.action.path().and_then(ZnodePath::parent);
-        let is_same_directory = *directory.get_or_insert_with(|| parent.clone()) == parent;
-        total <= MAX_BATCH_BYTES && is_same_directory
-    });
-    fitting.count().max(1)
-}
-
-/// Returns the number of transactions that the job needs if no item changes meanwhile.
-fn batch_count(mut items: &[JobItem]) -> u32 {
-    let mut count = 0;
-    while !items.is_empty() {
-        items = &items[next_batch(items.iter())..];
-        count += 1;
-    }
-    count
-}
-
-fn plan_digest(salt_and_subject: (&str, &str), action: &JobAction, items: &[JobItem]) -> String {
-    let actions: Vec<&Action> = items.iter().map(|item| &item.action).collect();
+/// Returns the digest of a job. `header` is everything but its items that an approval covers.
+fn plan_digest(header: &impl Serialize, items: &[JobItem]) -> String {
     // These types can always be serialised.
-    let json = serde_json::to_vec(&(salt_and_subject, action, actions)).unwrap_or_default();
-    sha256_hex(&json)
+    let mut hash = Sha256::new_with_prefix(serde_json::to_vec(header).unwrap_or_default());
+    for item in items {
+        hash.update(serde_json::to_vec(&item.action).unwrap_or_default());
+    }
+    hex::encode(hash.finalize())
 }
 
 #[cfg(test)]
 mod tests {
-    use zooscope_protocol::Zxid;
-
     use super::*;
-
-    fn item(path: &str, czxid: i64, bytes: usize) -> JobItem {
-        let path = ZnodePath::parse(path).unwrap();
-        JobItem {
-            action: Action::Delete(Target {
-                path,
-                czxid: Zxid(czxid),
-                version: 0,
-                session: None,
-            }),
-            bytes,
-        }
-    }
+    use crate::actions::plan::batches::tests::item;
 
     #[test]
-    fn batch_fits_one_transaction_and_one_directory() {
-        let size = |items: &[(&str, usize)]| {
-            let items: Vec<_> = items
-                .iter()
-                .map(|(path, bytes)| item(path, 1, *bytes))
-                .collect();
-            next_batch(items.iter())
-        };
-
-        assert_eq!(size(&[("/q/a", 10); 200]), Batch::MAX_ACTIONS);
-        assert_eq!(size(&[("/q/a", 200 * 1024); 3]), 2);
-        assert_eq!(
-            size(&[("/q/a", MAX_BATCH_BYTES + 1), ("/q/b", 1)]),
-            1,
-            "a large item is alone"
-        );
-        assert_eq!(
-            size(&[("/q/a", 1), ("/q/b", 1), ("/p/a", 1)]),
-            2,
-            "another queue is another batch"
-        );
-        assert_eq!(size(&[]), 1);
-    }
-
-    #[test]
-    fn digest_covers_actions_user_and_cluster() {
-        let one = item("/q/a", 1, 10);
-        let other = item("/q/a", 2, 10);
-        let delete = JobAction::Delete {};
+    fn digest_covers_header_and_items() {
+        let both = [item("/q/a", 1, 10), item("/q/a", 2, 10)];
         let digests = BTreeSet::from([
-            plan_digest(("c", "local:ann"), &delete, std::slice::from_ref(&one)),
-            plan_digest(("d", "local:ann"), &delete, std::slice::from_ref(&one)),
-            plan_digest(("c", "local:bob"), &delete, std::slice::from_ref(&one)),
-            plan_digest(
-                ("c", "local:ann"),
-                &JobAction::DeadLetter {},
-                std::slice::from_ref(&one),
-            ),
-            plan_digest(("c", "local:ann"), &delete, std::slice::from_ref(&other)),
-            plan_digest(("c", "local:ann"), &delete, &[one.clone(), other]),
+            plan_digest(&"ann", &both[..1]),
+            plan_digest(&"bob", &both[..1]),
+            plan_digest(&"ann", &both[1..]),
+            plan_digest(&"ann", &both),
         ]);
-        assert_eq!(digests.len(), 6, "{digests:?}");
+        assert_eq!(digests.len(), 4, "{digests:?}");
     }
 }

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use zooscope_changes::{TreeJob, to_u32};
+use zooscope_changes::{Saving, TreeJob, to_u32};
 use zooscope_protocol::access::redact::Redact as _;
 use zooscope_protocol::action::ExcludedZnode;
 use zooscope_protocol::action::job::JobPlan;
@@ -49,7 +49,7 @@ struct PolicyDecision {
 #[derive(Debug)]
 pub(in crate::actions) enum JobWork {
     /// One or more items of a queue, which are planned again batch by batch.
-    Items(Vec<JobItem>),
+    Items(Vec<JobItem>, Saving),
     Tree(TreeJob),
 }
 
@@ -69,7 +69,7 @@ impl PlannedJob {
         regions: Vec<Region>,
     ) -> Self {
         let items = match &work {
-            JobWork::Items(items) => items.len(),
+            JobWork::Items(items, _) => items.len(),
             JobWork::Tree(tree) => tree.size(),
         };
 
@@ -89,10 +89,15 @@ impl PlannedJob {
         self.size
     }
 
+    /// Whether the job waits between its transactions.
+    pub(in crate::actions) fn is_slow(&self) -> bool {
+        self.plan.work.pace().is_slow()
+    }
+
     /// Returns the planned changes of a job on trees, or `None` for a job on queue items.
     pub(in crate::actions) fn tree(&self) -> Option<&TreeJob> {
         match &self.work {
-            JobWork::Items(_) => None,
+            JobWork::Items(..) => None,
             JobWork::Tree(tree) => Some(tree),
         }
     }
@@ -100,7 +105,9 @@ impl PlannedJob {
     /// Returns the paths of the znodes for which the job reports a result.
     pub(in crate::actions) fn item_paths(&self) -> Box<dyn Iterator<Item = &ZnodePath> + '_> {
         match &self.work {
-            JobWork::Items(items) => Box::new(items.iter().filter_map(|item| item.action.path())),
+            JobWork::Items(items, _) => {
+                Box::new(items.iter().filter_map(|item| item.action.path()))
+            }
             JobWork::Tree(tree) => Box::new(tree.item_paths()),
         }
     }
@@ -220,7 +227,7 @@ pub(in crate::actions) mod tests {
         };
         PlannedJob::new(
             plan,
-            JobWork::Items(items),
+            JobWork::Items(items, Saving::default()),
             vec![need],
             Requirements::default(),
             Vec::new(),

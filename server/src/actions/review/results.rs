@@ -4,14 +4,18 @@ use std::collections::HashMap;
 
 use parking_lot::Mutex;
 use zooscope_changes::to_u32;
+use zooscope_protocol::Timestamp;
 use zooscope_protocol::access::redact::Redact as _;
-use zooscope_protocol::action::job::{JobOutcome, JobProgress, JobResult, JobState, StopReason};
+use zooscope_protocol::action::job::{
+    JobOutcome, JobProgress, JobResult, JobState, Pace, StopReason,
+};
 use zooscope_protocol::action::operation::Operation;
 use zooscope_protocol::fact::Statement;
 
 use super::state::{Report, State};
 use crate::access::Visibility;
 use crate::actions::plan::job::{PlannedJob, shows_excluded};
+use crate::clock;
 
 /// The limit on cached tallies. Few are needed, because each role has only one visibility until the
 /// policy is reloaded.
@@ -29,6 +33,8 @@ struct Results {
     /// The running counts for each visibility. The stream asks for the progress after each batch
     /// and for each browser, and this cache lets each result be counted only once.
     tallies: HashMap<Visibility, Tally>,
+    /// Whether the job waits for its queue to shrink.
+    is_waiting: bool,
 }
 
 /// The counts of a job's items and results, without the items that are hidden from the reader.
@@ -66,6 +72,16 @@ impl JobResults {
         results.all.push(result);
     }
 
+    /// Returns the number of items that are done.
+    pub(in crate::actions) fn done(&self) -> u32 {
+        let results = self.0.lock();
+        to_u32(results.all.len() - results.problems.len())
+    }
+
+    pub(in crate::actions) fn set_waiting(&self, is_waiting: bool) {
+        self.0.lock().is_waiting = is_waiting;
+    }
+
     /// Whether none of the paths that the job affects is hidden.
     pub(super) fn shows_all_paths(&self, job: &PlannedJob, visibility: &Visibility) -> bool {
         self.0.lock().tally(job, visibility).shows_all_paths
@@ -90,11 +106,14 @@ impl JobResults {
         let mut results = self.0.lock();
         let tally = results.tally(job, visibility);
         let processed = tally.done + tally.changed + tally.failed + tally.unknown;
+        let left = tally.items.saturating_sub(processed);
+        let remaining_ms = remaining_ms(job, began.millis_until(clock::now()), processed, left);
+        let is_waiting = results.is_waiting && ended.is_none();
 
         let mut progress = JobProgress {
-            remaining_ms: None,
-            is_waiting: false,
-            deadline: None,
+            remaining_ms: remaining_ms.filter(|_| ended.is_none() && !is_waiting),
+            is_waiting,
+            deadline: job.is_slow().then(|| deadline(began)),
             state: job_state(state, stop_reason),
             stop_reason: stop_reason.cloned().map(Statement::from),
             count: tally.items,
@@ -102,7 +121,7 @@ impl JobResults {
             changed: tally.changed,
             failed: tally.failed,
             unknown: tally.unknown,
-            left: tally.items.saturating_sub(processed),
+            left,
             excluded: tally.excluded,
             began,
             ended,
@@ -206,6 +225,22 @@ impl Tally {
     }
 }
 
+/// Estimates the time for the items that are left, from the job's speed so far. The first
+/// transaction of a slow job does not wait, so the estimate is never less than its rate allows.
+fn remaining_ms(job: &PlannedJob, elapsed_ms: u64, processed: u32, left: u32) -> Option<u64> {
+    let share = |millis: u64, items: u32| (millis * u64::from(left)).checked_div(items.into());
+
+    let work = &job.plan.work;
+    let planned = work
+        .duration_ms()
+        .and_then(|millis| share(millis, work.count));
+    planned.max(share(elapsed_ms, processed))
+}
+
+fn deadline(began: Timestamp) -> Timestamp {
+    Timestamp(began.0 + Pace::MAX_HOURS.cast_signed() * 3_600_000)
+}
+
 fn job_state(state: &State, stop_reason: Option<&StopReason>) -> JobState {
     match (state, stop_reason) {
         (State::Stopping(_), _) => JobState::Stopping,
@@ -218,7 +253,7 @@ fn job_state(state: &State, stop_reason: Option<&StopReason>) -> JobState {
 
 #[cfg(test)]
 mod tests {
-    use zooscope_protocol::{Timestamp, ZnodePath};
+    use zooscope_protocol::ZnodePath;
 
     use super::*;
     use crate::actions::plan::job::tests::job;

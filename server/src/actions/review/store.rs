@@ -17,6 +17,7 @@ use zooscope_protocol::{Outcome, Refusal};
 use super::operation::{Lifetime, Operation, REQUEST_LIFETIME};
 use super::state::{Event, Report, Request, State, transition};
 use crate::actions::plan::ReviewedPlan;
+use crate::actions::plan::job::PlannedJob;
 use crate::clock;
 
 // Above these limits, the operation that has not changed for the longest time is removed.
@@ -27,7 +28,7 @@ const MAX_FINISHED_ACTIONS: usize = 1_000;
 const MAX_PLANNED_BYTES: usize = 96 * 1024 * 1024;
 const MAX_SMALL_PLAN_BYTES: usize = 32 * 1024;
 const MAX_JOBS: usize = 20;
-const MAX_JOB_ITEMS: usize = 500_000;
+const MAX_JOB_ITEMS: usize = 600_000;
 
 // Open requests for approval and running jobs are never removed, so new ones are refused above
 // these limits.
@@ -36,12 +37,14 @@ const MAX_REQUESTS_PER_USER: usize = 20;
 /// The limit on requested large actions, each of which holds several copies of up to 16 MB of data.
 const MAX_LARGE_ACTIONS: usize = 4;
 const MAX_REQUESTED_JOBS: usize = MAX_JOBS / 2;
-const MAX_REQUESTED_JOB_ITEMS: usize = MAX_JOB_ITEMS / 2;
+const MAX_REQUESTED_JOB_ITEMS: usize = 400_000;
 const MAX_REQUESTED_JOBS_PER_USER: usize = 3;
 /// One user's requests for approval may hold only half of the job items that all requests together
 /// may hold. That leaves room for the largest job of another user.
 const MAX_REQUESTED_JOB_ITEMS_PER_USER: usize = MAX_REQUESTED_JOB_ITEMS / 2;
 const MAX_RUNNING_JOBS: usize = 4;
+/// Slow jobs can run for hours, so they do not count towards [`MAX_RUNNING_JOBS`].
+const MAX_SLOW_JOBS: usize = 4;
 
 #[derive(Debug, Default)]
 pub(in crate::actions) struct Store {
@@ -458,8 +461,18 @@ impl Operations {
     }
 
     fn check_room_to_start(&self, operation: &Operation) -> Result<(), Refusal> {
-        let (running, _) = self.count_jobs(|known| known.state.is_running());
-        if operation.job().is_some() && running >= MAX_RUNNING_JOBS {
+        let Some(is_slow) = operation.job().map(PlannedJob::is_slow) else {
+            return Ok(());
+        };
+        let (running, _) = self.count_jobs(|known| {
+            known.state.is_running() && known.job().map(PlannedJob::is_slow) == Some(is_slow)
+        });
+
+        if is_slow && running >= MAX_SLOW_JOBS {
+            let max = MAX_SLOW_JOBS as u32;
+            return Err(OperationRefusal::TooManySlowJobs { max }.into());
+        }
+        if !is_slow && running >= MAX_RUNNING_JOBS {
             let max = MAX_RUNNING_JOBS as u32;
             return Err(OperationRefusal::TooManyJobs { max }.into());
         }
@@ -528,6 +541,13 @@ impl Reservation {
             let entry = operations.by_id.get(&self.operation.id);
             entry.is_some_and(|entry| matches!(entry.operation.state, State::Stopping(_)))
         })
+    }
+
+    /// Waits until a user stops the job.
+    pub(in crate::actions) async fn stopped(&self) {
+        let mut changes = self.store.changes();
+        // The reservation keeps the sender alive, so the channel is never closed.
+        while !self.is_stopping() && changes.changed().await.is_ok() {}
     }
 
     /// Sends the new results of a job to the streams.

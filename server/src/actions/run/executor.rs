@@ -69,6 +69,8 @@ pub(super) struct Execution {
     /// The session that the transaction must use even if it is lost, because it owns the notice of
     /// a move or has read the evidence for the batch.
     pub(super) session: Option<SessionHandle>,
+    /// How far the job has come with this transaction.
+    pub(super) progress: Option<AuditDetail>,
     marker: Marker,
     /// The markers that the transaction has created.
     marker_paths: Vec<ZnodePath>,
@@ -123,6 +125,7 @@ impl Execution {
             payloads: Payloads::default(),
             job_session: None,
             session: None,
+            progress: None,
             marker: Marker::Preferred,
             marker_paths: Vec::new(),
         };
@@ -211,7 +214,12 @@ impl Execution {
         }
 
         reach("reviewed").await;
+        // The intent names the approver. Without one it has the progress, from which the outcome
+        // gets it even after a crash.
+        let progress = self.progress.take().map(Statement::from);
+        self.entry.detail = self.entry.detail.take().or_else(|| progress.clone());
         app.audit.record_intent(&self.entry, &self.plan).await?;
+        self.entry.detail = progress.or(self.entry.detail.take());
         reach("intent").await;
 
         // Only one action at a time may change a lock. Otherwise a second release could delete the
@@ -785,7 +793,10 @@ async fn record_result(
             let created = commit.created.first().map(|(_, new)| new);
             let unreadable = plan.and_then(|plan| plan.work.unreadable_znode());
             let unsaved = unreadable.map(|_| AuditDetail::NothingSaved);
-            let detail = commit.caveat().or(gone).or(unsaved).or_else(|| {
+            let progress = entry.detail.as_ref().and_then(Statement::fact);
+            let progress = progress.filter(|fact| matches!(fact, AuditDetail::JobAdvanced { .. }));
+            let detail = commit.caveat().or(gone).or(unsaved).or(progress.cloned());
+            let detail = detail.or_else(|| {
                 app.audit
                     .release_detail(plan?, |session| cluster.client_address(session))
             });

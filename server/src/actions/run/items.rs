@@ -2,176 +2,166 @@
 //! skipped. The job stops after several other failures in a row.
 
 use std::collections::VecDeque;
-use std::sync::Arc;
 use std::time::Duration;
 
 use futures::StreamExt as _;
+use tokio::time::Instant;
+use zooscope_changes::{Saving, to_u32};
 use zooscope_cluster::zookeeper::{Error, SessionHandle};
-use zooscope_model::{Revision, plan};
-use zooscope_protocol::action::Batch;
+use zooscope_model::{Revision, plan_batch};
+use zooscope_protocol::action::audit::AuditDetail;
 use zooscope_protocol::action::job::{JobAction, StopReason};
-use zooscope_protocol::{Action, Plan, Refusal, Step, ZnodePath};
+use zooscope_protocol::{Plan, Refusal, Step, ZnodePath};
 
 use super::executor::Execution;
 use super::job::{BatchState, RunningJob};
+use super::pacing::Pacing;
 use super::transaction::{Commit, Failure, pipelined, verify_identity};
-use crate::actions::plan::items::next_batch;
+use crate::actions::plan::batches::{max_batch_items, next_batch};
 use crate::actions::plan::job::JobItem;
 use crate::actions::plan::permissions::check_plan;
 use crate::actions::plan::revision::fresh_revision;
-use crate::actions::session::open_session;
 
 /// How long the job waits for the mirror to show the versions that `Touch` steps have changed.
 const MIRROR_TIMEOUT: Duration = Duration::from_secs(1);
-/// How long the job waits for the mirror to show that items are deleted.
+/// How long the job waits for the mirror to show a transaction.
 const RESULT_TIMEOUT: Duration = Duration::from_secs(30);
-
-/// The next step for a batch after one of its transactions.
-enum Next {
-    Batch,
-    /// The item at this index has caused a refusal.
-    RetryWithout(usize),
-}
 
 struct ItemRunner<'a> {
     job: &'a RunningJob,
+    /// The items that have no result yet, in the order of their queue.
+    left: VecDeque<&'a JobItem>,
+    saving: Saving,
+    pacing: Pacing,
+    max_batch_items: usize,
     state: BatchState,
 }
 
-pub(super) async fn run_items(job: &RunningJob, items: &[JobItem]) -> Result<(), StopReason> {
-    let state = BatchState::new(Batch::MAX_ACTIONS);
-    ItemRunner { job, state }.run_batches(items).await
+pub(super) async fn run_items(
+    job: &RunningJob,
+    items: &[JobItem],
+    saving: Saving,
+) -> Result<(), StopReason> {
+    let pace = job.planned.plan.work.pace();
+    let max_batch_items = max_batch_items(pace);
+    let mut runner = ItemRunner {
+        job,
+        left: items.iter().collect(),
+        saving,
+        pacing: Pacing::new(pace),
+        max_batch_items,
+        state: BatchState::new(max_batch_items),
+    };
+
+    while !runner.left.is_empty() {
+        runner.run_batch().await?;
+        job.reservation.announce_results();
+    }
+    Ok(())
 }
 
-impl ItemRunner<'_> {
-    async fn run_batches(&mut self, items: &[JobItem]) -> Result<(), StopReason> {
-        let mut queue: VecDeque<&JobItem> = items.iter().collect();
+impl<'a> ItemRunner<'a> {
+    /// Sends at most one transaction with the next items. Fails if the job must stop.
+    async fn run_batch(&mut self) -> Result<(), StopReason> {
+        let next = self.left.iter().copied().take(self.state.batch_limit);
+        let room = self.pacing.wait_for_turn(self.job, next.clone()).await?;
+        let count = next_batch(next.take(room));
+        let mut batch: Vec<&JobItem> = self.left.drain(..count).collect();
 
-        while let Some(first) = queue.front() {
-            self.job.check_running()?;
-            let mut revision = fresh_revision(&self.job.caller, &first.action).await;
-            if !revision.info.status.allows_actions() {
-                revision = self.job.wait_until_live(&self.job.caller.mirror).await?;
-            }
-
-            let count = next_batch(queue.iter().copied());
-            let batch: Vec<&JobItem> = queue.drain(..count.min(self.state.batch_limit)).collect();
-
-            let actions = batch.iter().map(|item| item.action.clone()).collect();
-            let postponed = self.run_batch(revision, actions).await?;
-            self.job.reservation.announce_results();
-
-            for item in batch.into_iter().rev() {
-                if postponed.contains(&item.action) {
-                    queue.push_front(item);
-                }
-            }
+        let mut revision = fresh_revision(&self.job.caller, &batch[0].action).await;
+        if !revision.info.status.allows_actions() {
+            revision = self.job.wait_until_live(&self.job.caller.mirror).await?;
         }
 
-        Ok(())
-    }
-
-    /// Executes a batch. If one item causes a refusal, the batch is tried again without it. Returns
-    /// the actions to try later. Fails if the job must stop.
-    async fn run_batch(
-        &mut self,
-        mut revision: Arc<Revision>,
-        mut batch: Vec<Action>,
-    ) -> Result<Vec<Action>, StopReason> {
-        let mut postponed = Vec::new();
-
-        loop {
+        // A refusal has made the batches smaller, so other clients are changing these items, and
+        // the mirror may not show all of their changes yet.
+        let is_contended = self.state.batch_limit < self.max_batch_items;
+        let mut planned = self.plan(&revision, &batch);
+        if is_contended || planned.is_err() {
             for (path, refusal) in self.remove_changed(&revision, &mut batch).await {
                 self.record_failure([&path], None, &refusal)?;
             }
+            planned = self.plan(&revision, &batch);
+        }
 
-            let Some(mut execution) = self.prepare(&revision, &batch).await? else {
-                return Ok(postponed);
-            };
-            let Next::RetryWithout(index) = self.execute(&mut execution, &batch).await? else {
-                return Ok(postponed);
-            };
-
-            batch.remove(index);
-            // Retry with only half of the remaining items, so that another conflict is less likely.
-            // The other half goes back to the caller for a later batch.
-            self.state.batch_limit = (batch.len() / 2).max(1);
-            if batch.len() > self.state.batch_limit {
-                postponed.splice(0..0, batch.split_off(self.state.batch_limit));
+        match planned {
+            _ if batch.is_empty() => Ok(()),
+            Ok(plan) => {
+                let execution = self.prepare(plan, &batch).await?;
+                self.execute(execution, batch).await
             }
-
-            if let Some(touched) = self.revision_after_touch(&execution.plan).await {
-                revision = touched;
-            }
+            Err(refusal) => self.record_failure(paths_of(&batch), None, &refusal),
         }
     }
 
-    /// Plans and authorizes one transaction. Returns `None` if the batch is empty or was refused.
-    async fn prepare(
-        &mut self,
-        revision: &Revision,
-        batch: &[Action],
-    ) -> Result<Option<Execution>, StopReason> {
-        if batch.is_empty() {
-            return Ok(None);
-        }
+    /// Authorizes one transaction.
+    async fn prepare(&mut self, plan: Plan, batch: &[&JobItem]) -> Result<Execution, StopReason> {
+        let job = self.job;
+        let give_up = |refusal| job.give_up(paths_of(batch), refusal);
 
-        let plan = match self.plan(revision, batch.to_vec()) {
-            Ok(plan) => plan,
-            Err(refusal) => {
-                self.record_failure(paths_of(batch), None, &refusal)?;
-                return Ok(None);
-            }
-        };
+        check_plan(&job.caller, &plan).map_err(give_up)?;
+        let prepared = job
+            .prepare_execution(&job.caller, plan, &mut self.state)
+            .await;
+        let mut execution = prepared.map_err(give_up)?;
 
-        let checked = check_plan(&self.job.caller, &plan);
-        checked.map_err(|refusal| self.job.give_up(paths_of(batch), refusal))?;
-
-        match self
-            .job
-            .prepare_execution(&self.job.caller, plan, &mut self.state)
-            .await
-        {
-            Ok(execution) => Ok(Some(execution)),
-            Err(refusal) => Err(self.job.give_up(paths_of(batch), refusal)),
-        }
+        execution.payloads.saving = self.saving;
+        execution.progress = Some(AuditDetail::JobAdvanced {
+            done: job.reservation.operation.results.done() + to_u32(batch.len()),
+            count: job.planned.plan.work.count,
+        });
+        Ok(execution)
     }
 
-    /// Executes one transaction, and records the result of each item that it has settled.
+    /// Executes one transaction, and records the result of each item that it has settled. If one
+    /// item has caused a refusal, the others return to the front of the job.
     async fn execute(
         &mut self,
-        execution: &mut Execution,
-        batch: &[Action],
-    ) -> Result<Next, StopReason> {
+        mut execution: Execution,
+        mut batch: Vec<&'a JobItem>,
+    ) -> Result<(), StopReason> {
+        let began = Instant::now();
         // If the audit log cannot be written, the next batch would fail too.
         let result = execution.execute(&self.job.caller).await;
-        let result = result.map_err(|refusal| self.job.give_up(paths_of(batch), refusal))?;
+        let result = result.map_err(|refusal| self.job.give_up(paths_of(&batch), refusal))?;
         let audit_id = &execution.entry.audit_id;
+        self.pacing
+            .count_transaction(began, if result.is_ok() { batch.len() } else { 0 });
 
         match result {
             Ok(commit) => {
                 self.state.consecutive_failures = 0;
-                self.state.batch_limit = (self.state.batch_limit * 2).min(Batch::MAX_ACTIONS);
+                self.state.batch_limit = (self.state.batch_limit * 2).min(self.max_batch_items);
 
-                self.job.add_committed(paths_of(batch), audit_id, &commit);
-                self.wait_for_mirror(execution, &commit).await;
-                Ok(Next::Batch)
+                self.job.add_committed(paths_of(&batch), audit_id, &commit);
+                self.wait_for_mirror(&execution, &commit).await;
+                Ok(())
             }
             Err(Failure::Refused { refusal, path }) => {
-                let index = path.and_then(|path| affected_index(batch, &path));
-                let refused = index.map_or(batch, |index| &batch[index..=index]);
+                let Some(index) = path.and_then(|path| affected_index(&batch, &path)) else {
+                    return self.record_failure(paths_of(&batch), Some(audit_id), &refusal);
+                };
+                self.record_failure(batch.remove(index).action.path(), Some(audit_id), &refusal)?;
 
-                self.record_failure(paths_of(refused), Some(audit_id), &refusal)?;
-                Ok(index.map_or(Next::Batch, Next::RetryWithout))
+                // The next batch has only half as many items, so that another conflict is less
+                // likely.
+                self.state.batch_limit = (batch.len() / 2).max(1);
+                for item in batch.into_iter().rev() {
+                    self.left.push_front(item);
+                }
+                self.wait_for_touches(&execution.plan).await;
+                Ok(())
             }
-            Err(failure) => Err(self.job.add_unknown(paths_of(batch), audit_id, &failure)),
+            Err(failure) => Err(self.job.add_unknown(paths_of(&batch), audit_id, &failure)),
         }
     }
 
-    /// Waits until the mirror shows a deletion, because an undo of that deletion would be planned
-    /// from the mirror.
+    /// Waits until the mirror shows a transaction, if anything is decided from the mirror: the undo
+    /// of a deletion, or the room in a queue.
     async fn wait_for_mirror(&self, execution: &Execution, commit: &Commit) {
-        if self.job.planned.plan.work.action != (JobAction::Delete {}) {
+        let work = &self.job.planned.plan.work;
+        let is_saved = work.action == (JobAction::Delete {}) && self.saving != Saving::Nothing;
+        if !is_saved && work.pace().while_below.is_none() {
             return;
         }
 
@@ -180,22 +170,19 @@ impl ItemRunner<'_> {
         self.job.caller.app.stop.run_until_cancelled(waiting).await;
     }
 
-    fn plan(&self, revision: &Revision, actions: Vec<Action>) -> Result<Plan, Refusal> {
-        let action = Action::Batch(Batch { actions });
-        plan(revision, &self.job.caller.digest_salt(), &action)
+    fn plan(&self, revision: &Revision, batch: &[&JobItem]) -> Result<Plan, Refusal> {
+        let actions = batch.iter().map(|item| item.action.clone()).collect();
+        plan_batch(revision, &self.job.caller.digest_salt(), actions)
     }
 
     /// Waits until the mirror shows the versions that `Touch` steps have raised. These steps run
     /// before the transaction, so they have an effect even if it is refused.
-    async fn revision_after_touch(&self, plan: &Plan) -> Option<Arc<Revision>> {
+    async fn wait_for_touches(&self, plan: &Plan) {
         let touches = plan.work.steps.iter().filter_map(|step| match step {
             Step::Touch { path, version } => Some((path, *version)),
             _ => None,
         });
         let touches: Vec<_> = touches.collect();
-        if touches.is_empty() {
-            return None;
-        }
 
         // A `Touch` step that has failed, and those after it, have raised no version. The wait then
         // ends with the timeout.
@@ -208,13 +195,11 @@ impl ItemRunner<'_> {
             })
         };
 
-        Some(
-            self.job
-                .caller
-                .mirror
-                .wait_for(MIRROR_TIMEOUT, is_mirrored)
-                .await,
-        )
+        self.job
+            .caller
+            .mirror
+            .wait_for(MIRROR_TIMEOUT, is_mirrored)
+            .await;
     }
 
     /// Removes from the batch the items that have changed since the plan, and returns them. It
@@ -222,16 +207,16 @@ impl ItemRunner<'_> {
     async fn remove_changed(
         &self,
         revision: &Revision,
-        batch: &mut Vec<Action>,
+        batch: &mut Vec<&JobItem>,
     ) -> Vec<(ZnodePath, Refusal)> {
         let mut changed = Vec::new();
         let mut plans: Vec<Plan> = Vec::new();
-        batch.retain(|action| {
-            let Some(target) = action.target() else {
+        batch.retain(|item| {
+            let Some(target) = item.action.target() else {
                 return true;
             };
 
-            let planned = self.plan(revision, vec![action.clone()]);
+            let planned = self.plan(revision, &[*item]);
             let is_unchanged = planned.is_ok();
 
             match planned {
@@ -242,7 +227,7 @@ impl ItemRunner<'_> {
         });
 
         if !plans.is_empty()
-            && let Ok(session) = open_session(&self.job.caller.cluster.config).await
+            && let Ok(session) = self.job.session.get(&self.job.caller).await
         {
             for (path, refusal) in changed_znodes(&session, &plans).await {
                 let Some(index) = affected_index(batch, &path) else {
@@ -258,9 +243,9 @@ impl ItemRunner<'_> {
 
     /// Records that items were skipped, which counts as one failure. Fails after too many failures
     /// in a row.
-    fn record_failure<'a>(
+    fn record_failure<'p>(
         &mut self,
-        paths: impl IntoIterator<Item = &'a ZnodePath>,
+        paths: impl IntoIterator<Item = &'p ZnodePath>,
         audit_id: Option<&str>,
         refusal: &Refusal,
     ) -> Result<(), StopReason> {
@@ -271,8 +256,8 @@ impl ItemRunner<'_> {
     }
 }
 
-fn paths_of(batch: &[Action]) -> impl Iterator<Item = &ZnodePath> {
-    batch.iter().filter_map(Action::path)
+fn paths_of<'a>(batch: &'a [&JobItem]) -> impl Iterator<Item = &'a ZnodePath> {
+    batch.iter().filter_map(|item| item.action.path())
 }
 
 /// Returns the planned znodes that have changed, each with the resulting refusal.
@@ -298,14 +283,15 @@ async fn changed_znodes(session: &SessionHandle, plans: &[Plan]) -> Vec<(ZnodePa
 }
 
 /// Returns the index of the action that a znode belongs to. The znode may be the item itself, a
-/// child of the item, or the item's claim, which has the same name.
-fn affected_index(batch: &[Action], znode: &ZnodePath) -> Option<usize> {
+/// child of the item, or the item's claim, whose name is that of the item, perhaps with a suffix.
+fn affected_index(batch: &[&JobItem], znode: &ZnodePath) -> Option<usize> {
     let parent = znode.parent();
     let index_of = |matches: &dyn Fn(&ZnodePath) -> bool| {
         batch
             .iter()
-            .position(|action| action.target().is_some_and(|target| matches(&target.path)))
+            .position(|item| item.action.path().is_some_and(matches))
     };
     index_of(&|path| path == znode)
         .or_else(|| index_of(&|path| path.name() == znode.name() || parent.as_ref() == Some(path)))
+        .or_else(|| index_of(&|path| znode.name().starts_with(path.name())))
 }

@@ -17,6 +17,7 @@ use zooscope_protocol::{Plan, Refusal, RefusalCode, ZnodePath};
 
 use super::commit_marker::execution_id;
 use super::executor::Execution;
+use super::job_session::JobSession;
 use super::transaction::{Commit, Failure};
 use crate::access::{Permit, permission};
 use crate::actions::caller::Caller;
@@ -33,6 +34,7 @@ pub(super) struct RunningJob {
     pub(super) caller: Caller,
     pub(super) planned: Arc<PlannedJob>,
     pub(super) reservation: Reservation,
+    pub(super) session: Arc<JobSession>,
     request: ExecuteRequest,
     /// The permits that were given for the whole job, one for each cluster that it writes to. Each
     /// transaction derives a permit for its own paths from them.
@@ -67,6 +69,7 @@ impl RunningJob {
             caller,
             planned,
             reservation,
+            session: Arc::default(),
             request,
             permits,
             policy_version,
@@ -83,6 +86,12 @@ impl RunningJob {
         }
 
         Ok(())
+    }
+
+    /// Shows whether the job waits for its queue to shrink.
+    pub(super) fn set_waiting(&self, is_waiting: bool) {
+        self.reservation.operation.results.set_waiting(is_waiting);
+        self.reservation.announce_results();
     }
 
     pub(super) async fn wait_until_live(
@@ -156,6 +165,7 @@ impl RunningJob {
         let audit_id = execution_id(cluster, &digests, &key);
         let mut execution = Execution::new(caller, plan, permit, &self.request, &audit_id);
 
+        execution.job_session = Some(self.session.clone());
         execution.entry.job = Some(self.planned.plan.digest.clone());
         execution.entry.detail = approval_detail(&self.reservation);
         execution.entry.path = Some(execution.plan.scope.to_string());

@@ -621,7 +621,8 @@ async fn pin(session: &SessionHandle, path: &ZnodePath, czxid: Zxid) -> Result<W
 }
 
 /// Returns the item or other znode that a step is about. The path of a `TryLock` step is that of a
-/// consumer's claim, so its item is found by name: an item and its claim have the same name.
+/// consumer's claim, so its item is found by name: the name of a claim begins with that of its
+/// item.
 fn affected_item(plan: &Plan, step: &Step) -> Option<ZnodePath> {
     let path = match step {
         Step::Move { from, .. } | Step::Rename { from, .. } => from,
@@ -644,7 +645,7 @@ fn affected_item(plan: &Plan, step: &Step) -> Option<ZnodePath> {
             let identities = plan.work.identities.iter().map(|znode| &znode.path);
             let mut items = later.take(2).filter_map(Step::deletes).chain(identities);
             items
-                .find(|item| item.name() == path.name())
+                .find(|item| path.name().starts_with(item.name()))
                 .unwrap_or(path)
         }
         _ => return None,

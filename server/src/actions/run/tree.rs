@@ -9,7 +9,6 @@ mod evidence;
 mod move_notice;
 
 use std::collections::{BTreeSet, HashMap, HashSet, VecDeque};
-use std::sync::Arc;
 use std::time::Duration;
 
 use zooscope_changes::{Change, ChangeKind, MAX_BATCH_CHANGES, Part, TreeJob, batch_len};
@@ -21,7 +20,6 @@ use zooscope_protocol::{Refusal, RefusalCode, ZnodePath};
 use self::evidence::{Evidence, Skipped, all_of, refused_changes};
 use self::move_notice::{CrossMove, PostedNotice};
 use super::job::{BatchState, RunningJob};
-use super::job_session::JobSession;
 use super::transaction::Failure;
 use crate::actions::caller::Caller;
 use crate::actions::session::request_refusal;
@@ -33,7 +31,6 @@ struct TreeRunner<'a> {
     job: &'a RunningJob,
     tree: &'a TreeJob,
     state: BatchState,
-    sessions: Arc<JobSession>,
     cross_move: Option<&'a CrossMove>,
     notice: Option<PostedNotice>,
     /// The znodes whose creation or update was skipped. A move must not delete the original of such
@@ -53,7 +50,6 @@ pub(super) async fn run_tree(job: &RunningJob, tree: &TreeJob) -> Result<(), Sto
         job,
         tree,
         state: BatchState::new(MAX_BATCH_CHANGES),
-        sessions: Arc::default(),
         cross_move: cross_move.as_ref(),
         notice: None,
         unwritten: HashSet::new(),
@@ -66,7 +62,6 @@ pub(super) async fn run_tree(job: &RunningJob, tree: &TreeJob) -> Result<(), Sto
     if let Some(notice) = runner.notice.take() {
         notice.remove().await;
     }
-    runner.sessions.finish().await;
 
     wait_for_mirrors(job, tree).await;
     result
@@ -176,7 +171,6 @@ impl<'a> TreeRunner<'a> {
         let mut execution = execution.map_err(|refusal| job.give_up(item_paths(batch), refusal))?;
         execution.payloads = steps.payloads;
         execution.payloads.saving = self.tree.saving;
-        execution.job_session = Some(self.sessions.clone());
         execution.session = Some(session.clone());
 
         // If the audit log cannot be written, the next batch would fail too.
@@ -230,7 +224,7 @@ impl<'a> TreeRunner<'a> {
 
     async fn session(&self, cluster: &str) -> Result<SessionHandle, Refusal> {
         let caller = self.job.caller.in_cluster(cluster)?;
-        self.sessions.get(&caller).await.map_err(request_refusal)
+        self.job.session.get(&caller).await.map_err(request_refusal)
     }
 
     /// Skips the changes that depend on a change that was skipped earlier. They do not count as

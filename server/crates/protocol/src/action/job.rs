@@ -135,6 +135,9 @@ worded_fact! {
         #[sentence("{count} items failed in a row; the last error: {last}")]
         RepeatedFailures { count: u32, last: Refusal },
 
+        #[sentence("the job has reached its deadline of {hours} hours; start another one for the rest")]
+        DeadlineReached { hours: u64 },
+
         #[sentence("the job crashed; see the server's log")]
         Crashed,
     }

@@ -35,6 +35,11 @@ pub struct Rate {
 pub struct InvalidRate;
 
 impl Pace {
+    /// How long a slow job may run.
+    pub const MAX_HOURS: u64 = 24;
+    /// The least time between two transactions of a slow job.
+    pub const MIN_INTERVAL_MS: u64 = 1_000;
+
     /// Whether the job waits between its transactions.
     pub fn is_slow(&self) -> bool {
         self.per_second.is_some() || self.while_below.is_some()

@@ -316,6 +316,23 @@ impl<W> OperationPlan<W> {
     }
 }
 
+impl Job {
+    /// Returns the limits of the job's speed. Only jobs on items can have any.
+    pub fn pace(&self) -> Pace {
+        self.items
+            .as_ref()
+            .map_or_else(Pace::default, |items| items.pace)
+    }
+
+    /// Returns how long the job takes at its rate, in milliseconds. Large items can make it slower
+    /// than its rate, because it sends one transaction a second.
+    pub fn duration_ms(&self) -> Option<u64> {
+        let by_rate = self.pace().per_second?.millis_for(self.count.into());
+        let pauses = u64::from(self.batches.saturating_sub(1));
+        Some(by_rate.max(pauses * Pace::MIN_INTERVAL_MS))
+    }
+}
+
 impl OperationPlan {
     /// Returns the transaction of a single action, or `None` for a job.
     pub fn transaction(&self) -> Option<&Transaction> {

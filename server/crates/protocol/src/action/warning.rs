@@ -26,6 +26,9 @@ worded_fact! {
         #[sentence(no_undo(change))]
         NoUndo { change: IrreversibleChange },
 
+        #[sentence("To keep the items, move them to the dead letters instead.")]
+        DeadLettersKeepItems,
+
         #[sentence(
             "The client may still be running. The znode is persistent, so ZooKeeper cannot tell. \
              Read its data first."

@@ -78,6 +78,9 @@ impl Wording for AuditDetail {
                 requested_by,
                 reason,
             } => decision("reject", digest, requested_by, reason),
+            Self::JobAdvanced { done, count } => {
+                format!("with this transaction, the job has done {done} of its {count} items")
+            }
             Self::JobStopped {
                 job,
                 cluster,

@@ -76,6 +76,11 @@ fact!(
             requested_by: Verbatim,
             reason: Verbatim,
         },
+        /// `done` includes the items of this transaction, and `count` is the size of its job.
+        JobAdvanced {
+            done: u32,
+            count: u32,
+        },
         JobStopped {
             job: Verbatim,
             cluster: Verbatim,

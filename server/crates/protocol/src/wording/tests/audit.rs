@@ -54,6 +54,10 @@ fn actions() -> Vec<AuditDetail> {
             refusal: refusal(),
             suppressed: 40,
         },
+        JobAdvanced {
+            done: 105,
+            count: 500,
+        },
         JobStopped {
             job: text("5f0c"),
             cluster: text("prod"),

@@ -51,14 +51,28 @@ fn operation_refusals() {
         TooManyApprovalRequests,
         UnsupportedSelection,
         EmptySelection,
+        NoCertainMatch { undecided: 3 },
+        PaceWithoutItems,
+        WhileBelowWithoutReplay,
+        JobTooSlow {
+            hours: 56,
+            max_hours: 24,
+        },
         TargetSelectedTwice,
-        TooManyItems { max: 10_000 },
+        TooManyItems { max: 200_000 },
         AllItemsRefused {
             first: path("jobs/entry-0000000003"),
             refusal: cause(),
         },
         JobNotLogged,
         TooManyJobs { max: 4 },
+        TooManySlowJobs { max: 8 },
+        OverlapsJob {
+            job: Verbatim::new("5f0c"),
+            user: user(),
+            action: crate::ActionKind::Replay,
+            path: path("jobs-dead-letter"),
+        },
         JobsOverlap {
             path: path("config"),
         },
@@ -82,6 +96,7 @@ fn stop_reasons() {
             count: 3,
             last: cause(),
         },
+        StopReason::DeadlineReached { hours: 24 },
         StopReason::Crashed,
     ];
 

@@ -82,6 +82,7 @@ fn lock_warnings() -> Vec<Warning> {
             kind: LockKind::Election,
             reaction: from_recipe(),
         },
+        Warning::DeadLettersKeepItems,
         no_undo(IrreversibleChange::Fix),
         no_undo(IrreversibleChange::Release),
         no_undo(IrreversibleChange::GiveBack),

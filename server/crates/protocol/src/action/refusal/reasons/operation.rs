@@ -1,8 +1,8 @@
 //! Why an operation cannot be planned, approved, started or stopped.
 
 use crate::action::Prompt;
-use crate::fact::{FactPath, Verbatim};
-use crate::{Refusal, Role};
+use crate::fact::{FactPath, Verbatim, counted};
+use crate::{ActionKind, Refusal, Role};
 
 reasons! {
     #[code(OperationRefusalKind)]
@@ -78,10 +78,22 @@ reasons! {
         #[refusal(BadRequest, "no items are selected; select some, or change the filter")]
         EmptySelection,
 
+        #[refusal(BadRequest, "no item is known to match, and {} could not be checked; list the items with this filter to see why", counted(*undecided, "item"))]
+        NoCertainMatch { undecided: u32 },
+
+        #[refusal(BadRequest, "`pace` applies only to the items of a queue")]
+        PaceWithoutItems,
+
+        #[refusal(BadRequest, "`while_below` applies only to dead letters that return to their queue")]
+        WhileBelowWithoutReplay,
+
+        #[refusal(BadRequest, "at this rate the job would take {hours} hours, and a job may take {max_hours}; raise the rate, or limit the items")]
+        JobTooSlow { hours: u64, max_hours: u64 },
+
         #[refusal(BadRequest, "`targets` contains the same path twice")]
         TargetSelectedTwice,
 
-        #[refusal(TooMany, "a job can have at most {max} items; select fewer, or raise `limits.job_items` in the configuration")]
+        #[refusal(TooMany, "a job can have at most {max} items; select fewer, set a limit, or raise `limits.job_items` in the configuration")]
         TooManyItems { max: u64 },
 
         /// Every item was refused. `refusal` says why the item `first` was refused.
@@ -94,7 +106,14 @@ reasons! {
         #[refusal(TooMany, "{max} jobs are already running; wait until one finishes, or stop one")]
         TooManyJobs { max: u32 },
 
-        /// `path` belongs to the refused job.
+        #[refusal(TooMany, "{max} slow jobs are already running; stop one, or start this job without a rate")]
+        TooManySlowJobs { max: u32 },
+
+        /// `job` is the ID of the running operation.
+        #[refusal(Overlaps, "the job {job} of {user} (`{action}`) is working on `{path}`; stop that job or wait until it finishes, and start this one again")]
+        OverlapsJob { job: Verbatim, user: Verbatim, action: ActionKind, path: FactPath },
+
+        /// The running job is hidden from the caller. `path` belongs to the refused job.
         #[refusal(Overlaps, "another job is working on `{path}`; wait until it finishes, and start this one again")]
         JobsOverlap { path: FactPath },
 

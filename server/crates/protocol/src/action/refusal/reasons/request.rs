@@ -78,7 +78,7 @@ reasons! {
         #[refusal(Forbidden, "you need the operator role to send a body of more than {max_bytes} bytes")]
         BodyNeedsOperator { max_bytes: u64 },
 
-        #[refusal(TooLarge, "the body has more than {max} JSON values; select fewer items, or raise `limits.job_items`")]
+        #[refusal(TooLarge, "the body has more than {max} JSON values; list fewer items, or select them with `where`")]
         TooManyValues { max: u64 },
 
         #[refusal(Busy, "too many uploads or large requests are running; try again in a moment")]
