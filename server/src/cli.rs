@@ -14,6 +14,8 @@ mod folder;
 pub(crate) mod help;
 mod incidents;
 pub(crate) mod invite;
+mod item_jobs;
+mod item_list;
 mod items;
 mod jobs;
 mod lock_argument;
@@ -38,7 +40,6 @@ use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 use clap::{Args, Subcommand};
 use zooscope_host::error_chain;
 use zooscope_host::signals;
-use zooscope_protocol::action::RequeuePlace;
 use zooscope_protocol::action::refusal::Reason;
 use zooscope_protocol::text::duration::parse_duration;
 use zooscope_protocol::{RefusalCode, Severity, ZnodePath};
@@ -52,6 +53,8 @@ use self::ensemble::EnsembleFlags;
 pub(crate) use self::files::warn_of_shortages;
 use self::files::{FilesFlags, Lookback};
 use self::incidents::IncidentFlags;
+use self::item_list::ItemsFlags;
+use self::items::{DeadLetterFlags, RequeueFlags};
 use self::lock_argument::LockArgument;
 use self::source::Source;
 use self::terminal::{Stream, one_line};
@@ -83,10 +86,11 @@ pub(crate) enum Command {
     /// The plan shows the changed lines. If another client changes the znode after the command has
     /// read it, nothing is written. Needs a running console.
     Set(SetFlags),
-    /// Delete a znode, or a subtree.
+    /// Delete a znode, a subtree, or items of a queue.
     ///
-    /// A large subtree is deleted by a job, which skips znodes that change meanwhile. The command
-    /// then exits with 4. Needs a running console.
+    /// A large subtree, and the items that --where or --all selects, are deleted by a job. It skips
+    /// znodes that change meanwhile. The command exits with 4 if some are skipped or undecided.
+    /// Needs a running console.
     Rm(RemoveFlags),
     /// Release a lock by force.
     ///
@@ -101,33 +105,17 @@ pub(crate) enum Command {
         #[command(flatten)]
         flags: ActionFlags,
     },
-    /// Requeue a waiting, a taken or a dead item.
+    /// Requeue waiting or taken items, or bring dead letters back.
     ///
-    /// Needs a running console.
-    Requeue {
-        /// The znode of the item, or a queue for the item that its problem names.
-        #[arg(value_parser = ZnodePath::parse_openable)]
-        path: ZnodePath,
-        /// Its place: old, end, front, priority=N, now, or a time. By default old for a taken item,
-        /// and otherwise end.
-        #[arg(long, value_name = "PLACE")]
-        to: Option<RequeuePlace>,
-        /// Take it from a consumer that may still be running. The item may then be processed twice.
-        #[arg(long)]
-        force: bool,
-        #[command(flatten)]
-        flags: ActionFlags,
-    },
-    /// Move an item to the dead letters.
+    /// With --where or --all, a job moves the selected items of a queue or of its dead letters.
+    /// Ctrl-C stops the job. Exits with 4 if items are skipped or undecided. Needs a running
+    /// console.
+    Requeue(RequeueFlags),
+    /// Move items to the dead letters.
     ///
-    /// Needs a running console.
-    DeadLetter {
-        /// The znode of the item, or a queue for the item that its problem names.
-        #[arg(value_parser = ZnodePath::parse_openable)]
-        path: ZnodePath,
-        #[command(flatten)]
-        flags: ActionFlags,
-    },
+    /// With --where, --all or --newest, a job moves the selected items of a queue. Ctrl-C stops the
+    /// job. Exits with 4 if items are skipped or undecided. Needs a running console.
+    DeadLetter(DeadLetterFlags),
     /// Save a znode and everything below it in a file.
     ///
     /// Exits with 4 if the file lacks some.
@@ -201,6 +189,12 @@ pub(crate) enum ViewCommand {
     },
     /// List the queues.
     Queues(ViewFlags),
+    /// List the items of a queue that match a filter, or count them.
+    ///
+    /// The filter looks at the whole data, and the list shows its beginning. With --watch, data
+    /// beyond 4 KiB is not read. Exits with 4 if items are undecided, for example because their
+    /// data is masked.
+    Items(ItemsFlags),
     /// List the applications that use ZooKeeper, and the other subtrees at the top.
     Applications(ViewFlags),
     /// Show who holds or awaits a lock, or has a queue's items.
@@ -404,13 +398,8 @@ pub(crate) async fn run(command: Command) -> Result<(), Failure> {
             session,
             flags,
         } => return actions::release(&path, session, &flags).await,
-        Command::Requeue {
-            path,
-            to,
-            force,
-            flags,
-        } => return items::requeue(&path, to, force, &flags).await,
-        Command::DeadLetter { path, flags } => return items::dead_letter(&path, &flags).await,
+        Command::Requeue(flags) => return items::requeue(&flags).await,
+        Command::DeadLetter(flags) => return items::dead_letter(&flags).await,
         Command::Ensemble(flags) => return until_interrupted(ensemble::show(&flags)).await,
         Command::Watch(flags) => return watch::run(&flags).await,
         Command::Export(flags) => return until_interrupted(trees::export(&flags)).await,
@@ -436,6 +425,7 @@ pub(crate) async fn run(command: Command) -> Result<(), Failure> {
         ViewCommand::Locks { flags, .. }
         | ViewCommand::Queues(flags)
         | ViewCommand::Applications(flags) => (flags, Lookback::Recent),
+        ViewCommand::Items(items) => (&items.view, Lookback::Recent),
         // Problems need the whole history, because a queue stalls over minutes and thresholds
         // depend on the usual behaviour.
         ViewCommand::Problems { flags, .. } => (flags, Lookback::All),

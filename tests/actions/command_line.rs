@@ -1,5 +1,6 @@
 //! Tests of `zooscope locks` and the other commands.
 
+mod items;
 mod sessions;
 mod terminal;
 mod watch;

@@ -61,7 +61,7 @@ pub(crate) struct ActionFlags {
     ticket: Option<String>,
     /// Print the JSON of the API: the result, or with --dry-run the plan.
     #[arg(long)]
-    json: bool,
+    pub(super) json: bool,
     #[command(flatten)]
     pub(super) connection: ConnectionFlags,
 }
@@ -305,14 +305,13 @@ async fn summarize(
     plan: &OperationPlan,
     completeness: CompletenessFlag,
 ) -> Result<Summary, Failure> {
-    let omissions = Omissions::of_plan(plan);
-
     match execution {
         Execution::AwaitsApproval => Err(Failure::runtime(
             "another person must approve this on the Approvals page; then repeat the command (needs_approval)",
         )),
         Execution::Action => {
             let result: ExecutionResult = from_json(&answer)?;
+            let omissions = Omissions::of_plan(plan);
             let is_done = result.outcome == Outcome::Done;
             Ok(Summary {
                 last_line: last_line_of_action(&result, plan, &omissions, completeness)?,
@@ -320,7 +319,7 @@ async fn summarize(
             })
         }
         Execution::Job(job) => Ok(Summary {
-            last_line: jobs::report(client, &job, &answer, omissions, completeness).await?,
+            last_line: jobs::report(client, &job, plan, &answer, completeness).await?,
             undo_arguments: Some(format!("undo --job {}", job.digest)),
         }),
     }

@@ -40,8 +40,8 @@ const DEFAULT_URL: &str = "http://127.0.0.1:9180";
 const PACKAGE_DATA_DIR: &str = "/var/lib/zooscope";
 /// The timeout of an ordinary request. It is longer than the server's own timeout.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(40);
-/// The timeout of uploads, comparisons and plans. It is longer than the server's own timeout for
-/// them.
+/// The timeout of uploads, comparisons, plans and lists of items. It is longer than the server's
+/// own timeout for them.
 const SLOW_REQUEST_TIMEOUT: Duration = Duration::from_secs(610);
 /// The server has no timeout for an export, which may need a request to ZooKeeper for each znode.
 const EXPORT_TIMEOUT: Duration = Duration::from_secs(24 * 3_600);
@@ -687,7 +687,7 @@ fn find_access_key(url: &Url) -> Option<Secret> {
 fn timeout(url: &Url) -> Duration {
     match url.path().rsplit('/').next() {
         Some("export") => EXPORT_TIMEOUT,
-        Some("uploads" | "compare" | "plans") => SLOW_REQUEST_TIMEOUT,
+        Some("uploads" | "compare" | "plans" | "items") => SLOW_REQUEST_TIMEOUT,
         _ => REQUEST_TIMEOUT,
     }
 }

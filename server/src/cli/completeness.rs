@@ -5,6 +5,7 @@
 use clap::Args;
 use zooscope_protocol::RefusalCode;
 use zooscope_protocol::action::{Effect, OperationPlan, Warning};
+use zooscope_protocol::tree::item_page::UndecidedItems;
 
 use super::Failure;
 use super::terminal::Tone;
@@ -13,7 +14,7 @@ use super::terminal::Tone;
 pub(crate) struct CompletenessFlag {
     /// Exit with 0 even if znodes are left out.
     #[arg(long)]
-    allow_incomplete: bool,
+    pub(super) allow_incomplete: bool,
 }
 
 #[derive(Debug, Clone, Copy, Args)]
@@ -27,11 +28,12 @@ pub(crate) struct OrderFlag {
 /// The counts of the znodes that are left out of a result, by reason.
 #[derive(Debug, Default)]
 pub(super) struct Omissions {
-    /// The number of znodes that were left out. Only this count and `subtrees` make the result
-    /// incomplete.
+    /// The number of znodes that were left out. Only this count, `subtrees` and `undecided` make
+    /// the result incomplete.
     pub(super) missing: u64,
     /// The number of left-out subtrees. It is unknown how many znodes they contain.
     pub(super) subtrees: u64,
+    pub(super) undecided: UndecidedItems,
     pub(super) ephemerals: u64,
     pub(super) lock_members: u64,
 }
@@ -47,12 +49,14 @@ impl Omissions {
                 _ => None,
             });
         let subtrees = subtrees.unwrap_or(0);
+        let items = plan.job().and_then(|job| job.items.as_deref());
 
         let mut omissions = Self {
             // The plan counts each left-out subtree as one excluded znode, which must not be
             // reported twice.
             missing: u64::from(plan.excluded_count()).saturating_sub(subtrees),
             subtrees,
+            undecided: items.map(|items| items.undecided).unwrap_or_default(),
             ..Self::default()
         };
 
@@ -69,7 +73,11 @@ impl Omissions {
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.missing + self.subtrees + self.ephemerals + self.lock_members == 0
+        self.is_complete() && self.ephemerals + self.lock_members == 0
+    }
+
+    fn is_complete(&self) -> bool {
+        self.missing + self.subtrees == 0 && self.undecided.total() == 0
     }
 
     /// Returns a line such as `Done: 5 of 5, 1 ephemeral znode stays behind`. Fails with this line
@@ -102,15 +110,25 @@ impl Omissions {
         for (count, one, many) in counts.into_iter().filter(|(count, ..)| *count > 0) {
             line += &format!(", {count} {}", if count == 1 { one } else { many });
         }
+        if let Some(undecided) = undecided_phrase(self.undecided) {
+            line += &format!(", {undecided}");
+        }
 
-        match self.missing + self.subtrees {
-            0 => Ok(format!("{}: {line}.", Tone::Good.paint("Done"))),
-            _ if flag.allow_incomplete => {
-                Ok(format!("{}: {line}.", Tone::Warning.paint("Incomplete")))
-            }
-            _ => Err(Failure::incomplete(format!("incomplete: {line}"))),
+        if self.is_complete() {
+            Ok(format!("{}: {line}.", Tone::Good.paint("Done")))
+        } else if flag.allow_incomplete {
+            Ok(format!("{}: {line}.", Tone::Warning.paint("Incomplete")))
+        } else {
+            Err(Failure::incomplete(format!("incomplete: {line}")))
         }
     }
+}
+
+/// Returns a phrase such as `3 undecided (3 items with unreadable data)`, or `None` if the filter
+/// has decided on all items.
+pub(super) fn undecided_phrase(undecided: UndecidedItems) -> Option<String> {
+    let total = undecided.total();
+    (total > 0).then(|| format!("{total} undecided ({})", undecided.phrases().join(", ")))
 }
 
 /// Appends `reference`, the ID with which the result can be undone, to the last line or to the

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Args;
+use zooscope_protocol::action::job::JobAction;
 use zooscope_protocol::action::operation::PlanRequest;
 use zooscope_protocol::action::refusal::{Reason, ZnodeRefusal};
 use zooscope_protocol::action::{Create, CreateMode, SetData};
@@ -17,6 +18,7 @@ use super::actions::{
     ActionFlags, connect_for_action, execute, execute_action, read_live_node, target_of,
 };
 use super::completeness::CompletenessFlag;
+use super::item_jobs::SelectionFlags;
 use super::{Failure, one_line};
 
 const STANDARD_INPUT: &str = "-";
@@ -51,12 +53,14 @@ pub(crate) struct SetFlags {
 
 #[derive(Debug, Args)]
 pub(crate) struct RemoveFlags {
-    /// The path of the znode.
+    /// The path of the znode, or with --where or --all of the queue.
     #[arg(value_parser = ZnodePath::parse_openable)]
     path: ZnodePath,
     /// Also delete everything below it.
-    #[arg(long, short)]
+    #[arg(long, short, conflicts_with_all = ["filter", "all"])]
     recursive: bool,
+    #[command(flatten)]
+    selection: SelectionFlags,
     #[command(flatten)]
     completeness: CompletenessFlag,
     #[command(flatten)]
@@ -128,7 +132,15 @@ pub(super) async fn set(flags: &SetFlags) -> Result<(), Failure> {
 }
 
 pub(super) async fn remove(flags: &RemoveFlags) -> Result<(), Failure> {
+    let job = flags.selection.job(&flags.path, None, None)?;
     let client = connect_for_action(&flags.action, None).await?;
+    if let Some(job) = job {
+        let action = JobAction::Delete {};
+        return job
+            .run(&client, action, flags.completeness, &flags.action)
+            .await;
+    }
+
     let node = read_live_node(&client, &flags.path).await?;
 
     // A znode without children always uses `delete`, because only that action accepts a queue item

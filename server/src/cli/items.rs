@@ -1,9 +1,12 @@
-//! The commands `requeue` and `dead-letter`. If the path is a queue, they act on the one item that
-//! the queue's problems name.
+//! The commands `requeue` and `dead-letter`. If the path is a queue, they act on the items that the
+//! flags select, or else on the one item that the queue's problems name.
 
 use std::collections::BTreeMap;
+use std::num::NonZeroU32;
 
-use zooscope_protocol::action::{DeadLetter, ItemState, RequeuePlace};
+use clap::Args;
+use zooscope_protocol::action::job::JobAction;
+use zooscope_protocol::action::{DeadLetter, ItemState, RequeuePlace, ReturnPosition};
 use zooscope_protocol::api::QueueBody;
 use zooscope_protocol::api::request::{ProblemsRequest, QueueItemsRequest, QueueRequest};
 use zooscope_protocol::finding::FixKind;
@@ -12,25 +15,130 @@ use zooscope_protocol::{Action, FindingCode, QueueKind, RefusalCode, Target, Zno
 
 use super::actions::{ActionFlags, connect_for_action, execute_action, read_live_node, target_of};
 use super::client::Client;
+use super::completeness::CompletenessFlag;
+use super::item_jobs::{ItemJob, SelectionFlags, parse_count};
 use super::terminal::note_unwrapped;
 use super::{Failure, one_line};
 
 const MAX_CANDIDATES: u32 = 10;
+const DEAD_LETTER_PLACE: &str = "--to: a dead letter can only go to the end (not_allowed)";
 
-pub(super) async fn requeue(
-    path: &ZnodePath,
+#[derive(Debug, Args)]
+pub(crate) struct RequeueFlags {
+    /// The znode of an item, or a queue. Without a selection, a queue stands for the item that its
+    /// problem names.
+    #[arg(value_parser = ZnodePath::parse_openable)]
+    path: ZnodePath,
+    /// The place: old, end, front, priority=N, now, or a time. By default old for a single taken
+    /// item, and otherwise end. With a selection, old selects only the taken items.
+    #[arg(long, value_name = "PLACE")]
     to: Option<RequeuePlace>,
+    /// Take an item from a consumer that may still be running. It may then be processed twice.
+    #[arg(long)]
     force: bool,
-    flags: &ActionFlags,
+    #[command(flatten)]
+    selection: SelectionFlags,
+    /// Bring dead letters back only while fewer than N items wait in their queue.
+    #[arg(long, value_name = "N", value_parser = parse_count)]
+    while_below: Option<NonZeroU32>,
+    #[command(flatten)]
+    completeness: CompletenessFlag,
+    #[command(flatten)]
+    action: ActionFlags,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct DeadLetterFlags {
+    /// The znode of an item, or a queue. Without a selection, a queue stands for the item that its
+    /// problem names.
+    #[arg(value_parser = ZnodePath::parse_openable)]
+    path: ZnodePath,
+    /// Select the N items that consumers would take last, or with --where the last N that match.
+    #[arg(long, value_name = "N", value_parser = parse_count, conflicts_with = "all")]
+    newest: Option<NonZeroU32>,
+    #[command(flatten)]
+    selection: SelectionFlags,
+    #[command(flatten)]
+    completeness: CompletenessFlag,
+    #[command(flatten)]
+    action: ActionFlags,
+}
+
+pub(super) async fn requeue(flags: &RequeueFlags) -> Result<(), Failure> {
+    let job = flags.selection.job(&flags.path, None, flags.while_below)?;
+    let client = connect_for_action(&flags.action, None).await?;
+
+    let result = match job {
+        Some(job) => requeue_selection(&client, job, flags).await,
+        None => requeue_item(&client, flags).await,
+    };
+    result.map_err(|mut failure| {
+        if failure.refusal == Some(RefusalCode::ConsumerAlive) {
+            failure.message += "; to see that plan, add --force";
+        }
+        failure
+    })
+}
+
+async fn requeue_selection(
+    client: &Client,
+    mut job: ItemJob,
+    flags: &RequeueFlags,
 ) -> Result<(), Failure> {
+    let request = QueueRequest {
+        path: flags.path.clone(),
+        at: None,
+    };
+    let is_dead = client.read(&request).await?.queue.kind == QueueKind::DeadLetter;
+    let action = job_action(flags, is_dead).map_err(Failure::usage)?;
+
+    job.filter.taken = matches!(action, JobAction::GiveBack { .. }).then_some(true);
+    job.run(client, action, flags.completeness, &flags.action)
+        .await
+}
+
+/// Chooses the job of `requeue`. Fails for a flag that this job would ignore.
+fn job_action(flags: &RequeueFlags, is_dead: bool) -> Result<JobAction, &'static str> {
+    let place = flags.to.unwrap_or(RequeuePlace::End);
+    if flags.while_below.is_some() && !is_dead {
+        return Err("--while-below: this flag is only for bringing dead letters back");
+    }
+    if flags.force && is_dead {
+        return Err("--force: no consumer has a dead letter; remove the flag");
+    }
+    if flags.force && place != RequeuePlace::Old {
+        return Err("--force: a job takes items from their consumers only with --to old");
+    }
+
+    let (priority, not_before) = match place {
+        RequeuePlace::End if is_dead => return Ok(JobAction::Replay {}),
+        _ if is_dead => return Err(DEAD_LETTER_PLACE),
+        RequeuePlace::Front => return Err("--to: only a single item can go to the front"),
+        RequeuePlace::Old => {
+            return Ok(JobAction::GiveBack {
+                to: ReturnPosition::Same,
+                force: flags.force,
+            });
+        }
+        RequeuePlace::End => (None, None),
+        RequeuePlace::Priority(priority) => (Some(priority), None),
+        RequeuePlace::Due(due) => (None, Some(due)),
+    };
+    Ok(JobAction::Requeue {
+        priority,
+        not_before,
+    })
+}
+
+async fn requeue_item(client: &Client, flags: &RequeueFlags) -> Result<(), Failure> {
+    let (to, force) = (flags.to, flags.force);
     let command = |item: &str, needs_force: bool| {
         let place = to.map(|place| format!(" --to {place}")).unwrap_or_default();
         let force = if force || needs_force { " --force" } else { "" };
         format!("requeue {item}{place}{force}")
     };
 
-    let client = connect_for_action(flags, None).await?;
-    let (target, queue) = find_item(&client, path, flags, command).await?;
+    let (target, queue) = find_item(client, &flags.path, &flags.action, command).await?;
     let state = match queue {
         Some(body) if body.queue.kind == QueueKind::DeadLetter => ItemState::Dead,
         Some(body) if is_taken(&body, &target.path) => ItemState::Taken { force },
@@ -46,33 +154,30 @@ pub(super) async fn requeue(
             ItemState::Taken { .. } => {
                 "--to: a consumer has this item, so its places are old and end (taken)"
             }
-            ItemState::Dead => "--to: a dead letter can only go to the end (not_allowed)",
+            ItemState::Dead => DEAD_LETTER_PLACE,
         })
     })?;
 
-    execute_action(&client, action, flags)
-        .await
-        .map_err(|mut failure| {
-            if failure.refusal == Some(RefusalCode::ConsumerAlive) {
-                failure.message += "; to see that plan, add --force";
-            }
-            failure
-        })
+    execute_action(client, action, &flags.action).await
 }
 
-pub(super) async fn dead_letter(path: &ZnodePath, flags: &ActionFlags) -> Result<(), Failure> {
-    let client = connect_for_action(flags, None).await?;
-    let (target, _) = find_item(&client, path, flags, |item, _| {
+pub(super) async fn dead_letter(flags: &DeadLetterFlags) -> Result<(), Failure> {
+    let job = flags.selection.job(&flags.path, flags.newest, None)?;
+    let client = connect_for_action(&flags.action, None).await?;
+    if let Some(job) = job {
+        let action = JobAction::DeadLetter {};
+        return job
+            .run(&client, action, flags.completeness, &flags.action)
+            .await;
+    }
+
+    let (target, _) = find_item(&client, &flags.path, &flags.action, |item, _| {
         format!("dead-letter {item}")
     })
     .await?;
 
-    execute_action(
-        &client,
-        Action::DeadLetter(DeadLetter { target, to: None }),
-        flags,
-    )
-    .await
+    let action = Action::DeadLetter(DeadLetter { target, to: None });
+    execute_action(&client, action, &flags.action).await
 }
 
 /// Whether a consumer has claimed the item. A poison item never counts as taken, because an action
@@ -151,7 +256,7 @@ async fn find_item(
         )));
     }
     Err(Failure::usage(format!(
-        "{reason}; choose one, for example with a command above (not_item)"
+        "{reason}; choose one, for example with a command above, or select many with --where or --all (not_item)"
     )))
 }
 

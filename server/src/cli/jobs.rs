@@ -8,19 +8,22 @@ use futures::future::BoxFuture;
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 use serde_json::Value;
 use zooscope_host::signals;
+use zooscope_protocol::action::OperationPlan;
 use zooscope_protocol::action::job::{JobOutcome, JobProgress, JobState};
 use zooscope_protocol::action::operation::Operation;
 use zooscope_protocol::api::command::StopJob;
 use zooscope_protocol::api::request::OperationRequest;
+use zooscope_protocol::text::duration::format_duration_seconds;
 
 use super::client::{Client, from_json};
 use super::completeness::{CompletenessFlag, Omissions, with_reference};
 use super::plans::MAX_LISTED_ZNODES;
 use super::{Failure, one_line, terminal};
 
-const MAX_POLL_INTERVAL: Duration = Duration::from_millis(200);
+const MIN_POLL_INTERVAL: Duration = Duration::from_millis(10);
+const MAX_POLL_INTERVAL: Duration = Duration::from_secs(1);
 const RESULTS_PER_PAGE: u32 = 1_000;
-const BAR_TEMPLATE: &str = "{wide_bar} {human_pos} of {human_len}, {eta} left {msg}";
+const BAR_TEMPLATE: &str = "{wide_bar} {human_pos} of {human_len}{msg}";
 
 /// A listener that catches Ctrl-C and SIGTERM from the moment it is created.
 pub(super) struct Interrupt(BoxFuture<'static, ()>);
@@ -83,7 +86,20 @@ async fn wait(client: &Client, id: &str, bar: &ProgressBar) -> Result<Value, Fai
 
         bar.set_length(progress.count.into());
         bar.set_position(progress.count.saturating_sub(progress.left).into());
-        tokio::time::sleep(start.elapsed().min(MAX_POLL_INTERVAL)).await;
+        bar.set_message(outlook(&progress));
+
+        // The pause grows, so that a short job ends promptly and a long one needs few requests.
+        let pause = (start.elapsed() / 10).clamp(MIN_POLL_INTERVAL, MAX_POLL_INTERVAL);
+        tokio::time::sleep(pause).await;
+    }
+}
+
+/// Returns the text that follows the counts in the progress bar.
+fn outlook(progress: &JobProgress) -> String {
+    match progress.remaining_ms {
+        _ if progress.is_waiting => ", waiting for the queue to shrink".to_owned(),
+        Some(millis) => format!(", {} left", format_duration_seconds(millis)),
+        None => String::new(),
     }
 }
 
@@ -93,8 +109,8 @@ async fn wait(client: &Client, id: &str, bar: &ProgressBar) -> Result<Value, Fai
 pub(super) async fn report(
     client: &Client,
     job: &Operation,
+    plan: &OperationPlan,
     finished: &Value,
-    mut omissions: Omissions,
     flag: CompletenessFlag,
 ) -> Result<String, Failure> {
     let JobProgress {
@@ -118,14 +134,21 @@ pub(super) async fn report(
     }
 
     if state == JobState::Done && done + changed == count {
+        let mut omissions = Omissions::of_plan(plan);
         omissions.missing += u64::from(changed);
         let line = omissions.last_line(&format!("{done} of {count}"), flag);
         return with_reference(line, &format!("Job: {digest}"));
     }
 
+    // A second job on items does not continue the first: it counts its limit from zero, and
+    // requeued items match again.
+    let advice = match plan.job().is_some_and(|job| job.items.is_some()) {
+        true => "if you repeat the command, it selects the items again",
+        false => "repeat the command to continue",
+    };
     Err(Failure::runtime(format!(
         "the job {digest} is incomplete: {done} of {count} done, {changed} changed by others, {failed} failed, \
-         {unknown} unknown, {left} left; repeat the command to continue"
+         {unknown} unknown, {left} left; {advice}"
     )))
 }
 

@@ -1,16 +1,21 @@
 //! Plans and comparisons as text.
 
-use zooscope_protocol::action::job::{Job, JobRequest, SelectedJob, Selection};
+use zooscope_protocol::action::job::{
+    ItemPlan, Job, JobAction, JobRequest, QueueFilter, SelectedJob, Selection,
+};
 use zooscope_protocol::action::operation::PlanRequest;
 use zooscope_protocol::action::{
     ExcludedZnode, OperationPlan, Preview, Restore, Transaction, Work,
 };
+use zooscope_protocol::text::duration::format_duration;
 use zooscope_protocol::tree::compare::{
     Comparison, ComparisonCounts, DifferenceKind, ShownData, TreeSource, ZnodeDifference,
 };
 use zooscope_protocol::{Action, Bytes, Step};
 
 use super::changes::{DATA_WIDTH, data_changes, data_size, new_data};
+use super::completeness::undecided_phrase;
+use super::item_list::item_data;
 use super::terminal::{STANDARD_WIDTH, Stream, Tone, break_data, one_line, pad, width, wrap};
 
 pub(super) const MAX_LISTED_ZNODES: usize = 20;
@@ -47,6 +52,7 @@ pub(super) fn describe(
     let effects = effects.filter(|effect| is_verbose || !effect.code().is_detail());
     text.add_sentences("Effect", Tone::Muted, effects);
     text.add_sentences("Risk", Tone::Warning, &plan.warnings);
+    text.add_sentences("Instead", Tone::Muted, alternative(plan));
     text.add_sentences("Note", Tone::Muted, &plan.notes);
     if is_verbose && let Some(work) = plan.transaction() {
         text.add_sentences("Check", Tone::Muted, &work.guards);
@@ -69,6 +75,16 @@ fn purpose(request: &PlanRequest, plan: &OperationPlan) -> String {
             select: Selection::Job(SelectedJob { job, .. }),
             ..
         }) => format!("undo the job {job:.SHORT_DIGEST_CHARS$}"),
+        PlanRequest::Job(JobRequest {
+            action,
+            select: Selection::Queue(QueueFilter { queue, .. }),
+            ..
+        }) => match action {
+            JobAction::DeadLetter {} => format!("move items of {queue} to the dead letters"),
+            JobAction::Replay {} => format!("bring back dead letters from {queue}"),
+            JobAction::Delete {} => format!("delete items of {queue}"),
+            _ => format!("requeue items of {queue}"),
+        },
         PlanRequest::Job(job) => format!("{} {scope}", job.action.kind()),
         PlanRequest::Action(Action::SetData(_)) => format!("set the data of {scope}"),
         PlanRequest::Action(Action::DeleteTree(_)) => format!("delete the subtree {scope}"),
@@ -82,6 +98,51 @@ fn purpose(request: &PlanRequest, plan: &OperationPlan) -> String {
         PlanRequest::Action(Action::Replay(target)) => format!("requeue {}", target.path),
         PlanRequest::Action(action) => format!("{} {source}{scope}", action.kind()),
     }
+}
+
+/// Offers the dead letters in place of a deletion of items that cannot be undone.
+fn alternative(plan: &OperationPlan) -> Option<&'static str> {
+    let job = plan.job()?;
+    let first = job.items.as_ref()?.samples.first()?;
+
+    let is_final = job.action == (JobAction::Delete {}) && plan.rules_out_undo();
+    (is_final && first.dead_letter_origin.is_none())
+        .then_some("`zooscope dead-letter` takes the same selection, and keeps the items.")
+}
+
+fn selection_phrase(selection: &QueueFilter) -> String {
+    let items = match selection.taken {
+        Some(true) => "taken items",
+        Some(false) => "waiting items",
+        None => "items",
+    };
+
+    match (selection.newest, &selection.filter) {
+        (Some(count), Some(filter)) => format!("the newest {count} {items} that match {filter}"),
+        (Some(count), None) => format!("the newest {count} {items}"),
+        (None, Some(filter)) => format!("{items} that match {filter}"),
+        (None, None) => format!("all {items}"),
+    }
+}
+
+/// Describes how fast a job processes `count` items, and how long that takes.
+fn pace_phrase(items: &ItemPlan, count: u32) -> String {
+    let mut limits = Vec::new();
+    if let Some(rate) = items.pace.per_second {
+        let time = format_duration(rate.millis_for(count.into()));
+        limits.push(format!("at most {rate} a second, which takes about {time}"));
+    }
+    if let Some(depth) = items.pace.while_below {
+        limits.push(format!("pauses while {depth} or more items wait"));
+    }
+    if limits.is_empty() {
+        limits.push("as fast as possible".to_owned());
+    }
+
+    if let Some(rate) = items.proposed_rate {
+        limits.push(format!("the consumers can manage --per-second {rate}"));
+    }
+    limits.join("; ")
 }
 
 fn transfer_source(job: &Job) -> Option<String> {
@@ -133,6 +194,10 @@ impl PlanText {
     }
 
     fn add_job(&mut self, job: &Job) {
+        if let Some(items) = &job.items {
+            return self.add_items(job, items);
+        }
+
         let changes = format!("{} (transactions: {})", job.count, job.batches);
         self.add_lines("Changes", [changes]);
 
@@ -144,6 +209,32 @@ impl PlanText {
         self.add_sentences("Compare", Tone::Muted, [summary(comparison)]);
         let differences = comparison.items.iter().take(MAX_LISTED_ZNODES);
         self.add_lines("", differences.map(difference_line));
+    }
+
+    fn add_items(&mut self, job: &Job, items: &ItemPlan) {
+        self.add_sentences(
+            "Filter",
+            Tone::Muted,
+            items.filter.as_ref().map(selection_phrase),
+        );
+
+        let count = format!(
+            "{} of {} selected (transactions: {})",
+            job.count, items.matching, job.batches
+        );
+        self.add_lines("Items", [count]);
+        for item in &items.samples {
+            let path = Tone::Name.paint(one_line(item.path.as_str()));
+            let data = item_data(item);
+            let pieces = break_data(&data, DATA_WIDTH).into_iter().map(str::to_owned);
+            self.add_lines("", std::iter::once(path).chain(pieces));
+        }
+        if let more @ 1.. = (job.count as usize).saturating_sub(items.samples.len()) {
+            self.add_lines("", [Tone::Muted.paint(format!("… and {more} more"))]);
+        }
+
+        self.add_sentences("Pace", Tone::Muted, [pace_phrase(items, job.count)]);
+        self.add_sentences("Leaves", Tone::Warning, undecided_phrase(items.undecided));
     }
 
     /// Lists the znodes that the plan leaves out. `count` is their total, including those that are

@@ -177,7 +177,7 @@ pub(super) async fn export(flags: &ExportFlags) -> Result<(), Failure> {
         missing: trailer.left_out.count,
         subtrees: trailer.children_left_out.count,
         ephemerals: trailer.ephemerals,
-        lock_members: 0,
+        ..Omissions::default()
     };
 
     // The count in the file's trailer also includes the unreadable and the ephemeral znodes.

@@ -32,7 +32,7 @@ use super::moment::Moment;
 use super::table::{cell, table};
 use super::terminal::{Stream, Tone};
 use super::znodes::{self, read_children, read_node};
-use super::{Failure, ViewCommand, contention, left_out, one_line, problems};
+use super::{Failure, ViewCommand, contention, item_list, left_out, one_line, problems};
 
 const DEFAULT_HISTORY_MS: i64 = 3_600_000;
 const MAX_JSON_DATA_BYTES: usize = 1024 * 1024;
@@ -84,6 +84,15 @@ pub(super) async fn render(
                 ..QueuesRequest::default()
             };
             format(client.read_all(page_after).await?, as_json, queues)?
+        }
+        ViewCommand::Items(flags) => {
+            let answer = item_list::read(client, flags).await?;
+            let parsed = answer.parse()?;
+            failure = item_list::check(&parsed, flags);
+            match as_json {
+                true => Content::Json(answer.value),
+                false => Content::Text(item_list::describe(&parsed, client.now())),
+            }
         }
         ViewCommand::Applications(_) => {
             let request = ApplicationsRequest {

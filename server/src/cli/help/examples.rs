@@ -51,6 +51,11 @@ const EXAMPLES: &[(&str, &[(&str, &str)])] = &[
     ("queues", &[
         ("Follow the length and the rates of all queues", "zooscope queues --watch"),
     ]),
+    ("items", &[
+        ("The old items of one tenant", "zooscope items /jobs/mail 'tenant=acme older:1h'"),
+        ("Which tenants fill the queue", "zooscope items /jobs/mail --count-by tenant"),
+        ("The first dead letters", "zooscope items /jobs/mail-dead-letter --limit 10"),
+    ]),
     ("applications", &[
         ("What uses this ZooKeeper", "zooscope applications --zookeeper zk1:2181"),
     ]),
@@ -106,6 +111,7 @@ const EXAMPLES: &[(&str, &[(&str, &str)])] = &[
     ("rm", &[
         ("Delete a znode", "zooscope rm /app/flags/dark-mode"),
         ("Show what the deletion of a subtree would remove", "zooscope rm /app/flags --recursive --dry-run"),
+        ("Drop the expired items of a queue", "zooscope rm /jobs/mail --where older:2d"),
     ]),
     ("copy", &[
         ("Show what a copy from staging would change", "zooscope copy /app /app --source-cluster staging --cluster prod --replace --dry-run"),
@@ -122,10 +128,14 @@ const EXAMPLES: &[(&str, &[(&str, &str)])] = &[
     ("requeue", &[
         ("Show the plan for a stuck item", "zooscope requeue /jobs/mail --force --dry-run"),
         ("Move one item to the end", "zooscope requeue /jobs/mail/queue-0000000007 --to end"),
+        ("Let the items of one tenant go first", "zooscope requeue /jobs/mail --where tenant=acme --to priority=1"),
+        ("Bring 500 dead letters back, five a second", "zooscope requeue /jobs/mail-dead-letter --all --limit 500 --per-second 5"),
     ]),
     ("dead-letter", &[
         ("Show the plan for a poison item", "zooscope dead-letter /jobs/mail --dry-run"),
         ("Move one item", "zooscope dead-letter /jobs/mail/queue-0000000007 --reason 'Bad address'"),
+        ("Move one tenant aside", "zooscope dead-letter /jobs/mail --where tenant=acme"),
+        ("Park the newest items of a queue that is too long", "zooscope dead-letter /jobs/mail --newest 20000"),
     ]),
     ("undo", &[
         ("An action, by the audit entry that its command printed", "zooscope undo AUDIT_ID"),
