@@ -20,6 +20,7 @@ use zooscope_protocol::api::{
     CSRF_HEADER, ErrorResponse, ExecuteRequest, LoginRequest, StepUpRequest, UserBody,
 };
 use zooscope_protocol::tree::compare::{TreeSource, Upload};
+use zooscope_protocol::tree::item_page::UndecidedItems;
 use zooscope_protocol::{ClusterInfo, Declaration, RefusalCode, ZnodePath};
 
 use crate::browser::sleep;
@@ -311,6 +312,14 @@ pub(crate) struct StoredPlan {
     pub(crate) requirements: Requirements,
     /// Whether planning the action again now would give a different plan.
     pub(crate) changed: bool,
+}
+
+impl StoredPlan {
+    /// Returns the items for which the filter of a job had no answer.
+    pub(crate) fn undecided(&self) -> UndecidedItems {
+        let items = self.plan.job().and_then(|work| work.items.as_ref());
+        items.map(|items| items.undecided).unwrap_or_default()
+    }
 }
 
 /// Fetches the plan of an operation. Only the owner of the operation and approvers may read it.

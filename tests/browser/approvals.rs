@@ -304,10 +304,10 @@ async fn job_delete_is_requested_approved_stopped_and_undone() {
         .await;
     for browser in [&bob, &eve] {
         browser
-            .wait_for_count("[data-testid=job-selection] li", 100)
+            .wait_for_count("[data-testid=job-selection] li", 5)
             .await;
         browser
-            .wait_for_text("[data-testid=job-selection]", "/two/queue/")
+            .wait_for_text("[data-testid=job-selection]", "115 more")
             .await;
     }
     check_appearance(&eve, "approvals-job").await;

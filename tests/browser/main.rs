@@ -27,6 +27,7 @@ mod editor;
 mod events;
 mod files;
 mod first_look;
+mod gentle_job;
 mod helpers;
 mod history;
 mod incomplete_exports;

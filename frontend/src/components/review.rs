@@ -11,14 +11,16 @@ mod handover;
 mod input;
 mod input_dialog;
 mod job;
+mod job_items;
 mod options;
+mod pace;
 mod plan_view;
 mod requeue;
 mod target;
 
 use leptos::prelude::*;
 use wasm_bindgen_futures::spawn_local;
-use zooscope_protocol::action::operation::{Operation, OperationPlanBody};
+use zooscope_protocol::action::operation::{Operation, OperationPlanBody, OperationState};
 use zooscope_protocol::action::remedy::RemedyKind;
 use zooscope_protocol::{ActionKind, RefusalCode};
 
@@ -26,16 +28,17 @@ use crate::api::ApiError;
 use crate::components::review::approval::{approval_status, matching_approval};
 use crate::components::review::form::{ConfirmFields, confirm_form};
 use crate::components::review::input::InputState;
+use crate::components::review::pace::{PaceFields, pace_form};
 use crate::components::{
     DialogKind, button, dialog_head, dynamic, form_footer, level_class, level_mark, modal, prose,
     skeleton, step_up_form, when,
 };
 use crate::format::Level;
-use crate::state::{JobReview, JobSource, Review, Reviews, Stage, request_plan};
+use crate::state::{JobReview, JobSource, Operations, Review, Reviews, Stage, request_plan};
 use crate::{api, text};
 
 pub(crate) use self::input_dialog::{ReviewForm, review_form};
-pub(crate) use self::job::{job_figures, job_plan};
+pub(crate) use self::job::job_plan;
 
 /// The state of the open dialog.
 #[derive(Clone, Copy)]
@@ -58,6 +61,8 @@ struct Dialog {
     /// The state of the input fields, if the dialog has its own fields from which the review is
     /// built.
     input: Option<InputState>,
+    /// The fields for the pace, if the review is of a new job on the items of a queue.
+    pace: Option<PaceFields>,
     on_close: Callback<()>,
 }
 
@@ -111,13 +116,13 @@ pub(crate) fn review_dialog(review: Review) -> AnyView {
     };
 
     let plan = content.plan;
-    let plan_and_form = move || {
+    let has_plan = move || stage.read().plan().is_some();
+    let plan = move || {
         view! {
             <div class="sheet-read">
                 {plan()}
                 {dynamic(move || dialog.approval.read().as_ref().map(approval_status))}
             </div>
-            {confirm_form(dialog)}
         }
     };
 
@@ -129,7 +134,9 @@ pub(crate) fn review_dialog(review: Review) -> AnyView {
             {dialog_head(title, Some(&subject), move || dialog.close())}
             {dynamic(move || stage_banner(dialog, replacement))}
             {when(move || matches!(*stage.read(), Stage::Planning), || skeleton(9))}
-            {when(move || stage.read().plan().is_some(), plan_and_form)}
+            {when(has_plan, plan)}
+            {dialog.pace.map(|fields| pace_form(dialog, fields))}
+            {when(has_plan, move || confirm_form(dialog))}
             {when(move || matches!(*stage.read(), Stage::Refused(_)), move || closing_footer(dialog, ()))}
             {content.result}
         </div>
@@ -170,6 +177,7 @@ impl Dialog {
                 matches!(*stage.read(), Stage::Changed(..) | Stage::Gone(_))
             }),
             approval: matching_approval(review.cluster().to_owned(), stage, fields),
+            pace: review.item_job().map(|job| PaceFields::new(job.pace)),
             review: StoredValue::new(review),
             input,
             on_close,
@@ -312,7 +320,7 @@ fn stage_banner(dialog: Dialog, replacement: Callback<(), Option<Review>>) -> Op
                     title: "This is not possible",
                     body: &error.message(),
                 },
-                again("Review again"),
+                (overlapping_job(dialog, error), again("Review again")).into_any(),
             )
         }
         Stage::NotExecuted(_, error) => {
@@ -324,7 +332,7 @@ fn stage_banner(dialog: Dialog, replacement: Callback<(), Option<Review>>) -> Op
                     title,
                     body: &error.message(),
                 },
-                again("Continue"),
+                (overlapping_job(dialog, error), again("Continue")).into_any(),
             )
         }
         Stage::StepUpRequired(_) => step_up_banner(dialog),
@@ -343,6 +351,32 @@ fn stage_banner(dialog: Dialog, replacement: Callback<(), Option<Review>>) -> Op
             )
         }
     })
+}
+
+/// Renders the button that opens the running job because of which this one was refused. Returns
+/// `None` for any other refusal, and if the stream has no such job.
+fn overlapping_job(dialog: Dialog, error: &ApiError) -> Option<AnyView> {
+    if error.code() != Some(RefusalCode::Overlaps) {
+        return None;
+    }
+
+    let review = dialog.review.get_value();
+    let body = dialog.shown_plan.get_untracked();
+    let scope = body
+        .as_ref()
+        .map_or(review.scope(), |body| &body.plan.scope);
+    let overlaps = |job: &Operation| {
+        job.cluster == review.cluster()
+            && job.state == OperationState::Running
+            && job.progress.is_some()
+            && (job.scope.is_within(scope) || scope.is_within(&job.scope))
+    };
+
+    // The operations are not tracked, because each step of the job would redraw the banner.
+    let job = untrack(|| expect_context::<Operations>().matching(&overlaps)).pop()?;
+    Some(button("plan-open-job", "Show that job…", move || {
+        dialog.replace(Some(Review::of_job(&job)));
+    }))
 }
 
 /// Renders the banner for a plan that would merge or reorder items, with the button that accepts

@@ -2,9 +2,11 @@
 
 use leptos::prelude::*;
 
-use crate::components::{Icon, icon, icon_button, keyed_rows, level_mark, prose};
+use crate::components::{
+    Icon, icon, icon_button, job_summary, keyed_rows, level_mark, prose, stop_job_button,
+};
 use crate::format::Level;
-use crate::state::{Toast, ToastAction, ToastLink, Toasts};
+use crate::state::{Operations, Toast, ToastAction, ToastLink, Toasts};
 
 #[component]
 pub(crate) fn ToastList() -> impl IntoView {
@@ -42,14 +44,26 @@ fn toast_view(toast: Toast, dismiss: impl Fn() + Copy + 'static) -> AnyView {
         view! { <p class="toast-caution" data-testid="toast-caution">{level_mark(Level::Warn)} <span>{caution}</span></p> }
     });
 
+    let job = toast.job.map(|job| {
+        let operations = expect_context::<Operations>();
+        let id = job.id.clone();
+        let progress = Memo::new(move |_| operations.get(&id)?.progress);
+
+        let stop = stop_job_button(job, progress, "link", "toast-stop");
+        (job_summary(progress), stop)
+    });
+    let (progress, stop) = job.unzip();
+
     view! {
         <div class="toast" data-testid="toast" data-outcome=(toast.level == Level::Ok).then_some("done")>
             {mark}
             <div class="toast-body">
                 <p class="toast-message">{prose(&toast.message)}</p>
                 {caution}
+                {progress}
                 <p class="toast-actions">
                     {toast.action.map(|action| button("toast-lead", action))}
+                    {stop}
                     {toast.links.into_iter().map(link).collect_view()}
                     {toast.details.map(|action| button("toast-details", action))}
                 </p>

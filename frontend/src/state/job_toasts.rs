@@ -14,8 +14,8 @@ use zooscope_protocol::{RefusalCode, ZnodePath};
 use crate::format::Level;
 use crate::router::{Page, Route, Router};
 use crate::state::{
-    ConnectionState, JobReview, JobSource, Operations, Review, Reviews, Stream, Toast, ToastAction,
-    ToastLink, Toasts,
+    ConnectionState, JobReview, JobSource, Operations, Review, Reviews, StartedJob, Stream, Toast,
+    ToastAction, ToastLink, Toasts,
 };
 use crate::{api, text};
 
@@ -27,8 +27,8 @@ struct FollowedJob {
     toast: Option<u32>,
 }
 
-/// Follows the jobs that were running when the cluster was opened, and those that a dialog has
-/// started or shown.
+/// Follows the jobs that were running when the cluster was opened, all slow jobs of that cluster,
+/// and those that a dialog has started or shown.
 pub(crate) fn show_job_toasts(
     stream: Stream,
     operations: Operations,
@@ -54,12 +54,18 @@ pub(crate) fn show_job_toasts(
         let cluster = router.cluster();
         operations.all.read().as_ref()?;
 
-        if known_cluster.flatten().as_ref() != Some(&cluster) {
-            let is_running_here =
-                |job: &Operation| job.cluster == cluster && job.state == OperationState::Running;
-            for job in operations.matching(&is_running_here) {
-                follow(job.cluster, job.id);
-            }
+        let is_new_cluster = known_cluster.flatten().as_ref() != Some(&cluster);
+        let is_wanted = |job: &Operation| {
+            let is_slow = job
+                .progress
+                .as_ref()
+                .is_some_and(|job| job.deadline.is_some());
+            job.cluster == cluster
+                && job.state == OperationState::Running
+                && (is_new_cluster || is_slow)
+        };
+        for job in operations.matching(&is_wanted) {
+            follow(job.cluster, job.id);
         }
 
         reviews.background_job.track();
@@ -157,9 +163,13 @@ async fn show_success(job: Operation, done: u32, reviews: Reviews, router: Route
         router.replace(route);
     }
 
+    let caution = stored
+        .as_ref()
+        .and_then(|stored| text::undecided_in_job(stored.undecided()));
     let links = stored.map(|stored| transfer_links(&job.cluster, &stored.plan));
 
     toasts.push(Toast {
+        caution,
         action: can_undo.then_some(undo),
         links: links.unwrap_or_default(),
         details: Some(reviews.opener("Results", Review::of_job(&job))),
@@ -290,8 +300,15 @@ impl FollowedJob {
         if progress.is_finished() || self.toast.is_none() {
             self.dismiss(toasts);
 
-            let message = text::job_toast(job, progress);
-            self.toast = Some(reviews.toast_with_review(level, message, Review::of_job(job)));
+            let running = (!progress.is_finished()).then(|| StartedJob {
+                cluster: job.cluster.clone(),
+                id: job.id.clone(),
+            });
+            self.toast = Some(toasts.push(Toast {
+                action: Some(reviews.opener("Show", Review::of_job(job))),
+                job: running,
+                ..Toast::new(level, text::job_toast(job, progress))
+            }));
         }
 
         !progress.is_finished()

@@ -5,6 +5,12 @@ use zooscope_protocol::action::operation::{Operation, OperationState};
 
 use crate::state::{Clock, CurrentUser, ViewHandle, use_view, views};
 
+#[derive(Clone)]
+pub(crate) struct StartedJob {
+    pub(crate) cluster: String,
+    pub(crate) id: String,
+}
+
 /// The requests for approval and the jobs of all clusters. All methods read signals.
 #[derive(Clone, Copy)]
 pub(crate) struct Operations {

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use leptos::prelude::*;
 use wasm_bindgen_futures::spawn_local;
-use zooscope_protocol::action::job::{JobAction, JobRequest, SelectedJob, Selection};
+use zooscope_protocol::action::job::{JobAction, JobRequest, Pace, SelectedJob, Selection};
 use zooscope_protocol::action::operation::{
     Operation, OperationPlanBody, PlanOptions, PlanRequest,
 };
@@ -28,7 +28,7 @@ use crate::api::{ApiError, Execution, StoredPlan};
 use crate::browser::after_dialog_closes;
 use crate::format::{Charset, Level, identity_name};
 use crate::router::{Page, Route, Router};
-use crate::state::{Drafts, Stream, Toast, ToastAction, ToastLink, Toasts};
+use crate::state::{Drafts, StartedJob, Stream, Toast, ToastAction, ToastLink, Toasts};
 use crate::{api, text};
 
 const MAX_REMEMBERED_JOBS: usize = 10;
@@ -157,7 +157,7 @@ impl Review {
         }
     }
 
-    fn scope(&self) -> &ZnodePath {
+    pub(crate) fn scope(&self) -> &ZnodePath {
         match self {
             Self::Action(review) => &review.scope,
             Self::Job(review) => &review.scope,
@@ -169,6 +169,29 @@ impl Review {
             Self::Action(review) => review.action.kind(),
             Self::Job(review) => review.kind,
         }
+    }
+
+    /// Returns the request, if this is the review of a new job on the items of a queue.
+    pub(crate) fn item_job(&self) -> Option<&JobRequest> {
+        let Self::Job(JobReview {
+            source: JobSource::New(request),
+            ..
+        }) = self
+        else {
+            return None;
+        };
+
+        matches!(request.select, Selection::Items(_) | Selection::Queue(_)).then_some(request)
+    }
+
+    /// Changes the pace of a new job. Any other review stays as it is.
+    pub(crate) fn with_pace(mut self, pace: Pace) -> Self {
+        if let Self::Job(review) = &mut self
+            && let JobSource::New(request) = &mut review.source
+        {
+            request.pace = pace;
+        }
+        self
     }
 
     /// Returns the review in which the user accepts the loss that was refused with `code`. Returns
@@ -461,11 +484,6 @@ struct ActionTarget {
     path: ZnodePath,
 }
 
-pub(crate) struct StartedJob {
-    pub(crate) cluster: String,
-    pub(crate) id: String,
-}
-
 struct RequestedJob {
     digest: String,
     review: Review,
@@ -476,8 +494,8 @@ pub(crate) struct Reviews {
     pub(crate) open: RwSignal<Option<Review>>,
     /// The ID of the job whose progress the dialog shows.
     pub(crate) shown_job: RwSignal<Option<String>>,
-    /// A job that a form has just started. The job toasts take it from here, and report its
-    /// progress.
+    /// A job that has just started without an open dialog. The job toasts take it from here, and
+    /// report its progress.
     pub(crate) background_job: RwSignal<Option<StartedJob>>,
     /// The last jobs for which this page has requested approval. They are kept here so that they
     /// can be planned again, because the console does not keep their selection.
@@ -832,13 +850,8 @@ impl Reviews {
 
         match stage {
             Stage::Started(id) => {
-                let started = Review::Job(JobReview {
-                    cluster: review.cluster().to_owned(),
-                    kind: review.kind(),
-                    scope: review.scope().clone(),
-                    source: JobSource::Started(id),
-                });
-                self.toast_with_review(Level::Info, format!("{heading}: Started"), started);
+                let cluster = review.cluster().to_owned();
+                self.background_job.set(Some(StartedJob { cluster, id }));
             }
             stage => {
                 if let Some(failure) = failure_message(stage) {
@@ -847,12 +860,6 @@ impl Reviews {
                 }
             }
         }
-    }
-
-    /// Shows a toast with a button that opens the review, and returns its ID.
-    pub(crate) fn toast_with_review(self, level: Level, message: String, review: Review) -> u32 {
-        self.toasts
-            .show(level, message, Some(self.opener("Show", review)))
     }
 
     /// Returns a toast button that opens `review`.

@@ -10,6 +10,7 @@ use crate::api::ApiError;
 use crate::browser::find_element;
 use crate::format::Level;
 use crate::router::{Page, Route, Router};
+use crate::state::StartedJob;
 
 const MAX_TOASTS: usize = 4;
 const MESSAGE_LIFETIME: Duration = Duration::from_secs(6);
@@ -69,6 +70,8 @@ pub(crate) struct Toast {
     pub(crate) links: Vec<ToastLink>,
     /// The button that opens the results of a job.
     pub(crate) details: Option<ToastAction>,
+    /// A running job. The toast shows its progress, and can stop it.
+    pub(crate) job: Option<StartedJob>,
 }
 
 impl Toast {
@@ -80,6 +83,7 @@ impl Toast {
             action: None,
             links: Vec::new(),
             details: None,
+            job: None,
         }
     }
 
@@ -177,10 +181,13 @@ impl Toasts {
 
         self.shown.update(|shown| {
             // If there are too many toasts, a success is removed first, so that no warning is
-            // pushed out.
+            // pushed out. A running job is never removed, because its toast is the way to stop it.
             if shown.len() >= MAX_TOASTS {
                 let success = shown.iter().position(|(_, old)| old.lifetime().is_some());
-                shown.remove(success.unwrap_or(0));
+                let oldest = shown.iter().position(|(_, old)| old.job.is_none());
+                if let Some(index) = success.or(oldest) {
+                    shown.remove(index);
+                }
             }
             shown.push((id, toast));
         });

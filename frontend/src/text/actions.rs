@@ -427,7 +427,7 @@ pub fn job_toast(job: &Operation, progress: &JobProgress) -> String {
     if progress.is_finished() {
         format!("{title}: {}, {done} of {count} done", job_state(progress))
     } else {
-        format!("{title}: {}", job_state(progress))
+        title
     }
 }
 

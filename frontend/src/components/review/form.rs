@@ -9,6 +9,7 @@ use zooscope_protocol::{Action, ActionKind};
 
 use super::Dialog;
 use super::input::InputState;
+use crate::browser::find_element;
 use crate::components::{
     Icon, button, dynamic, focus_field_on_mount, form_footer, icon, is_reason_missing, when,
 };
@@ -66,6 +67,15 @@ impl Dialog {
         self.approval.read().as_ref().map(|request| request.state)
     }
 
+    /// Whether the input is locked, because an approval is valid only for its plan, reason and
+    /// ticket.
+    pub(super) fn is_approval_requested(self) -> bool {
+        matches!(
+            self.approval_state(),
+            Some(OperationState::Waiting | OperationState::Approved)
+        )
+    }
+
     fn is_working(self) -> bool {
         matches!(*self.stage.read(), Stage::Working(_))
     }
@@ -101,6 +111,10 @@ impl Dialog {
         let Stage::Ready(plan) = &*stage else {
             return Some(String::new());
         };
+
+        if let Some(mismatch) = self.pace.and_then(|fields| fields.mismatch(plan)) {
+            return Some(mismatch);
+        }
 
         let is_release = self.review.read_value().kind() == ActionKind::Release;
         let is_forced = self.choice.chosen.get() == Some(RemedyKind::Release);
@@ -222,9 +236,14 @@ enum Field {
 }
 
 /// Returns the field that gets the focus: the first required field, or else the reason. Returns
-/// `None` for a release and for a form, which focus their options or their own fields.
+/// `None` for a release and for a form, which focus their options or their own fields, and while
+/// the user edits the pace.
 fn first_field(dialog: Dialog) -> Option<Field> {
     if dialog.input.is_some() || dialog.review.read_value().kind() == ActionKind::Release {
+        return None;
+    }
+
+    if find_element(".job-pace:focus-within").is_some() {
         return None;
     }
 
@@ -246,14 +265,7 @@ fn reason_and_ticket(dialog: Dialog) -> AnyView {
         focus_field_on_mount(reason_field);
     }
 
-    // The fields are locked once approval is requested, because an approval is valid only for its
-    // reason and ticket.
-    let is_read_only = move || {
-        matches!(
-            dialog.approval_state(),
-            Some(OperationState::Waiting | OperationState::Approved)
-        )
-    };
+    let is_read_only = move || dialog.is_approval_requested();
 
     let ticket_pattern = Memo::new(move |_| {
         let plan = dialog.shown_plan.read();
@@ -314,12 +326,13 @@ fn confirmation_field(dialog: Dialog, confirmation: Confirmation) -> AnyView {
     let is_correct = move || confirmation.accepts(&typed.read());
 
     // A field that appears with a later plan must not take the focus from an option or from the
-    // reason.
+    // reason. It does take the focus from the field that it replaces.
     let field = NodeRef::new();
     let is_typing = document()
         .active_element()
         .is_some_and(|it| it.tag_name() == "INPUT");
-    if !is_typing && untrack(|| first_field(dialog)) == Some(Field::Confirmation) {
+    let had_focus = find_element(".confirmation:focus-within").is_some();
+    if had_focus || !is_typing && untrack(|| first_field(dialog)) == Some(Field::Confirmation) {
         focus_field_on_mount(field);
     }
 

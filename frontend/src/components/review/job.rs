@@ -7,21 +7,22 @@ use zooscope_protocol::action::operation::Operation;
 use zooscope_protocol::action::{
     AclSource, DifferentZnodes, ExcludedZnode, OperationPlan, SurplusZnodes, Transfer,
 };
-use zooscope_protocol::api::command;
 
 use super::changes::change_list;
+use super::job_items::{dead_letter_offer, item_facts, sample_list, undecided_note};
 use super::plan_view::is_folded;
 use super::{Content, Dialog, closing_footer};
+use crate::api::StoredPlan;
 use crate::browser::{find_element, set_focus};
 use crate::components::{
-    Icon, button, dialog_section, dynamic, form_footer, icon, level_mark, path_list, prose,
-    risk_summary, sentences, skeleton, warning_list, when,
+    Icon, button, dialog_section, dynamic, form_footer, icon, job_figures, level_mark, path_list,
+    prose, risk_summary, sentences, skeleton, stop_job_button, warning_list, when,
 };
 use crate::format::{Level, format_number, visible_name};
 use crate::router::{Page, Route};
 use crate::state::{
-    ConnectionState, Review, Stage, Stream, ToastLink, Toasts, ViewHandle, transfer_links,
-    use_cluster_view, use_fetch, views,
+    ConnectionState, Fetch, Review, Stage, StartedJob, Stream, ToastLink, ViewHandle,
+    transfer_links, use_cluster_view, use_fetch, views,
 };
 use crate::{api, text};
 
@@ -32,7 +33,15 @@ pub(super) fn content(dialog: Dialog) -> Content {
     let plan = move || {
         let body = dialog.shown_plan.read();
         let plan = &body.as_ref()?.plan;
-        untrack(|| job_plan(dialog.review.read_value().cluster(), &plan.digest, plan))
+        untrack(|| {
+            let offer = dead_letter_offer(dialog, plan);
+            plan_with_offer(
+                dialog.review.read_value().cluster(),
+                &plan.digest,
+                plan,
+                offer,
+            )
+        })
     };
 
     let started = Memo::new(move |_| match &*dialog.stage.read() {
@@ -59,19 +68,41 @@ pub(super) fn content(dialog: Dialog) -> Content {
 /// Renders the plan of a job, or returns `None` for a single action. `id` is the ID of the
 /// operation. The job's owner may pass its digest instead.
 pub(crate) fn job_plan(cluster: &str, id: &str, plan: &OperationPlan) -> Option<AnyView> {
+    plan_with_offer(cluster, id, plan, None)
+}
+
+/// Like [`job_plan`], with the offer of a safer way below the risks.
+fn plan_with_offer(
+    cluster: &str,
+    id: &str,
+    plan: &OperationPlan,
+    offer: Option<AnyView>,
+) -> Option<AnyView> {
     let work = plan.job()?;
     let unit = match work.action {
         JobAction::Delete {} | JobAction::SetAcl { .. } | JobAction::Restore {} => "Znodes",
         _ => "Items",
     };
 
-    let transfer = work.transfer.as_deref();
+    let (transfer, items) = (work.transfer.as_deref(), work.items.as_deref());
+    let facts = match (transfer, items) {
+        (Some(transfer), _) => transfer_facts(&transfer.request),
+        (None, Some(items)) => item_facts(work.count, items),
+        (None, None) => {
+            view! { <dt>{unit}</dt><dd class="num strong">{format_number(work.count.into())}</dd> }
+                .into_any()
+        }
+    };
+
+    // A plan has no samples if the data of its items is masked.
+    let samples = items.filter(|items| !items.samples.is_empty());
+    let samples = samples.map(|items| sample_list(&items.samples, work.count));
 
     let writes_data = transfer.is_some() || work.action == JobAction::Restore {};
-    let znodes = match writes_data {
+    let znodes = (work.count > 0 && samples.is_none()).then(|| match writes_data {
         true => dialog_section("Changes", change_list(cluster, id)),
         false => path_list("Affected", &work.selected, work.count),
-    };
+    });
 
     let all_effects = plan.effects.iter().cloned();
     let (details, effects): (Vec<_>, Vec<_>) =
@@ -79,14 +110,16 @@ pub(crate) fn job_plan(cluster: &str, id: &str, plan: &OperationPlan) -> Option<
 
     let view = view! {
         <dl class="facts job-facts" data-testid="job-plan" data-count=work.count.to_string()>
-            {transfer.map(|transfer| transfer_facts(&transfer.request))}
-            {transfer.is_none().then(|| view! { <dt>{unit}</dt><dd class="num strong">{format_number(work.count.into())}</dd> })}
+            {facts}
             {new_acl(&work.action)}
         </dl>
+        {samples}
+        {items.and_then(|items| undecided_note(items.undecided))}
         {(plan.excluded_count() > 0).then(|| skipped_items(plan))}
         {sentences(&effects, "effects")}
         {risk_summary(&plan.warnings, &plan.notes)}
-        {(work.count > 0).then_some(znodes)}
+        {offer}
+        {znodes}
         <details class="technical">
             <summary>
                 <span class="twist" aria-hidden="true">{icon(Icon::CHEVRON)}</span>
@@ -178,9 +211,28 @@ fn progress_view(dialog: Dialog, cluster: String, id: String) -> AnyView {
     let progress = Memo::new(move |_| job.read().as_ref()?.progress.clone());
     let state = Memo::new(move |_| progress.read().as_ref().map(|progress| progress.state));
 
+    // The plan is fetched here, because a dialog that was opened from a toast does not have it.
+    let ended = Memo::new(move |_| {
+        let job = job.get()?;
+        job.progress?.is_finished().then_some((job.cluster, job.id))
+    });
+    let plan = use_fetch(
+        move || ended.get(),
+        |(cluster, id)| async move { api::stored_plan(&cluster, &id).await },
+    );
+    let undecided = move || undecided_note(plan.value(StoredPlan::undecided)?);
+
+    let is_running = Memo::new(move |_| {
+        let state = state.get()?;
+        Some(matches!(state, JobState::Running | JobState::Stopping))
+    });
     let footer = move || {
-        let state = state.get();
-        untrack(|| footer(dialog, job.get(), state))
+        let is_running = is_running.get();
+        untrack(|| match (job.get(), is_running) {
+            (None, _) => closing_footer(dialog, ()),
+            (Some(job), Some(true)) => running_footer(job, progress),
+            (Some(job), _) => ended_footer(dialog, job, plan),
+        })
     };
 
     let rows = Memo::new(move |_| progress.read().as_ref().map(|job| job.results.clone()));
@@ -202,38 +254,10 @@ fn progress_view(dialog: Dialog, cluster: String, id: String) -> AnyView {
                 {when(move || state.get().is_some(), move || job_figures(progress))}
                 {dynamic(move || interruption(view, progress))}
             </section>
+            {dynamic(undecided)}
             {dialog_section("Results", view! { {dynamic(results)} {dynamic(footnote)} })}
         </div>
         {dynamic(footer)}
-    }
-    .into_any()
-}
-
-/// The state of a job, a bar, and the number of items for each outcome.
-pub(crate) fn job_figures(progress: Memo<Option<JobProgress>>) -> AnyView {
-    let count_of = move |field: fn(&JobProgress) -> u32| progress.read().as_ref().map_or(0, field);
-
-    let figure = move |name: &'static str, testid: &'static str, field| {
-        let value = dynamic(move || format_number(count_of(field).into()));
-        view! { <div class="figure"><dt>{name}</dt><dd class="num" data-testid=testid>{value}</dd></div> }
-    };
-
-    let state = Memo::new(move |_| progress.read().as_ref().map(text::job_state));
-    let has_excluded = move || count_of(|job| job.excluded) > 0;
-    let count = move || count_of(|job| job.count).to_string();
-    let processed = move || f64::from(count_of(|job| job.count.saturating_sub(job.left)));
-
-    view! {
-        <p class="strong" role="status">{dynamic(move || state.get())}</p>
-        <progress max=count prop:value=processed aria-label="Progress"></progress>
-        <dl class="figures">
-            {figure("Succeeded", "job-done", |job| job.done)}
-            {figure("Changed in the meantime", "job-changed", |job| job.changed)}
-            {when(has_excluded, move || figure("Left out by the plan", "job-excluded", |job| job.excluded))}
-            {figure("Failed", "job-failed", |job| job.failed)}
-            {figure("Unknown", "job-unknown", |job| job.unknown)}
-            {figure("Remaining", "job-to-do", |job| job.left)}
-        </dl>
     }
     .into_any()
 }
@@ -260,29 +284,27 @@ fn interruption(
     )
 }
 
-/// Renders the Stop button while the job runs. Afterwards it renders Close, and for a job that has
-/// changed something also Undo, if possible, and the links of a transfer.
-fn footer(dialog: Dialog, job: Option<Operation>, state: Option<JobState>) -> AnyView {
-    let Some(job) = job else {
-        return closing_footer(dialog, ());
+fn running_footer(job: Operation, progress: Memo<Option<JobProgress>>) -> AnyView {
+    let job = StartedJob {
+        cluster: job.cluster,
+        id: job.id,
     };
+    let stop = stop_job_button(job, progress, "button", "job-stop");
+    form_footer("You can close this dialog. The job continues.", (), stop)
+}
 
-    if matches!(state, Some(JobState::Running | JobState::Stopping)) {
-        let stop = stop_button(job, state == Some(JobState::Stopping));
-        return form_footer("You can close this dialog. The job continues.", (), stop);
-    }
-
+/// Renders Close, and for a job that has changed something also Undo, if possible, and the links of
+/// a transfer.
+fn ended_footer(dialog: Dialog, job: Operation, plan: Fetch<StoredPlan>) -> AnyView {
     // Close gets the focus, because the button that had it is gone.
     request_animation_frame(|| set_focus(find_element("dialog [data-testid=plan-close]")));
 
     let has_changes = job.progress.as_ref().is_some_and(|job| job.done > 0);
-    let undo = Review::undo_of_job(job.cluster.clone(), job.scope, job.digest);
+    if !has_changes {
+        return closing_footer(dialog, ());
+    }
 
-    // The plan is fetched here, because a dialog that was opened from a toast does not have it.
-    let plan = use_fetch(
-        move || has_changes.then(|| (job.cluster.clone(), job.id.clone())),
-        |(cluster, id)| async move { api::stored_plan(&cluster, &id).await },
-    );
+    let undo = Review::undo_of_job(job.cluster, job.scope, job.digest);
     let can_undo = move || plan.value(|stored| stored.requirements.undo) == Some(true);
 
     let undo_button = move || {
@@ -301,26 +323,6 @@ fn footer(dialog: Dialog, job: Option<Operation>, state: Option<JobState>) -> An
         Some(links.into_iter().map(link).collect_view())
     };
     closing_footer(dialog, (dynamic(links), when(can_undo, undo_button)))
-}
-
-fn stop_button(job: Operation, is_stopping: bool) -> AnyView {
-    let toasts = expect_context::<Toasts>();
-
-    let stop = move |_| {
-        let job = job.clone();
-        toasts.run(async move {
-            api::send(&job.cluster, command::StopJob { id: job.id }, &())
-                .await
-                .map(drop)
-        });
-    };
-
-    view! {
-        <button type="button" class="button" data-testid="job-stop" disabled=is_stopping on:click=stop>
-            {if is_stopping { "Stopping…" } else { "Stop" }}
-        </button>
-    }
-    .into_any()
 }
 
 fn result_list(cluster: &str, results: &[JobResult]) -> AnyView {
