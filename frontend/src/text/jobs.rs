@@ -26,18 +26,18 @@ pub fn undecided_in_job(undecided: UndecidedItems) -> Option<String> {
     (!phrases.is_empty()).then(|| format!("More may match. Not included: {phrases}."))
 }
 
-/// Describes the pace of a job on `count` items, and the time that the job takes. Returns `None` if
+/// Describes the pace of a job, and the time that the job takes. Returns `None` if
 /// the job runs at full speed.
-pub fn job_pace(pace: Pace, count: u32) -> Option<String> {
+pub fn job_pace(pace: Pace, duration_ms: Option<u64>) -> Option<String> {
     let condition = pace.while_below.map(|depth| {
         let depth = format_number(depth.get().into());
         format!("while the queue has fewer than {depth} waiting")
     });
-    let Some(rate) = pace.per_second else {
+    let Some((rate, millis)) = pace.per_second.zip(duration_ms) else {
         return condition.as_deref().map(capitalized);
     };
 
-    let time = whole_seconds(rate.millis_for(count.into()));
+    let time = whole_seconds(millis);
     Some(match condition {
         Some(condition) => format!("{rate} a second, {condition}. Takes at least {time}."),
         None => format!("{rate} a second. Takes about {time}."),
@@ -90,17 +90,17 @@ mod tests {
     #[test]
     fn time_of_a_job_that_may_wait_is_a_lower_bound() {
         let mut pace = Pace::default();
-        assert_eq!(job_pace(pace, 500), None);
+        assert_eq!(job_pace(pace, Some(100_000)), None);
 
         pace.per_second = "5".parse().ok();
         let time = format_duration_seconds(100_000);
         assert_eq!(
-            job_pace(pace, 500),
+            job_pace(pace, Some(100_000)),
             Some(format!("5 a second. Takes about {time}."))
         );
 
         pace.while_below = NonZeroU32::new(20);
-        let text = job_pace(pace, 500).unwrap();
+        let text = job_pace(pace, Some(100_000)).unwrap();
         assert!(text.ends_with(&format!("20 waiting. Takes at least {time}.")));
     }
 }

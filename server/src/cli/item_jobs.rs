@@ -115,12 +115,12 @@ impl ItemJob {
 fn is_empty_selection(failure: &Failure) -> bool {
     matches!(
         failure.fact.as_deref(),
-        Some(Reason::Operation(OperationRefusal::EmptySelection))
+        Some(Reason::Operation(OperationRefusal::EmptySelection | OperationRefusal::NoCertainMatch { .. }))
     )
 }
 
-/// Reports that no item matches. The refusal of the plan does not count the undecided items, so
-/// this asks the list of items for them.
+/// Reports that no item matches. The refusal of the plan does not say why items are undecided, so
+/// this asks the list of items.
 async fn report_no_match(
     client: &Client,
     selection: QueueFilter,

@@ -52,7 +52,6 @@ pub(super) fn describe(
     let effects = effects.filter(|effect| is_verbose || !effect.code().is_detail());
     text.add_sentences("Effect", Tone::Muted, effects);
     text.add_sentences("Risk", Tone::Warning, &plan.warnings);
-    text.add_sentences("Instead", Tone::Muted, alternative(plan));
     text.add_sentences("Note", Tone::Muted, &plan.notes);
     if is_verbose && let Some(work) = plan.transaction() {
         text.add_sentences("Check", Tone::Muted, &work.guards);
@@ -100,16 +99,6 @@ fn purpose(request: &PlanRequest, plan: &OperationPlan) -> String {
     }
 }
 
-/// Offers the dead letters in place of a deletion of items that cannot be undone.
-fn alternative(plan: &OperationPlan) -> Option<&'static str> {
-    let job = plan.job()?;
-    let first = job.items.as_ref()?.samples.first()?;
-
-    let is_final = job.action == (JobAction::Delete {}) && plan.rules_out_undo();
-    (is_final && first.dead_letter_origin.is_none())
-        .then_some("`zooscope dead-letter` takes the same selection, and keeps the items.")
-}
-
 fn selection_phrase(selection: &QueueFilter) -> String {
     let items = match selection.taken {
         Some(true) => "taken items",
@@ -125,11 +114,11 @@ fn selection_phrase(selection: &QueueFilter) -> String {
     }
 }
 
-/// Describes how fast a job processes `count` items, and how long that takes.
-fn pace_phrase(items: &ItemPlan, count: u32) -> String {
+/// Describes how fast a job processes its items, and how long that takes.
+fn pace_phrase(job: &Job, items: &ItemPlan) -> String {
     let mut limits = Vec::new();
-    if let Some(rate) = items.pace.per_second {
-        let time = format_duration(rate.millis_for(count.into()));
+    if let Some((rate, millis)) = items.pace.per_second.zip(job.duration_ms()) {
+        let time = format_duration(millis);
         limits.push(format!("at most {rate} a second, which takes about {time}"));
     }
     if let Some(depth) = items.pace.while_below {
@@ -233,7 +222,7 @@ impl PlanText {
             self.add_lines("", [Tone::Muted.paint(format!("… and {more} more"))]);
         }
 
-        self.add_sentences("Pace", Tone::Muted, [pace_phrase(items, job.count)]);
+        self.add_sentences("Pace", Tone::Muted, [pace_phrase(job, items)]);
         self.add_sentences("Leaves", Tone::Warning, undecided_phrase(items.undecided));
     }
 
