@@ -278,7 +278,7 @@ test-compose:
 	tests/packages/compose.sh
 
 # Longer runs of the randomised tests, see tests/README.md. The environment overrides each length.
-SOAK_DEBUG := $(addprefix soak-,properties simulations locks crashes transfers undo damage api ensemble)
+SOAK_DEBUG := $(addprefix soak-,properties simulations locks crashes transfers undo damage api ensemble gentle-jobs)
 SOAK_RELEASE := $(addprefix soak-,history large-trees hidden-changes load)
 .PHONY: $(SOAK_DEBUG) $(SOAK_RELEASE) debug-for-soak release-for-soak
 
@@ -352,6 +352,13 @@ soak-ensemble: export ZOOSCOPE_ENSEMBLE_SECONDS ?= 360
 soak-ensemble: debug-for-soak
 	.ci/install servers
 	$(TEST) --test servers -- $(ALONE) campaign::
+
+# It takes 18 rounds to try each failpoint with both libraries.
+soak-gentle-jobs: export ZOOSCOPE_GENTLE_ROUNDS ?= 18
+soak-gentle-jobs: export ZOOSCOPE_GENTLE_SECONDS ?= 3600
+soak-gentle-jobs: debug-for-soak
+	.ci/install campaigns
+	$(TEST) --test campaigns -- $(ALONE) gentle_jobs::
 
 # The remaining parts of the soak need an optimised console to reach their rates, sizes and time limits.
 $(SOAK_RELEASE): export ZOOSCOPE_BIN := $(abspath $(or $(SOAK_BINARY),$(CARGO_TARGET_DIR)/release/zooscope))

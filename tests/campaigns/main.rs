@@ -9,6 +9,7 @@ mod demo_files;
 mod exact_undo;
 mod figures;
 mod full_disk;
+mod gentle_jobs;
 mod hidden_changes;
 mod history;
 mod interrupted_moves;

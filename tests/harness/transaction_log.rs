@@ -7,6 +7,8 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
+use zooscope_protocol::Timestamp;
+
 use crate::peers::java::java_command;
 use crate::requirements::{require, zookeeper_home};
 
@@ -15,6 +17,21 @@ use crate::requirements::{require, zookeeper_home};
 pub struct ForeignDeletion {
     pub path: String,
     pub czxid: i64,
+}
+
+/// An entry of the log. A `multi` is one entry.
+#[derive(Debug, Clone)]
+pub struct LoggedTransaction {
+    pub session: i64,
+    pub time: Timestamp,
+    pub opens_session: bool,
+    /// The paths of the znodes that the transaction has deleted.
+    pub deleted: Vec<String>,
+}
+
+/// Returns all transactions in a server's log, starting with the oldest.
+pub fn transactions(server: &Path) -> Vec<LoggedTransaction> {
+    read_transaction_log(server).transactions
 }
 
 /// Returns the foreign deletions in a server's log, sorted by path and time of creation.
@@ -74,6 +91,7 @@ struct LogState {
     foreign_deletions: Vec<ForeignDeletion>,
     write_counts: BTreeMap<i64, usize>,
     open_sessions: BTreeSet<i64>,
+    transactions: Vec<LoggedTransaction>,
 }
 
 /// The transaction types `create` and `create2`. All these numbers come from ZooKeeper's
@@ -112,8 +130,15 @@ impl LogState {
             transaction.int()?;
 
             let zxid = transaction.long()?;
-            transaction.long()?;
+            let time = Timestamp(transaction.long()?);
             let kind = transaction.int()?;
+
+            self.transactions.push(LoggedTransaction {
+                session,
+                time,
+                opens_session: kind == CREATE_SESSION,
+                deleted: Vec::new(),
+            });
             if WRITES.contains(&kind) {
                 *self.write_counts.entry(session).or_default() += 1;
             }
@@ -150,6 +175,7 @@ impl LogState {
             }
             _ if DELETE.contains(&kind) => {
                 let path = body.text()?;
+                self.transactions.last_mut()?.deleted.push(path.clone());
                 if let Some((czxid, owner)) = self.existing.remove(&path)
                     && owner != 0
                     && owner != session
