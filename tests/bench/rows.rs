@@ -7,6 +7,7 @@ mod demo;
 mod files;
 mod fleet;
 mod health;
+mod items;
 mod large_files;
 mod lock_week;
 mod oversize;
@@ -38,6 +39,9 @@ pub(crate) const ROWS: &[&str] = &[
     "busy-lock",
     "busy-queue",
     "backlog",
+    "item-count",
+    "item-plan",
+    "item-move",
     "caches",
     "directory",
     "command",
@@ -84,6 +88,9 @@ pub(crate) async fn measure(selected: &[String]) -> Vec<Row> {
         ("busy-lock", busy_pages::busy_lock().boxed_local()),
         ("busy-queue", busy_pages::busy_queue().boxed_local()),
         ("backlog", backlog::rows().boxed_local()),
+        ("item-count", items::count().boxed_local()),
+        ("item-plan", items::small_plan().boxed_local()),
+        ("item-move", items::dead_letter_all().boxed_local()),
         ("caches", tree::library_caches().boxed_local()),
         ("directory", tree::large_directory().boxed_local()),
         ("command", tree::command_line().boxed_local()),

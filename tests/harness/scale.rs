@@ -7,6 +7,7 @@ pub mod busy_queue;
 pub mod caches;
 pub mod first_screen;
 pub mod fleet;
+pub mod large_queue;
 pub mod latency;
 pub mod many_browsers;
 pub mod memory;
