@@ -11,7 +11,7 @@ endif
 PEERS := $(CARGO_TARGET_DIR)/peers/python
 ZOOKEEPER := $(CARGO_TARGET_DIR)/peers/zookeeper/3.9.6
 
-.PHONY: help demo demo-frontend demo-server check check-dependencies check-advisories check-workflow frontend soak bench pictures snapshots
+.PHONY: help demo demo-frontend demo-server check check-dependencies check-advisories check-workflow check-python frontend soak bench pictures snapshots
 .PHONY: test test-heavy test-actions test-problems test-browser test-ecosystem test-servers test-applications test-applications-short test-campaigns test-packages test-dist test-all
 .PHONY: test-platforms test-arm64 test-windows test-binary build-arm64 build-windows check-macos
 .PHONY: dist compile compile-frontend compile-server binary pack sbom image image-files chart checksums release-notes push-image test-archive test-packed test-compose
@@ -168,6 +168,14 @@ check-advisories:
 check-workflow:
 	.ci/install linters
 	$(TOOLS) actionlint
+
+## check-python: lint the Python scripts that have types
+TYPED_PYTHON := tests/peers/kazoo_mover.py
+PYTHON_LINTERS := $(CARGO_TARGET_DIR)/peers/python-linters
+check-python:
+	.ci/install python-linters
+	$(PYTHON_LINTERS)/bin/ruff check --no-cache $(TYPED_PYTHON)
+	PYTHONPATH=$(PYTHON_LINTERS) python3 -m mypy --strict --ignore-missing-imports --cache-dir /dev/null $(TYPED_PYTHON)
 
 ## frontend: build the optimised frontend into target/frontend
 frontend:

@@ -41,6 +41,7 @@ jobs:
           - { target: check-dependencies, conda: true }
           - { target: check-advisories, conda: true }
           - { target: check-workflow, conda: true }
+          - { target: check-python }
           - { target: test, cache: server }
           - { target: test-heavy, cache: server }
           - { target: test-actions, cache: server }
