@@ -2,7 +2,7 @@
 
 use leptos::prelude::*;
 use zooscope_protocol::action::OperationPlan;
-use zooscope_protocol::action::job::{ItemPlan, JobAction, JobRequest, QueueFilter};
+use zooscope_protocol::action::job::{ItemPlan, Job, JobAction, JobRequest, QueueFilter};
 use zooscope_protocol::tree::item_page::UndecidedItems;
 use zooscope_protocol::{Item, Permission};
 
@@ -13,13 +13,13 @@ use crate::state::{Permissions, Review};
 use crate::text;
 
 /// Renders the filter, the count and the pace as rows of a `dl`.
-pub(super) fn item_facts(count: u32, items: &ItemPlan) -> AnyView {
-    let pace = text::job_pace(items.pace, count);
+pub(super) fn item_facts(job: &Job, items: &ItemPlan) -> AnyView {
+    let pace = text::job_pace(items.pace, job.duration_ms());
 
     view! {
         {items.filter.as_ref().map(filter_facts)}
         <dt>"Items"</dt>
-        <dd class="strong" data-testid="job-item-count">{text::job_item_count(count, items)}</dd>
+        <dd class="strong" data-testid="job-item-count">{text::job_item_count(job.count, items)}</dd>
         {pace.map(|pace| view! { <dt>"Pace"</dt><dd data-testid="job-pace">{pace}</dd> })}
     }
     .into_any()
