@@ -472,6 +472,7 @@ impl Route {
         let object_keys = [
             "item",
             "has",
+            "count",
             "session",
             "change",
             "tab",

@@ -152,7 +152,7 @@ async fn item_is_requeued_as_it_was_reviewed() {
         4
     );
 
-    click_in_row(&browser, "item", &items[0], "requeue-button").await;
+    open_requeue(&browser, &items[0]).await;
     let plan = plan_text(&browser).await;
     assert!(plan.contains(&format!("{ENTRIES}/{}", items[0])), "{plan}");
     browser.wait_until_enabled(EXECUTE, true).await;
@@ -194,15 +194,18 @@ async fn item_is_requeued_as_it_was_reviewed() {
     browser.close().await;
 }
 
+async fn open_requeue(browser: &Browser, item: &str) {
+    click_in_row(browser, "item", item, "item-menu-button").await;
+    browser.click("item-requeue").await;
+}
+
 async fn assert_change_needs_review(
     browser: &Browser,
     kazoo: &Peer,
     consumer: &str,
     items: &[&str],
 ) {
-    let first = row_selector("item", items[0]);
-    let button = format!("{first} [data-testid=requeue-button]");
-    browser.click_selector(&button).await;
+    open_requeue(browser, items[0]).await;
     plan_text(browser).await;
     browser.fill("plan-reason", "too late").await;
     browser.wait_until_enabled(EXECUTE, true).await;
@@ -243,7 +246,7 @@ async fn requeue_by_force(browser: &Browser, consumer: &Client, item: &str) {
         .wait_for_text(&row_selector("item", item), "mailer-")
         .await;
 
-    click_in_row(browser, "item", item, "requeue-button").await;
+    open_requeue(browser, item).await;
     browser
         .wait_for_texts("[data-testid=plan-course]", &["mailer-07 has had it"])
         .await;

@@ -94,7 +94,12 @@ async fn marked_items_are_dead_lettered_and_replayed() {
     let letters = row_paths(&browser, "item").await;
     let first = row_selector("item", &letters[0]);
     let preview = browser.text(&format!("{first} .c-preview")).await;
-    assert_eq!(preview, "they break the worker");
+    assert_eq!(preview, "poison one");
+    let reason = browser.text(&format!("{first} .c-reason")).await;
+    assert_eq!(reason, "they break the worker");
+    browser
+        .wait_for_attribute(&format!("{first} .c-name .name"), "title", &items[0])
+        .await;
 
     browser.click_selector(&format!("{first} .c-name")).await;
     browser

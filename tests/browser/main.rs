@@ -32,6 +32,7 @@ mod helpers;
 mod history;
 mod incomplete_exports;
 mod invitations;
+mod item_filter;
 mod items;
 mod job;
 mod keyboard;

@@ -332,19 +332,14 @@ pub fn znode_and_below(below: u64) -> String {
     format!("This znode and the {} below it", format_number(below))
 }
 
+// Texts about the filter of items.
+pub const ITEM_FILTER_SYNTAX: &str = "Combine words, JSON fields (tenant=acme, args.size>100, type!=sync), older:1h, newer:5m, priority: and attempts:.";
+
 // Texts about dead letters.
 pub const NO_DEAD_LETTERS_BODY: &str = "Dead letters stay here until they are requeued or deleted.";
 
 // Texts about jobs.
 pub const JOB_UNKNOWN: &str = "The console no longer tracks this job. It may have restarted. See the audit log for the results.";
-
-pub fn searched_items(shown: usize, depth: u32) -> String {
-    format!(
-        "Showing matches among the first {} of {} items. “Select all matching items” includes all items.",
-        format_number(shown as u64),
-        format_number(u64::from(depth))
-    )
-}
 
 pub fn job_action_title(action: &JobAction) -> &'static str {
     match action {

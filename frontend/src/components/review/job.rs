@@ -87,7 +87,7 @@ fn plan_with_offer(
     let (transfer, items) = (work.transfer.as_deref(), work.items.as_deref());
     let facts = match (transfer, items) {
         (Some(transfer), _) => transfer_facts(&transfer.request),
-        (None, Some(items)) => item_facts(work.count, items),
+        (None, Some(items)) => item_facts(work, items),
         (None, None) => {
             view! { <dt>{unit}</dt><dd class="num strong">{format_number(work.count.into())}</dd> }
                 .into_any()

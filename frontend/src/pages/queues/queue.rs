@@ -2,31 +2,36 @@
 
 mod add_item;
 mod context;
+mod counts;
 mod head;
 mod item_panel;
 mod items;
 mod left;
 mod menu;
 mod options;
+mod search;
 mod selection_bar;
 mod times;
 
 use leptos::prelude::*;
 use zooscope_protocol::tree::recipe::DeclaredKind;
 use zooscope_protocol::{
-    Confidence, DeadLetterOrigin, Finding, FindingCode, FindingScope, Severity, ZnodePath,
+    Confidence, DeadLetterOrigin, Finding, FindingCode, FindingScope, QueueKind, Severity,
+    ZnodePath,
 };
 
 use crate::components::{
     DetailState, FilterField, Icon, absence_state, detection_note, dynamic, error_state,
-    finding_list, guess_buttons, limit_note, loading_state, local_seconds, protection_note,
+    finding_list, guess_buttons, latest, limit_note, loading_state, local_seconds, protection_note,
     tab_bar, team_note, unless_left_out, when,
 };
 use crate::format::format_number;
 use crate::pages::queues::queue::add_item::{put_button, put_dialog};
 use crate::pages::queues::queue::context::QueueContext;
+use crate::pages::queues::queue::items::ListPage;
 use crate::pages::queues::queue::menu::item_menu;
-use crate::pages::queues::queue::selection_bar::FILTER_KEY;
+use crate::pages::queues::queue::search::FILTER_KEY;
+use crate::panels::list::FIRST_ROWS;
 use crate::panels::problem::parts::ProblemMemo;
 use crate::panels::problem::subject::use_own_problem;
 use crate::panels::problem::tools::problem_tools;
@@ -53,8 +58,12 @@ static TABS: [UrlOption<Tab>; 3] = [
 struct Panels {
     picture: QueuePicture,
     context: QueueContext,
-    /// The state of the dead-letter queue, or `None` if this queue is itself a dead-letter queue.
+    /// The state of the dead-letter queue, or `None` if this queue has none that the user may see.
     dead_letters: Option<QueueContext>,
+    /// Whether the dead-letter queue may have the dead letters of other queues.
+    is_shared: Memo<bool>,
+    /// False for a dead-letter queue, which has no consumers.
+    is_consumed: bool,
     tab: Memo<Tab>,
     open_item: Memo<Option<String>>,
 }
@@ -65,11 +74,10 @@ pub(crate) fn queue_page(path: String) -> AnyView {
     };
 
     let own_problem = use_own_problem(FindingScope::Queue(znode.clone()));
-    let context = QueueContext::follow(znode);
-    let sampled = context.sampled;
+    let sampled = SampledQueue::follow(znode, FIRST_ROWS);
     let picture = QueuePicture::follow(sampled, None);
 
-    let detail = Memo::new(move |_| match *context.queue.read() {
+    let detail = Memo::new(move |_| match *sampled.queue.read() {
         _ if sampled.is_loading() => DetailState::Loading,
         None => DetailState::Missing,
         Some(_) => DetailState::Found,
@@ -79,11 +87,21 @@ pub(crate) fn queue_page(path: String) -> AnyView {
         DetailState::Missing => {
             let absence =
                 || absence_state(Icon::QUEUE, "No queue at this path", text::NO_QUEUE_BODY);
-            untrack(|| unless_left_out(context.path.get_value(), absence))
+            untrack(|| unless_left_out(sampled.path.get_value(), absence))
         }
         DetailState::Found => untrack(|| head::headline(picture, own_problem)),
     };
-    let has_panels = move || picture.has_past.get() && detail.get() != DetailState::Loading;
+    let has_panels =
+        Memo::new(move |_| picture.has_past.get() && detail.get() != DetailState::Loading);
+
+    // The dead letters stay on the page if the queue is deleted.
+    let directory = latest(move || sampled.inspect(|detail| detail.dead_letters.clone())?);
+    let panels = move || {
+        let directory = has_panels.get().then(|| directory.get())?;
+        Some(untrack(|| {
+            Panels::new(picture, directory).view(own_problem)
+        }))
+    };
 
     view! {
         <section class="page scrolls lock-page queue-page" aria-label=path data-testid="queue-page">
@@ -91,8 +109,8 @@ pub(crate) fn queue_page(path: String) -> AnyView {
             <div class="body">
                 {dynamic(top)}
                 {warnings(sampled)}
-                {when(has_panels, move || Panels::new(picture, context).view(own_problem))}
-                {when(move || !has_panels(), move || problem_tools(own_problem))}
+                {dynamic(panels)}
+                {when(move || !has_panels.get(), move || problem_tools(own_problem))}
                 {background(sampled)}
             </div>
         </section>
@@ -101,36 +119,42 @@ pub(crate) fn queue_page(path: String) -> AnyView {
 }
 
 impl Panels {
-    fn new(picture: QueuePicture, context: QueueContext) -> Self {
+    fn new(picture: QueuePicture, directory: Option<ZnodePath>) -> Self {
         let router = expect_context::<Router>();
         let clock = picture.recording.clock;
 
-        let path = format!(
-            "{}{}",
-            context.path.get_value(),
-            DeadLetterOrigin::DIRECTORY_SUFFIX
-        );
-        let path = ZnodePath::parse(&path)
-            .ok()
-            .filter(|_| !context.is_dead_letter_queue());
-        let dead_letters = path.map(QueueContext::follow);
+        let sampled = picture.sampled;
+        let kind = sampled.queue.read().as_ref().map(|queue| queue.kind);
+        let is_consumed = kind != Some(QueueKind::DeadLetter);
+        let letters = directory
+            .filter(|_| is_consumed)
+            .map(|directory| SampledQueue::follow(directory, FIRST_ROWS));
 
         let tab = Memo::new(move |_| {
             // The recording has only the items that have left the queue.
             let is_recording = clock.moment.get().is_some() && clock.files().is_none();
             match router.option("tab", &TABS) {
                 _ if is_recording && router.query("tab").is_empty() => Tab::Left,
-                Tab::DeadLetters if dead_letters.is_none() => Tab::Items,
+                Tab::DeadLetters if letters.is_none() => Tab::Items,
                 tab => tab,
             }
         });
         let open_item =
             Memo::new(move |_| Some(router.query("item")).filter(|item| !item.is_empty()));
 
+        let list_in = |queue, own_tab: Tab| {
+            QueueContext::new(queue, Memo::new(move |_| tab.get() == own_tab))
+        };
+        let is_shared = Memo::new(move |_| {
+            letters.is_some_and(|letters| may_be_shared(letters, &sampled.path.read_value()))
+        });
+
         Self {
             picture,
-            context,
-            dead_letters,
+            context: list_in(sampled, Tab::Items),
+            dead_letters: letters.map(|letters| list_in(letters, Tab::DeadLetters)),
+            is_shared,
+            is_consumed,
             tab,
             open_item,
         }
@@ -147,6 +171,7 @@ impl Panels {
             picture,
             context,
             dead_letters,
+            is_consumed,
             open_item,
             ..
         } = self;
@@ -164,10 +189,6 @@ impl Panels {
                 ),
             }))
         };
-
-        // Only a dead-letter queue has no `dead_letters` of its own, and such a queue has no
-        // consumers.
-        let is_consumed = dead_letters.is_some();
 
         view! {
             <div class="queue-panels" class:with-item=move || open_item.read().is_some()>
@@ -190,12 +211,15 @@ impl Panels {
     /// Renders what follows the label of a tab. Reactive.
     fn badge(self, tab: Tab) -> Option<AnyView> {
         let count = match tab {
-            Tab::Items => u64::from(self.context.queue.read().as_ref()?.depth),
+            Tab::Items => item_count(self.context)?,
             Tab::Left => self
                 .picture
                 .waits
-                .last_value(|waits| waits.since.map(|_| waits.count))??,
-            Tab::DeadLetters => u64::from(self.dead_letters?.queue.read().as_ref()?.depth),
+                .last_value(|waits| waits.since.map(|_| format_number(waits.count)))??,
+            Tab::DeadLetters if self.is_shared.get() => {
+                format!("{}, shared", item_count(self.dead_letters?)?)
+            }
+            Tab::DeadLetters => item_count(self.dead_letters?)?,
         };
         let since = match tab {
             Tab::Left => self.picture.waits.last_value(|waits| waits.since)?,
@@ -203,7 +227,7 @@ impl Panels {
         };
         let hint = since.map(|since| format!("Recorded since {}", local_seconds(since)));
 
-        Some(view! { <span class="pill num" title=hint>{format_number(count)}</span> }.into_any())
+        Some(view! { <span class="pill num" title=hint>{count}</span> }.into_any())
     }
 
     fn tables(self) -> AnyView {
@@ -211,13 +235,17 @@ impl Panels {
         let Self {
             picture,
             context,
+            is_consumed,
             tab,
             open_item,
             ..
         } = self;
-        let is_consumed = self.dead_letters.is_some();
 
-        let tabs = if is_consumed { &TABS[..] } else { &TABS[..2] };
+        let tabs = if self.dead_letters.is_some() {
+            &TABS[..]
+        } else {
+            &TABS[..2]
+        };
         let choose = move |tab: Tab| {
             if let Some(route) = router.route_untracked() {
                 router.replace(
@@ -227,28 +255,30 @@ impl Panels {
                 );
             }
         };
+        let page = ListPage {
+            queue: context.path,
+            open_item,
+            is_shared: Memo::new(move |_| tab.get() == Tab::DeadLetters && self.is_shared.get()),
+        };
         let table = move || match (tab.get(), self.shown_dead_letters()) {
-            (_, Some(dead_letters)) => untrack(|| items::item_list(dead_letters, open_item, true)),
+            (_, Some(dead_letters)) => untrack(|| items::item_list(dead_letters, page, true)),
             (Tab::Left, None) => untrack(|| left::left_list(picture, open_item)),
-            (_, None) => untrack(|| items::item_list(context, open_item, !is_consumed)),
+            (_, None) => untrack(|| items::item_list(context, page, !is_consumed)),
         };
         let tab_id = move || format!("tab-{}", TABS[tab.get() as usize].in_url);
 
-        // For dead letters, the consumer column shows their age instead.
-        let is_unclaimed = Memo::new(move |_| {
-            is_consumed && tab.get() != Tab::DeadLetters && !picture.has_claims.get()
-        });
+        let is_unclaimed = Memo::new(move |_| is_consumed && !picture.has_claims.get());
+        let is_left = Memo::new(move |_| tab.get() == Tab::Left);
+        let filter = move || {
+            let is_left = is_left.get();
+            untrack(|| filter_field(is_left))
+        };
 
         view! {
             <section class="panel queue-items" class:unclaimed=is_unclaimed>
                 <div class="item-tools">
                     {tab_bar("Items", tabs, tab, choose, move |tab| self.badge(tab))}
-                    <FilterField
-                        key=FILTER_KEY
-                        testid="item-filter"
-                        hint="Find an item"
-                        label="Filter items by name, and those that are still there also by data or reason"
-                    />
+                    {dynamic(filter)}
                     {is_consumed.then(|| put_button(context))}
                 </div>
                 <div class="item-table" role="tabpanel" aria-labelledby=tab_id>{dynamic(table)}</div>
@@ -256,6 +286,58 @@ impl Panels {
         }
         .into_any()
     }
+}
+
+/// Renders the filter. Items that have left the queue are found only by their names.
+fn filter_field(is_left: bool) -> AnyView {
+    let (hint, label, syntax) = match is_left {
+        true => ("Find an item", "Filter items by name", None),
+        false => (
+            "tenant=acme older:1h",
+            "Filter items",
+            Some(text::ITEM_FILTER_SYNTAX),
+        ),
+    };
+
+    view! {
+        <div class="item-filter" title=syntax>
+            <FilterField key=FILTER_KEY testid="item-filter" hint=hint label=label/>
+        </div>
+    }
+    .into_any()
+}
+
+/// Returns the number of items, such as `223`, or `41 of 223` with a filter. Reactive.
+fn item_count(context: QueueContext) -> Option<String> {
+    let depth = context.queue.read().as_ref()?.depth;
+    Some(match context.search.matches.get() {
+        Some(matches) => {
+            let depth = format_number(matches.depth.into());
+            format!("{} of {depth}", matches.count_text())
+        }
+        None => format_number(depth.into()),
+    })
+}
+
+/// Whether `letters` may include dead letters that are not from `queue`. The letters that are not
+/// loaded count as the queue's own only in the directory that is named after it. Reactive.
+fn may_be_shared(letters: SampledQueue, queue: &ZnodePath) -> bool {
+    let own_directory = format!("{queue}{}", DeadLetterOrigin::DIRECTORY_SUFFIX);
+    let is_own_directory = letters.path.read_value().as_str() == own_directory;
+
+    let is_shared = letters.inspect(|detail| {
+        let depth = detail.queue.as_ref().map_or(0, |queue| queue.depth);
+        let has_more = depth as usize > detail.items.len();
+        let has_foreign = detail
+            .items
+            .iter()
+            .any(|item| match &item.dead_letter_origin {
+                Some(letter) => letter.queue != *queue,
+                None => !is_own_directory,
+            });
+        has_foreign || has_more && !is_own_directory
+    });
+    is_shared == Some(true)
 }
 
 /// Whether a finding is suitable for the headline, which has room for only one finding.

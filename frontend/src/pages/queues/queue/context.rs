@@ -1,6 +1,6 @@
 //! Shared state of the queue page.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::BTreeMap;
 
 use leptos::prelude::*;
 use zooscope_protocol::action::{Due, ItemState, RequeuePlace};
@@ -10,7 +10,7 @@ use zooscope_protocol::{
 };
 
 use crate::components::protection_reason;
-use crate::panels::list::FIRST_ROWS;
+use crate::pages::queues::queue::search::ItemSearch;
 use crate::panels::queue_timeline::SampledQueue;
 use crate::state::{ClusterState, expected_item};
 use crate::text;
@@ -24,18 +24,27 @@ pub(crate) struct QueueContext {
     pub(crate) menu_item: RwSignal<Option<String>>,
     pub(crate) put_dialog_open: RwSignal<bool>,
     pub(crate) selection: ItemSelection,
+    pub(crate) search: ItemSearch,
     cluster: ClusterState,
 }
 
 impl QueueContext {
-    pub(crate) fn follow(path: ZnodePath) -> Self {
-        let sampled = SampledQueue::follow(path, FIRST_ROWS);
+    /// `is_listed` says whether the tab with the items of this queue is open.
+    pub(crate) fn new(sampled: SampledQueue, is_listed: Memo<bool>) -> Self {
         let SampledQueue { queue, path, .. } = sampled;
         let disabled_reason = Memo::new(move |_| match queue.read().as_ref() {
             None => Some("No queue at this path".to_owned()),
             Some(queue) => protection_reason(queue.protection.as_deref()).or_else(|| {
                 (queue.confidence == Confidence::Likely).then(|| text::UNCERTAIN_RECIPE.to_owned())
             }),
+        });
+
+        // A selection belongs to the filter under which it was made.
+        let search = ItemSearch::follow(sampled, is_listed);
+        let selection = ItemSelection::default();
+        Effect::new(move || {
+            search.filter.with(|_| ());
+            selection.clear();
         });
 
         Self {
@@ -45,17 +54,18 @@ impl QueueContext {
             disabled_reason,
             menu_item: RwSignal::new(None),
             put_dialog_open: RwSignal::new(false),
-            selection: ItemSelection::default(),
+            selection,
+            search,
             cluster: expect_context(),
         }
     }
 
     pub(crate) fn item(self, name: &str) -> Option<Item> {
-        let find =
-            |detail: &QueueDetail| detail.items.iter().find(|item| item.name == name).cloned();
+        let find = |items: &[Item]| items.iter().find(|item| item.name == name).cloned();
         self.sampled
-            .inspect(find)?
+            .inspect(|detail| find(&detail.items))?
             .or_else(|| self.sampled.claim(name)?.item)
+            .or_else(|| self.search.found(|found| find(&found.page.items))?)
     }
 
     /// Whether the item `name` is a poison item, which keeps coming back because its consumers fail
@@ -107,18 +117,19 @@ impl QueueContext {
         state.requeue(target, place)
     }
 
-    pub(crate) fn visible_items(self, keys: Memo<Vec<String>>) -> Vec<Item> {
-        let names: HashSet<String> = keys.with(|keys| keys.iter().cloned().collect());
-        let visible = |detail: &QueueDetail| {
-            detail
-                .items
-                .iter()
-                .filter(|item| names.contains(&item.name))
-                .cloned()
-                .collect()
-        };
+    /// Reads the rows of the list: the matching items, or without a filter the first items. Returns
+    /// `None` until they have arrived. Reactive.
+    pub(crate) fn listed<T>(self, read: impl FnOnce(&[Item]) -> T) -> Option<T> {
+        if self.search.is_filtered() {
+            self.search.found(|found| read(&found.page.items))
+        } else {
+            self.sampled.inspect(|detail| read(&detail.items))
+        }
+    }
 
-        self.sampled.inspect(visible).unwrap_or_default()
+    /// Reactive.
+    pub(crate) fn depth(self) -> u32 {
+        self.queue.read().as_ref().map_or(0, |queue| queue.depth)
     }
 
     pub(crate) fn is_dead_letter_queue(self) -> bool {
@@ -172,7 +183,7 @@ pub(crate) enum SelectionMode {
 #[derive(Clone, Copy, Default)]
 pub(crate) struct ItemSelection {
     selected: RwSignal<BTreeMap<String, Target>>,
-    /// Whether all items that match the filter are selected. Then `selected` is empty.
+    /// Whether all items of the queue are selected. Then `selected` is empty.
     all: RwSignal<bool>,
     /// The start of a range selection.
     anchor: StoredValue<Option<String>>,

@@ -151,7 +151,7 @@ fn item_data(bytes: Vec<u8>, truncated: bool) -> ZnodeData {
 
 /// Returns the beginning of the item's data, which is all that the stream has. The data is empty if
 /// the item is gone.
-fn preview_data(item: Option<&Item>) -> ZnodeData {
+pub(super) fn preview_data(item: Option<&Item>) -> ZnodeData {
     let preview = item.map(|item| item.preview.0.clone()).unwrap_or_default();
     let size = item.map_or(0, |item| item.size as usize);
 

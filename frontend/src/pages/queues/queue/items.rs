@@ -1,104 +1,172 @@
 //! The table of the items in a queue, or of its dead letters.
 
 use leptos::prelude::*;
-use zooscope_protocol::stream::view::QueueDetail;
 use zooscope_protocol::text::duration::{Bound, Elapsed};
-use zooscope_protocol::{Finding, Item, Timestamp};
+use zooscope_protocol::{Finding, Item, Severity, Timestamp, ZnodePath};
 
 use crate::browser::{closest_target, has_modifier};
 use crate::components::{
     Icon, Lines, ListHandle, ListState, absence_state, age, countdown, duration, dynamic,
     empty_state, item_button, latest, level_mark, level_of, live_data_text, loading_state,
-    local_and_utc, name_text, no_matches, path_suffix, requeue_button, session_cell, text_of,
+    local_and_utc, name_text, no_matches, path_suffix, requeue_button, session_cell, skeleton,
+    text_of, when,
 };
-use crate::format::{Level, escape_invisible, format_preview, format_size, or_unknown};
+use crate::format::{DataFormat, Level, escape_invisible, format_preview, or_unknown};
 use crate::pages::queues::queue::context::{QueueContext, SelectionMode};
+use crate::pages::queues::queue::counts::{count_by, search_notes};
+use crate::pages::queues::queue::item_panel::preview_data;
 use crate::pages::queues::queue::menu::menu_button;
-use crate::pages::queues::queue::selection_bar::{
-    FILTER_KEY, filter_text, item_matches, selection_bar,
-};
-use crate::panels::list::{MAX_ROWS, RowCount, Table, grid, load_more_rows};
+use crate::pages::queues::queue::search::{FILTER_KEY, Matches};
+use crate::pages::queues::queue::selection_bar::{all_items_buttons, selection_bar};
+use crate::panels::list::{RowCount, Table, grid, load_more_rows, truncated_note};
 use crate::router::Router;
 use crate::state::Stream;
 use crate::text;
 
+/// What the rows of one list have in common.
+#[derive(Clone, Copy)]
+struct ItemTable {
+    context: QueueContext,
+    /// The queue of the page. In its tab *Dead letters*, `context` is another queue.
+    page_queue: StoredValue<ZnodePath>,
+    open_item: Memo<Option<String>>,
+    findings: Memo<Vec<Finding>>,
+    has_dead_letters: bool,
+    has_priorities: Memo<bool>,
+    has_attempts: Memo<bool>,
+}
+
+/// The page around a list of items.
+#[derive(Clone, Copy)]
+pub(super) struct ListPage {
+    pub(super) queue: StoredValue<ZnodePath>,
+    pub(super) open_item: Memo<Option<String>>,
+    /// Whether the list may have the dead letters of other queues.
+    pub(super) is_shared: Memo<bool>,
+}
+
 /// Renders the table of items. `has_dead_letters` says that the listed items are themselves dead
 /// letters.
-pub(super) fn item_list(
-    context: QueueContext,
-    open_item: Memo<Option<String>>,
-    has_dead_letters: bool,
-) -> AnyView {
-    let router = expect_context::<Router>();
-    let sampled = context.sampled;
-    let limit = sampled.limit;
-    let findings = sampled.select(|detail| {
-        detail
-            .queue
-            .as_ref()
-            .map(|queue| queue.findings.clone())
-            .unwrap_or_default()
-    });
-    let filter = Memo::new(move |_| filter_text(router).to_lowercase());
+pub(super) fn item_list(context: QueueContext, page: ListPage, has_dead_letters: bool) -> AnyView {
+    let QueueContext {
+        sampled, search, ..
+    } = context;
+
+    // A column stays once an item has had a value for it.
+    let has_column = move |has_value: fn(&Item) -> bool| {
+        Memo::new(move |before: Option<&bool>| {
+            let any_has_value = |items: &[Item]| items.iter().any(has_value);
+            !has_dead_letters
+                && (before == Some(&true) || context.listed(any_has_value) == Some(true))
+        })
+    };
+    let table = ItemTable {
+        context,
+        page_queue: page.queue,
+        open_item: page.open_item,
+        findings: sampled.select(|detail| {
+            let findings = detail.queue.as_ref().map(|queue| queue.findings.clone());
+            findings.unwrap_or_default()
+        }),
+        has_dead_letters,
+        has_priorities: has_column(|item| item.priority.is_some()),
+        has_attempts: has_column(|item| item.attempts.is_some()),
+    };
 
     let keys = Memo::new(move |_| {
-        let filter = filter.read();
-        let matching = |detail: &QueueDetail| {
-            let items = detail
-                .items
-                .iter()
-                .filter(|item| item_matches(item, &filter));
-            items.map(|item| item.name.clone()).collect::<Vec<_>>()
-        };
-        sampled.inspect(matching).unwrap_or_default()
+        let names = |items: &[Item]| Vec::from_iter(items.iter().map(|item| item.name.clone()));
+        context.listed(names).unwrap_or_default()
     });
+    let count = move || RowCount {
+        loaded: keys.with(Vec::len),
+        total: search
+            .found(|found| found.page.total as u32)
+            .unwrap_or_else(|| context.depth()),
+    };
 
-    let loaded = sampled.select(|detail: &QueueDetail| detail.items.len());
+    // The live list and the filtered list each have their own limit.
     let handle = ListHandle::new();
-    let depth = move || context.queue.read().as_ref().map_or(0, |queue| queue.depth);
-    load_more_rows(limit, handle, move || RowCount {
-        loaded: loaded.get(),
-        total: depth(),
-    });
+    for (limit, is_filtered) in [(sampled.limit, false), (search.limit, true)] {
+        load_more_rows(limit, handle, move || {
+            match search.is_filtered() == is_filtered {
+                true => count(),
+                false => RowCount {
+                    loaded: 0,
+                    total: 0,
+                },
+            }
+        });
+    }
 
-    // With a filter, load as many items as possible.
-    Effect::new(move || {
-        if !filter.read().is_empty() && limit.get_untracked() < MAX_ROWS {
-            limit.set(MAX_ROWS);
-        }
-    });
-
+    let is_empty = sampled.select(|detail| detail.items.is_empty());
     let state = Memo::new(move |_| match keys.with(Vec::len) {
         _ if sampled.is_loading() => ListState::Loading,
-        0 if loaded.get() == 0 => ListState::Empty,
+        _ if is_empty.get() => ListState::Empty,
+        _ if search.is_filtered() && search.error().is_some() => ListState::NoMatch,
         0 => ListState::NoMatch,
         _ => ListState::Rows,
     });
 
-    let row = move |name, index| item_row(context, keys, name, index, open_item, findings);
+    let row = move |name, index| item_row(table, name, index);
     let list = move || match state.get() {
         ListState::Loading => loading_state(*sampled.view, 6),
-        ListState::NoMatch => no_matches(FILTER_KEY),
+        ListState::NoMatch => untrack(|| no_matching_items(context)),
         ListState::Empty => empty_queue(has_dead_letters),
         ListState::Rows => {
-            let head = table_head(context, keys, has_dead_letters);
             let table = Table {
                 class: "t-items",
                 lines: Lines::ByWidth,
                 label: "Items in processing order",
-                head,
+                head: table_head(table, keys),
             };
             grid(handle, table, keys, row)
         }
     };
 
-    let truncated = move || {
-        let is_truncated = !filter.read().is_empty() && depth() as usize > loaded.get();
-        let note = is_truncated.then(|| text::searched_items(loaded.get(), depth()))?;
-        Some(view! { <p class="footnote">{note}</p> })
-    };
+    view! {
+        {when(move || page.is_shared.get(), move || shared_note(context))}
+        {search_notes(search)}
+        <div class="item-counts">{count_by(search)} {all_items_buttons(context, page.is_shared)}</div>
+        {selection_bar(context)}
+        {dynamic(list)}
+        {dynamic(move || truncated_note(count()))}
+    }
+    .into_any()
+}
 
-    view! { {selection_bar(context)} {dynamic(list)} {dynamic(truncated)} }.into_any()
+fn shared_note(context: QueueContext) -> AnyView {
+    let directory = context.path.with_value(ToString::to_string);
+    view! {
+        <p class="item-note warn" data-testid="shared-dead-letters">
+            <code>{directory}</code>
+            " may also hold the dead letters of other queues. The list, its counts and its actions include them."
+        </p>
+    }
+    .into_any()
+}
+
+/// Renders the placeholder for a filter without rows. It says that nothing matches only if the
+/// server has decided every item.
+fn no_matching_items(context: QueueContext) -> AnyView {
+    let search = context.search;
+    let has_failed = Memo::new(move |_| search.error().is_some());
+    let is_exact = Memo::new(move |_| search.matches.get().map(Matches::is_exact));
+
+    dynamic(move || match is_exact.get() {
+        Some(true) => no_matches(FILTER_KEY),
+        Some(false) => empty_state(
+            Icon::SEARCH,
+            "No match so far",
+            "Some items could not be checked.",
+        ),
+        None if has_failed.get() => empty_state(
+            Icon::SEARCH,
+            "The filter was not applied",
+            text::ITEM_FILTER_SYNTAX,
+        ),
+        None => skeleton(6),
+    })
+    .into_any()
 }
 
 /// Renders the placeholder for a queue without items. Reactive.
@@ -122,21 +190,26 @@ fn empty_queue(is_dead_letter_queue: bool) -> AnyView {
     }
 }
 
-fn table_head(
-    context: QueueContext,
-    keys: Memo<Vec<String>>,
-    is_dead_letter_queue: bool,
-) -> AnyView {
+fn table_head(table: ItemTable, keys: Memo<Vec<String>>) -> AnyView {
+    let context = table.context;
     let all = Memo::new(move |_| {
         keys.with(|keys| {
             !keys.is_empty() && keys.iter().all(|name| context.selection.is_selected(name))
         })
     });
 
-    let (preview, taken) = if is_dead_letter_queue {
-        ("Reason", "Moved here")
+    let toggle_all = move |_| {
+        untrack(|| context.listed(|items| context.selection.toggle_all(items)));
+    };
+
+    let title = |class: &'static str, title: &'static str| {
+        view! { <span class=class role="columnheader">{title}</span> }.into_any()
+    };
+    let (age, details) = if table.has_dead_letters {
+        let moved = title("c-moved right", "Moved");
+        ("Age", (moved, title("c-reason", "Reason")).into_any())
     } else {
-        ("Data", "Taken by")
+        ("Waiting", title("c-taken", "Taken by"))
     };
 
     view! {
@@ -148,37 +221,43 @@ fn table_head(
                     title="Select all visible items"
                     data-testid="mark-all"
                     prop:checked=all
-                    on:change=move |_| context.selection.toggle_all(&untrack(|| context.visible_items(keys)))
+                    on:change=toggle_all
                 />
             </span>
             <span class="c-name" role="columnheader">"Item"</span>
-            <span class="c-taken" role="columnheader">{taken}</span>
-            <span class="c-age right" role="columnheader">"Age"</span>
-            <span class="c-size right" role="columnheader">"Size"</span>
-            <span class="c-preview" role="columnheader">{preview}</span>
+            {title("c-age right", age)}
+            {when(move || table.has_priorities.get(), move || title("c-priority right", "Priority"))}
+            {when(move || table.has_attempts.get(), move || title("c-attempts right", "Attempts"))}
+            {details}
+            {title("c-preview", "Data")}
             <span class="c-action" role="columnheader"><span class="hidden-label">"Action"</span></span>
         </div>
     }
     .into_any()
 }
 
-/// Returns the start of the item's data or, for a dead letter, the reason why it was moved.
+/// Returns the start of the item's data as one line, decoded as in the item's panel.
 fn data_preview(item: &Item) -> String {
-    match &item.dead_letter_origin {
-        Some(origin) => escape_invisible(&origin.reason),
-        None if !item.has_stat() => "no read access".to_owned(),
-        None => format_preview(&item.preview.0),
+    if !item.has_stat() {
+        return "no read access".to_owned();
+    }
+
+    let data = preview_data(Some(item)).decoded();
+    match data.formats().first().copied() {
+        None | Some(DataFormat::Text(_) | DataFormat::Hex | DataFormat::Base64) => {
+            format_preview(&data.bytes)
+        }
+        Some(format) => format_preview(data.render(format, Item::PREVIEW_BYTES).as_bytes()),
     }
 }
 
-fn item_row(
-    context: QueueContext,
-    keys: Memo<Vec<String>>,
-    name: String,
-    index: Signal<usize>,
-    open_item: Memo<Option<String>>,
-    findings: Memo<Vec<Finding>>,
-) -> AnyView {
+fn item_row(table: ItemTable, name: String, index: Signal<usize>) -> AnyView {
+    let ItemTable {
+        context,
+        open_item,
+        findings,
+        ..
+    } = table;
     let router = expect_context::<Router>();
     let name = StoredValue::new(name);
     let item = latest(move || context.item(&name.read_value()));
@@ -195,8 +274,8 @@ fn item_row(
 
     let is_selected = Memo::new(move |_| context.selection.is_selected(&name.read_value()));
     let select = move |mode: SelectionMode| {
-        let order = untrack(|| context.visible_items(keys));
-        context.selection.toggle(&name.read_value(), mode, &order);
+        let toggle = |order: &[Item]| context.selection.toggle(&name.read_value(), mode, order);
+        untrack(|| context.listed(toggle));
     };
 
     let handle_key = move |event: web_sys::KeyboardEvent| match event.key().as_str() {
@@ -206,14 +285,27 @@ fn item_row(
         _ => {}
     };
 
-    let size = |item: &Item| or_unknown(item.has_stat().then(|| format_size(u64::from(item.size))));
     let name = name.get_value();
+    let shown_name = item.with_untracked(|item| {
+        let letter = item.as_ref()?.dead_letter_origin.as_ref()?;
+        Some(letter.origin.name().to_owned())
+    });
+    let shown_name = shown_name.unwrap_or_else(|| name.clone());
+
+    let worst = worst_finding(name.clone(), findings);
+    let is_stuck = Memo::new(move |_| {
+        let worst = worst.read();
+        worst
+            .as_ref()
+            .is_some_and(|(severity, _)| *severity >= Severity::Warn)
+    });
 
     view! {
         <div
             class="row"
             class:chosen=is_chosen
             class:marked=is_selected
+            class:stuck=is_stuck
             role="row"
             tabindex="0"
             data-row=""
@@ -228,23 +320,24 @@ fn item_row(
             }
             on:keydown=handle_key
         >
-            {selection_cell(&name, is_selected, select)}
+            {selection_cell(&shown_name, is_selected, select)}
             <span class="c-name mono" role="gridcell">
-                {finding_mark(name.clone(), findings)}
-                {name_text(&name)}
-                {dynamic(move || item.read().as_ref().map(item_chips))}
+                {finding_mark(worst)}
+                {name_text(&shown_name)}
+                {dynamic(move || item.read().as_ref().map(|item| item_chips(item, &table.page_queue.read_value())))}
             </span>
-            <span class="c-taken" role="gridcell">{taken_by(item)}</span>
             <span class="c-age right" role="gridcell">
                 {duration(move || item.read().as_ref().map(item_age), || Level::Ok)}
                 <span class="only-narrow quiet">" ago"</span>
             </span>
-            <span class="c-size right num" role="gridcell">{text_of(item, size)}</span>
-            <span class="c-preview mono soft" role="gridcell">
+            {when(move || table.has_priorities.get(), move || number_cell("c-priority right num", text_of(item, priority)))}
+            {when(move || table.has_attempts.get(), move || number_cell("c-attempts right num", text_of(item, attempts)))}
+            {if table.has_dead_letters { dead_letter_cells(item) } else { consumer_cell(item) }}
+            <span class="c-preview mono" role="gridcell">
                 <span class="cut">{live_data_text(text_of(item, data_preview))}</span>
             </span>
             <span class="c-action" role="gridcell">
-                {primary_action(context, item)}
+                {when(move || is_stuck.get(), move || primary_action(context, item))}
                 {menu_button(context, name.clone())}
             </span>
         </div>
@@ -284,9 +377,9 @@ fn selection_cell(
     .into_any()
 }
 
-/// Renders the icon of the worst finding about an item.
-fn finding_mark(name: String, findings: Memo<Vec<Finding>>) -> impl IntoView {
-    let worst = Memo::new(move |_| {
+/// Returns the severity and the sentence of the worst finding about an item.
+fn worst_finding(name: String, findings: Memo<Vec<Finding>>) -> Memo<Option<(Severity, String)>> {
+    Memo::new(move |_| {
         let findings = findings.read();
         let is_affected =
             |finding: &&Finding| finding.members.iter().any(|member| member.name() == name);
@@ -294,20 +387,20 @@ fn finding_mark(name: String, findings: Memo<Vec<Finding>>) -> impl IntoView {
             .iter()
             .filter(is_affected)
             .max_by_key(|finding| finding.severity);
-        worst.map(|finding| (level_of(finding.severity), finding.statement.to_string()))
-    });
+        worst.map(|finding| (finding.severity, finding.statement.to_string()))
+    })
+}
 
+fn finding_mark(worst: Memo<Option<(Severity, String)>>) -> impl IntoView {
     dynamic(move || {
-        worst.get().map(|(level, sentence)| {
+        worst.get().map(|(severity, sentence)| {
+            let level = level_of(severity);
             view! { <span title=text::plain(&sentence) data-testid="member-finding">{level_mark(level)}</span> }
         })
     })
 }
 
-fn item_chips(item: &Item) -> impl IntoView + use<> {
-    let priority = item.priority.map(|priority| {
-        view! { <span class="chip priority">"priority " {priority}</span> }
-    });
+fn item_chips(item: &Item, page_queue: &ZnodePath) -> impl IntoView + use<> {
     let delay = item.not_before.map(delay_chip);
     let messages = item.messages.map(|messages| {
         view! { <span class="chip" title="The preview shows the first one">{messages.to_string()}</span> }
@@ -317,17 +410,24 @@ fn item_chips(item: &Item) -> impl IntoView + use<> {
         view! { <span class="chip only-narrow" title=session.to_string()>"taken"</span> }
     });
 
-    let from = item.dead_letter_origin.as_ref().map(|letter| {
-        let from = path_suffix(letter.queue.as_str());
-        view! { <span class="chip" title=letter.origin.to_string()>"From " {from}</span> }
-    });
+    let letter = item.dead_letter_origin.as_ref();
+    let from = letter
+        .filter(|letter| letter.queue != *page_queue)
+        .map(|letter| {
+            let from = path_suffix(letter.queue.as_str());
+            view! { <span class="chip" title=letter.origin.to_string()>"From " {from}</span> }
+        });
 
-    view! { {taken} {priority} {delay} {messages} {from} }
+    view! { {taken} {delay} {messages} {from} }
 }
 
-/// Returns the age of an item. Without a stat that is a lower bound, because the console only knows
-/// when it first saw the item.
+/// Returns the age of an item, or of the item that a dead letter was. Without a stat that is a
+/// lower bound, because the console only knows when it first saw the item.
 fn item_age(item: &Item) -> Elapsed {
+    if let Some(letter) = &item.dead_letter_origin {
+        return Elapsed::running(letter.created, Bound::Exact);
+    }
+
     let bound = if item.has_stat() {
         Bound::Exact
     } else {
@@ -336,21 +436,46 @@ fn item_age(item: &Item) -> Elapsed {
     Elapsed::running(item.created, bound)
 }
 
-/// The consumer of an item, or the age of a dead letter.
-fn taken_by(item: Memo<Option<Item>>) -> impl IntoView {
+fn priority(item: &Item) -> String {
+    or_unknown(item.priority.map(|priority| priority.to_string()))
+}
+
+fn attempts(item: &Item) -> String {
+    or_unknown(item.attempts.map(|attempts| attempts.to_string()))
+}
+
+fn number_cell(class: &'static str, number: Signal<String>) -> AnyView {
+    view! { <span class=class role="gridcell">{number}</span> }.into_any()
+}
+
+/// Renders when and why a dead letter was moved.
+fn dead_letter_cells(item: Memo<Option<Item>>) -> AnyView {
+    let moved = Memo::new(move |_| Some(item.read().as_ref()?.dead_letter_origin.as_ref()?.at));
+    let reason = text_of(item, |item| {
+        let letter = item.dead_letter_origin.as_ref();
+        or_unknown(letter.map(|letter| escape_invisible(&letter.reason)))
+    });
+
+    view! {
+        <span class="c-moved right" role="gridcell">{dynamic(move || moved.get().map(age))}</span>
+        <span class="c-reason soft" role="gridcell" title=reason>{reason}</span>
+    }
+    .into_any()
+}
+
+fn consumer_cell(item: Memo<Option<Item>>) -> AnyView {
     let taken_by = Memo::new(move |_| {
         item.read()
             .as_ref()
             .and_then(|item| Some((item.taken_by?, item.owner.clone().or(item.client.clone()))))
     });
 
-    let set_aside = Memo::new(move |_| Some(item.read().as_ref()?.dead_letter_origin.as_ref()?.at));
+    let consumer = move || {
+        let (session, owner) = taken_by.get()?;
+        Some(session_cell(session, owner.as_deref()))
+    };
 
-    dynamic(move || match (taken_by.get(), set_aside.get()) {
-        (Some((session, owner)), _) => session_cell(session, owner.as_deref()),
-        (None, Some(at)) => age(at).into_any(),
-        (None, None) => view! { <span class="quiet">"waiting"</span> }.into_any(),
-    })
+    view! { <span class="c-taken" role="gridcell">{dynamic(consumer)}</span> }.into_any()
 }
 
 fn delay_chip(at: Timestamp) -> impl IntoView {

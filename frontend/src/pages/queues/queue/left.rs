@@ -14,7 +14,7 @@ use crate::components::{
 };
 use crate::format::{format_latency, member_name, or_unknown};
 use crate::pages::queues::queue::context::QueueContext;
-use crate::pages::queues::queue::selection_bar::filter_text;
+use crate::pages::queues::queue::search::filter_text;
 use crate::panels::list::{Column, Row, Table, cells, column_titles, grid, row_attributes};
 use crate::panels::queue_timeline::QueuePicture;
 use crate::router::Router;
