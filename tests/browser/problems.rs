@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use harness::browser::Browser;
-use harness::console::CLUSTER;
+use harness::console::{CLUSTER, Console};
 use harness::demo::wait_for_problem;
-use harness::zookeeper::options;
+use harness::zookeeper::{self, options};
 use harness::{Fixture, ObjectState, Peer, eventually};
 use serde_json::json;
 use zooscope_protocol::history::problem::ProblemRow;
@@ -582,6 +582,38 @@ async fn poison_item_is_fixed_from_its_row() {
         .await;
     assert_eq!(letters[0].preview.0, b"poison".as_slice());
     browser.wait_until_gone(&open_row).await;
+    browser.close().await;
+}
+
+#[tokio::test]
+async fn queue_above_the_listing_limit_offers_parking() {
+    /// The message `x` in the format of Curator's queues.
+    const ITEM: &[u8] = b"\0\x01\0\x01\x01\0\0\0\x01x\x02";
+
+    let server = zookeeper::start(options()).await;
+    let connect = server.connect();
+    let client = zookeeper::client(&connect).await;
+    zookeeper::create_children(&client, "/events", "queue-0000", 5_500, ITEM).await;
+
+    let config = format!(
+        "[[cluster]]\nname = '{CLUSTER}'\nzookeeper = '{connect}'\njute_maxbuffer = 100000"
+    );
+    let console = Console::start_configured(&config).await;
+    console.wait_until_live(harness::TIMEOUT).await;
+
+    let browser = Browser::start().await;
+    open_screen(&browser, &console, "queue?path=/events").await;
+    browser
+        .wait_for_text(
+            "[data-testid=queue-headline]",
+            "Consumers may be losing items",
+        )
+        .await;
+
+    browser.click("park-button").await;
+    browser
+        .wait_for_attribute("[data-testid=job-plan]", "data-count", "3100")
+        .await;
     browser.close().await;
 }
 

@@ -16,7 +16,8 @@ use zooscope_protocol::{
 use crate::components::{CopyButton, dynamic};
 use crate::router::Router;
 use crate::state::{
-    ClusterState, Reviews, Toasts, expected_item, expected_member, expected_node, use_view, views,
+    ClusterState, Review, Reviews, Toasts, expected_item, expected_member, expected_node, use_view,
+    views,
 };
 use crate::{api, text};
 
@@ -85,6 +86,11 @@ const DEAD_LETTER: ActionButton = ActionButton {
     testid: "dead-letter-button",
     permission: Permission::DeadLetter,
     shortcut: None,
+};
+const PARK: ActionButton = ActionButton {
+    label: "Park newest items…",
+    testid: "park-button",
+    ..DEAD_LETTER
 };
 const GIVE_BACK: ActionButton = ActionButton {
     testid: "give-back-button",
@@ -417,6 +423,7 @@ pub(crate) fn fix_button(fix: &Fix, problem: Memo<Option<ProblemRow>>) -> Option
         FixKind::Fix => FIX,
         FixKind::DeadLetter => DEAD_LETTER,
         FixKind::GiveBack => GIVE_BACK,
+        FixKind::Park => PARK,
         FixKind::Dismiss => return None,
     };
 
@@ -430,6 +437,14 @@ pub(crate) fn fix_button(fix: &Fix, problem: Memo<Option<ProblemRow>>) -> Option
         move || target().map(|target| target.path),
         || None,
         move |reviews| {
+            if let Some(job) = untrack(|| problem.read().as_ref()?.fix.as_ref()?.job()) {
+                let cluster = untrack(|| router.cluster());
+                reviews
+                    .open
+                    .set(Some(Review::new_job(cluster, scope.clone(), job)));
+                return;
+            }
+
             let Some((action, target)) = untrack(|| action().zip(target())) else {
                 return;
             };

@@ -1,8 +1,9 @@
 //! The sentences on the page of a queue, and the story of an item.
 
+use zooscope_protocol::finding::items::several_poison_items;
 use zooscope_protocol::history::TimeBounds;
 use zooscope_protocol::history::item_history::{ItemAction, LeftItem};
-use zooscope_protocol::{ActionKind, Queue, QueueKind, QueueState, Timestamp};
+use zooscope_protocol::{ActionKind, FindingCode, Queue, QueueKind, QueueState, Timestamp};
 
 use crate::format::{format_duration, identity_name, short_session};
 use crate::text::many;
@@ -14,7 +15,14 @@ pub const ONLY_NAMES_SEARCHED: &str = "Items that left cannot be found by their 
 pub fn queue_sentence(queue: &Queue) -> String {
     let sentence = match queue.state {
         Some(QueueState::Stuck) => "One item is stuck",
-        Some(QueueState::PoisonItem) => "One item keeps coming back",
+        Some(QueueState::PoisonItem) => {
+            let findings = queue.findings.iter();
+            let count = findings
+                .filter(|it| it.code() == FindingCode::PoisonLoop)
+                .count();
+            return several_poison_items(count)
+                .unwrap_or_else(|| "One item keeps coming back".to_owned());
+        }
         Some(QueueState::Stopped) => "No item is leaving this queue",
         Some(QueueState::FallingBehind) => "Items arrive faster than they leave",
         Some(QueueState::OverLimit) => "This queue is over its limit",

@@ -326,7 +326,7 @@ impl Notification {
             explanation: self
                 .code
                 .filter(|_| self.until.is_none())
-                .map(FindingCode::explanation),
+                .map(|code| finding.map_or_else(|| code.explanation(), Finding::explanation)),
             fact: finding.and_then(|finding| finding.statement.fact()),
             note: finding.and_then(|finding| finding.note.as_deref()),
             since: self.since,

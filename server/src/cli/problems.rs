@@ -6,6 +6,7 @@ use zooscope_protocol::cluster::startup::StartCheck;
 use zooscope_protocol::fact::limit::LessonState;
 use zooscope_protocol::finding::FindingRole;
 use zooscope_protocol::history::problem::{ProblemClient, ProblemList, ProblemRow, ProblemState};
+use zooscope_protocol::text::escape::quote_for_shell;
 use zooscope_protocol::{Finding, Severity, Timestamp, ZnodePath};
 
 use super::terminal::{Stream, Tone, hang, pad, width};
@@ -112,7 +113,7 @@ fn describe_problem(problem: &ProblemRow, explain: bool, now: Timestamp) -> Stri
     };
 
     let note = problem.finding.note.as_ref();
-    let explanation = explain.then(|| problem.finding.code().explanation());
+    let explanation = explain.then(|| problem.finding.explanation());
     let paragraphs = [
         Some(title),
         Some(sentence),
@@ -127,6 +128,7 @@ fn describe_problem(problem: &ProblemRow, explain: bool, now: Timestamp) -> Stri
         queue_state(problem),
         other_locks(problem),
         election_hint(problem),
+        parking_hint(problem),
         note.map(|note| format!("Note: {note}")),
         explanation
             .as_ref()
@@ -211,6 +213,16 @@ fn election_hint(problem: &ProblemRow) -> Option<String> {
             locks.join(" or ")
         )
     })
+}
+
+fn parking_hint(problem: &ProblemRow) -> Option<String> {
+    let fix = problem.fix.as_ref()?;
+    let count = fix.count?;
+    let queue = quote_for_shell(fix.path.as_str());
+
+    Some(format!(
+        "To park enough items, run `zooscope dead-letter {queue} --newest {count}`."
+    ))
 }
 
 fn clients(problem: &ProblemRow, is_waiter: bool) -> Option<String> {

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, VecDeque};
 use zooscope_protocol::{ZnodePath, Zxid};
 
 use super::script::{Form, Group, MINUTE, SECOND, Script, Verb};
-use super::server::Server;
+use super::server::{Server, timestamp};
 
 const NEVER: i64 = i64::MAX;
 /// The number of locks among which a `*` in a path chooses at random.
@@ -291,7 +291,8 @@ impl Thread {
             | Form::Producer
             | Form::Consumer
             | Form::LockingProducer
-            | Form::LockingConsumer => return,
+            | Form::LockingConsumer
+            | Form::NumberedProducer => return,
         };
 
         let session = self.session(shared);
@@ -351,6 +352,12 @@ impl Thread {
             }
             Form::Producer => {
                 server.create_numbered(directory, "entry-100-", 0, &job());
+                return true;
+            }
+            Form::NumberedProducer => {
+                let due_ms = timestamp(server.now + 30 * MINUTE).0;
+                let label = self.group.label.replace("{}", &due_ms.to_string());
+                server.create_numbered(directory, &label, 0, &job());
                 return true;
             }
             Form::LockingProducer => {

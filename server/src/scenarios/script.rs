@@ -69,6 +69,8 @@ pub(super) enum Form {
     Consumer,
     LockingProducer,
     LockingConsumer,
+    /// The producer of a hand-written queue, whose items have its label.
+    NumberedProducer,
 }
 
 #[derive(Debug, Clone)]

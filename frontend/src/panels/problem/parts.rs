@@ -251,13 +251,14 @@ fn left_over_action(problem: ProblemMemo) -> AnyView {
 }
 
 fn fix_action(problem: ProblemMemo) -> AnyView {
-    // The target is left out so that the button is not redrawn and keeps its focus. The target
-    // changes often for a poison item, an item that fails again and again, because each retry gives
-    // it a new znode.
+    // The target and the count are left out so that the button is not redrawn and keeps its focus.
+    // The target changes often for a poison item, an item that fails again and again, because each
+    // retry gives it a new znode.
     let fix = |problem: &ProblemRow| {
         let fix = problem.fix.clone()?;
         Some(Fix {
             target: None,
+            count: None,
             ..fix
         })
     };

@@ -43,6 +43,7 @@ pub use checks::target;
 pub(crate) use dead_letter::default_directory as default_dead_letters;
 pub(crate) use fix::fixes;
 pub use holder::unchecked_locks;
+pub(crate) use items::check_allowed;
 pub use left_out::check_mirrored;
 pub use messages::messages_warning;
 pub use new_children::{NewChildren, item_claim, new_children};

@@ -137,6 +137,29 @@ impl Finding {
         self.code().profile()
     }
 
+    /// Returns the documentation of the finding's code. If the console would refuse the action that
+    /// the usual fix names, the fix says what to do instead.
+    pub fn explanation(&self) -> Explanation {
+        let is_immovable = match self.statement.fact() {
+            Some(FindingFact::ConsumerDisconnected(fact)) => fact.claim.is_immovable,
+            Some(FindingFact::PoisonLoop(fact)) => fact.is_immovable,
+            Some(FindingFact::StuckHead(fact)) => fact.is_immovable,
+            Some(FindingFact::TakenLong(fact)) => fact.claim.is_immovable,
+            _ => false,
+        };
+
+        let mut explanation = self.code().explanation();
+        if is_immovable {
+            items::IMMOVABLE_ADVICE.clone_into(&mut explanation.fix);
+        }
+        explanation
+    }
+
+    /// Returns whether the finding says that a queue's consumers may be unable to list its items.
+    pub fn blocks_consumers(&self) -> bool {
+        matches!(self.statement.fact(), Some(FindingFact::ListSize(list)) if list.blocks_consumers())
+    }
+
     /// Returns the current facts in at most 25 words, without advice. Redact the finding before you
     /// call this or any other method that returns its text.
     pub fn summary(&self) -> Summary {

@@ -45,7 +45,7 @@ impl Read for ProblemRequest {
         steps.retain(|step| self.at.is_none_or(|at| step.at <= at));
 
         Ok(ProblemDetail {
-            explanation: history.row.finding.code().explanation(),
+            explanation: history.row.finding.explanation(),
             problem: history.row,
             incidents,
             steps,

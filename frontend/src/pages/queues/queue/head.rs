@@ -2,6 +2,8 @@
 //! problem.
 
 use leptos::prelude::*;
+use zooscope_protocol::finding::summary::Phrase;
+use zooscope_protocol::history::problem::ProblemRow;
 use zooscope_protocol::text::duration::{Bound, Elapsed, format_usual_claim};
 use zooscope_protocol::tree::queue::Claim;
 use zooscope_protocol::{FindingCode, QueueState, Timestamp};
@@ -88,12 +90,14 @@ pub(super) fn headline(picture: QueuePicture, own_problem: ProblemMemo) -> AnyVi
         0 | 1 => " is stuck on one item",
         _ => " has one of several stuck items",
     };
-    let sentence = move || match blocker.get() {
-        Some(name) => {
+    let harm = Memo::new(move |_| listing_harm(picture.problem.read().as_ref()?));
+    let sentence = move || match (harm.get(), blocker.get()) {
+        (Some(harm), _) => harm.into_any(),
+        (None, Some(name)) => {
             let class = format!("client {}", level_class(level.get()));
             view! { <span class=class data-testid="blocker">{name}</span> {predicate} }.into_any()
         }
-        None => text_of(sampled.queue, text::queue_sentence).into_any(),
+        (None, None) => text_of(sampled.queue, text::queue_sentence).into_any(),
     };
     let is_urgent = move || level.get() == Level::Critical;
 
@@ -123,6 +127,13 @@ pub(super) fn headline(picture: QueuePicture, own_problem: ProblemMemo) -> AnyVi
         </div>
     }
     .into_any()
+}
+
+/// Returns what a list of items above the limit does to the consumers, if that is the problem.
+fn listing_harm(problem: &ProblemRow) -> Option<String> {
+    let headline = &problem.summary.headline;
+    let has_harm = problem.finding.code() == FindingCode::ListSize && !headline.is_empty();
+    has_harm.then(|| Phrase::join(headline, Timestamp(0)))
 }
 
 /// Renders a link to the item that causes the problem. The item may be far down in the table, and
@@ -180,6 +191,14 @@ fn state_facts(picture: QueuePicture) -> AnyView {
             if problem.finding.code() == FindingCode::PoisonLoop && !picture.has_claims.get() =>
         {
             Some("An item with the same data comes back".to_owned())
+        }
+        // The headline of the page has already said what the summary's headline says.
+        Some(problem)
+            if listing_harm(problem).is_some()
+                || picture.sampled.items_with(FindingCode::PoisonLoop).len() > 1
+                    && !problem.summary.detail.is_empty() =>
+        {
+            Some(Phrase::join(&problem.summary.detail, Timestamp(0)))
         }
         Some(problem) => Some(
             problem

@@ -23,9 +23,11 @@ use crate::state::ClusterState;
 use crate::tree::Znode;
 
 mod applications;
+mod guessed_queues;
 mod leaders;
 mod libraries;
 mod locks;
+mod queue_advice;
 mod queues;
 mod sizes;
 mod two_holders;
@@ -33,6 +35,7 @@ mod watches;
 
 pub(super) use applications::symptom_code;
 pub(crate) use locks::contended_locks;
+pub(crate) use queue_advice::{item_fix, parking_fix};
 pub(crate) use queues::{claim_limit, pause_limit, pause_stall};
 
 /// A check appends the findings that it detects. Their order does not matter, because they are

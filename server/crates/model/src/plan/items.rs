@@ -205,7 +205,7 @@ pub(super) fn check_size(znode: &Znode) -> Result<(), Refusal> {
 
 /// Refuses queues of other applications, queues whose actions are switched off, and directories
 /// that only look like a queue.
-pub(super) fn check_allowed(
+pub(crate) fn check_allowed(
     state: &ClusterState,
     path: &ZnodePath,
     queue: &DetectedQueue,

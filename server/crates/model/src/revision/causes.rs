@@ -480,6 +480,7 @@ fn precedence(finding: &Finding) -> impl Ord + use<> {
     };
 
     (
+        !finding.blocks_consumers(),
         !is_explanation,
         is_routine(finding),
         Reverse(severity),

@@ -13,10 +13,11 @@ use zooscope_protocol::{
     Action, Bytes, Finding, FindingCode, FindingScope, Member, Target, ZnodePath,
 };
 
-use super::{Query, deadlocks, lock_member, protection};
+use super::{Query, deadlocks, lock_member};
+use crate::judge::findings::{item_fix, parking_fix};
 use crate::judge::holds::JudgedLock;
 use crate::learn::released_holders::ReleasedHolder;
-use crate::plan::{assess, fixes, is_item_away, plan_following, target};
+use crate::plan::{assess, fixes, target};
 use crate::recognize::queue_items::item_data;
 use crate::revision::{Group, Revision};
 
@@ -387,7 +388,11 @@ fn lock_fix(revision: &Revision, path: &ZnodePath, finding: &Finding) -> Option<
     match finding.profile().fix? {
         FixKind::Release if !is_release_advisable(state, path, finding) => None,
         FixKind::Release => release(revision, path, finding.members.first()?),
-        FixKind::Fix | FixKind::DeadLetter | FixKind::GiveBack | FixKind::Dismiss => None,
+        FixKind::Fix
+        | FixKind::DeadLetter
+        | FixKind::GiveBack
+        | FixKind::Dismiss
+        | FixKind::Park => None,
     }
 }
 
@@ -417,49 +422,14 @@ fn release(revision: &Revision, lock: &ZnodePath, holder: &ZnodePath) -> Option<
 
 fn queue_fix(revision: &Revision, path: &ZnodePath, finding: &Finding) -> Option<Fix> {
     let state = revision.full();
-    let item = finding.members.first()?;
-    if protection(revision, path, &state.queue(path)?.recipe).is_some() {
-        return None;
+    let member = finding.members.first()?;
+
+    match finding.profile().fix? {
+        // The count would reveal how many items are hidden.
+        FixKind::Park if revision.hidden_children(member) > 0 => None,
+        FixKind::Park => parking_fix(state, path),
+        kind => item_fix(state, path, member, kind),
     }
-
-    let kind = finding.profile().fix?;
-    let target = match kind {
-        FixKind::DeadLetter => returning_target(state, path, item)?,
-        FixKind::GiveBack => target(item.clone(), state.tree.get(item)?),
-        FixKind::Release | FixKind::Fix | FixKind::Dismiss => return None,
-    };
-
-    let is_possible = |fix: &Fix| {
-        fix.action().is_some_and(|action| {
-            is_item_away(state, &action) || plan_following(state, "", &action).is_ok()
-        })
-    };
-
-    let plain = new_fix(kind, path, Some(target));
-    let forced = (kind == FixKind::GiveBack).then(|| Fix {
-        force: true,
-        ..plain.clone()
-    });
-    std::iter::once(plain).chain(forced).find(is_possible)
-}
-
-/// Returns the target for an action on a returning item. While the item has no znode, the action
-/// identifies it by its last znode.
-fn returning_target(state: &Revision, queue: &ZnodePath, item: &ZnodePath) -> Option<Target> {
-    if let Some(znode) = state.tree.get(item) {
-        return Some(target(item.clone(), znode));
-    }
-
-    let items = state.observations.returning_items(queue)?;
-    let mut items = items.returning(state.thresholds.returns, state.at);
-    let last = items.find(|other| &*other.znode.name == item.name())?;
-
-    Some(Target {
-        path: item.clone(),
-        czxid: last.znode.czxid,
-        version: 0,
-        session: None,
-    })
 }
 
 fn new_fix(kind: FixKind, path: &ZnodePath, target: Option<Target>) -> Fix {
@@ -468,5 +438,6 @@ fn new_fix(kind: FixKind, path: &ZnodePath, target: Option<Target>) -> Fix {
         path: path.clone(),
         target,
         force: false,
+        count: None,
     }
 }

@@ -14,7 +14,7 @@ use crate::revision::Revision;
 
 /// The findings that decide the state of a queue, each with the minimum severity at which it does.
 /// The first entry that applies wins.
-const FAULTS: [(FindingCode, Severity, QueueState); 9] = [
+const FAULTS: [(FindingCode, Severity, QueueState); 11] = [
     (FindingCode::TakenLong, Severity::Info, QueueState::Stuck),
     (FindingCode::BlockedQueue, Severity::Info, QueueState::Stuck),
     (
@@ -25,6 +25,11 @@ const FAULTS: [(FindingCode, Severity, QueueState); 9] = [
     (FindingCode::NoConsumer, Severity::Info, QueueState::Stopped),
     (FindingCode::Backlog, Severity::Warn, QueueState::Stopped),
     (FindingCode::StuckHead, Severity::Info, QueueState::Stuck),
+    (
+        FindingCode::ListSize,
+        Severity::Critical,
+        QueueState::OverLimit,
+    ),
     (
         FindingCode::QueueGrows,
         Severity::Info,
@@ -39,6 +44,11 @@ const FAULTS: [(FindingCode, Severity, QueueState); 9] = [
         FindingCode::ItemWaitsLong,
         Severity::Info,
         QueueState::OverLimit,
+    ),
+    (
+        FindingCode::UnclearProgress,
+        Severity::Info,
+        QueueState::NotKnownYet,
     ),
 ];
 
@@ -65,6 +75,14 @@ pub(super) fn fault_state(revision: &Revision, findings: &[Finding]) -> Option<Q
     // An item that keeps coming back may have no znode while a consumer has it.
     let is_visible =
         |path: &ZnodePath| revision.shows(path) || revision.full().tree.get(path).is_none();
+
+    // Consumers that cannot list their queue explain all its other faults.
+    if findings
+        .iter()
+        .any(|finding| finding.blocks_consumers() && finding.paths().all(is_visible))
+    {
+        return Some(QueueState::OverLimit);
+    }
 
     FAULTS.into_iter().find_map(|(code, severity, state)| {
         let finding = findings

@@ -44,6 +44,7 @@ mod lock_plans;
 mod meanings;
 mod private_members;
 mod properties;
+mod queue_advice;
 mod queue_growth;
 mod queue_rates;
 mod queue_states;

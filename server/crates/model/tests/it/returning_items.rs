@@ -445,14 +445,19 @@ fn poison_item_is_found_by_any_kind_of_claim() {
             queue.claim
         );
 
-        let finding = expect_finding(&queue.after_claims(&[0; 6]), CODE);
+        let now = queue.after_claims(&[0; 6]);
+        let finding = expect_finding(&now, CODE);
         assert_eq!(finding.about.path(), Some(&at(queue.path)));
         assert_eq!(
             finding.members,
             [at(&queue.item.replace("{n}", "0000000000"))]
         );
 
-        let is_movable = !queue.claim.starts_with(queue.item);
+        let target = Target::from(&item(&now, queue.path, 0));
+        let is_movable =
+            try_plan(&now, &Action::DeadLetter(DeadLetter { target, to: None })).is_ok();
+        assert!(is_movable || queue.claim.starts_with(queue.item));
+
         let sentence = finding.statement.to_string();
         assert_eq!(sentence.contains("dead-letter"), is_movable, "{sentence}");
     }

@@ -103,7 +103,7 @@ fn logs_members_and_ids_are_not_queues() {
 #[test]
 fn stalled_likely_queue_is_only_an_info() {
     let revision = after_seconds(numbered("/orders/o", 0).revision(), 310);
-    let finding = expect_finding(&revision, FindingCode::NoConsumer);
+    let finding = expect_finding(&revision, FindingCode::UnclearProgress);
     assert_eq!(finding.severity, Severity::Info);
 }
 

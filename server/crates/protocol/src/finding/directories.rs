@@ -4,10 +4,10 @@ use super::definition::{FindingType, Names, Tense};
 #[cfg(test)]
 use super::examples::{SINCE, path};
 use super::period::{Period, time_to_limit};
-use super::profile::{Evidence, FindingRole, Profile};
+use super::profile::{Evidence, FindingRole, FixKind, Profile};
 use crate::Timestamp;
 use crate::fact::{FactPath, Verbatim, counted, fact};
-use crate::finding::summary::Summary;
+use crate::finding::summary::{Phrase, Summary};
 use crate::text::size::format_size;
 
 fact!(
@@ -267,11 +267,63 @@ fact!(
         pub full_in: Option<Period>,
         /// The configured `jute.maxbuffer` in bytes. `null` if the default is assumed.
         pub limit: Option<u32>,
+        /// What the limit means for the consumers. `null` unless the children are the items of a
+        /// queue.
+        #[serde(default)]
+        pub consumers: Option<ListLimitEffect>,
+        /// Whether the list is above the limit, and the console can move its newest items to the
+        /// dead letters.
+        #[serde(default)]
+        pub can_park: bool,
     }
 );
 
+fact!(
+    /// What happens to the consumers of a queue above the listing limit.
+    #[derive(Copy)]
+    pub enum ListLimitEffect {
+        /// Java consumers lose their connection at each listing. They set no claims, so they can
+        /// delete an item and never process it.
+        MayLoseItems,
+        /// Java consumers lose their connection at each listing.
+        CannotList,
+        /// The consumers use kazoo, which accepts a list of any size.
+        Unaffected,
+    }
+);
+
+impl ListSize {
+    /// Whether the list is above the limit, and belongs to a queue that may have Java consumers.
+    pub fn blocks_consumers(&self) -> bool {
+        self.percent >= 100
+            && self
+                .consumers
+                .is_some_and(|it| it != ListLimitEffect::Unaffected)
+    }
+
+    /// Returns the harm to the consumers, which an operator must read first.
+    fn headline(&self) -> Option<&'static str> {
+        match self.consumers.filter(|_| self.percent >= 100)? {
+            ListLimitEffect::MayLoseItems => Some("Consumers may be losing items"),
+            ListLimitEffect::CannotList => Some("Java consumers cannot list this queue"),
+            ListLimitEffect::Unaffected => None,
+        }
+    }
+
+    fn advice(&self) -> String {
+        let remedy = match (self.consumers, self.percent) {
+            (None, _) => "Remove children that are no longer needed",
+            (Some(_), ..100) => "Let consumers catch up",
+            (Some(_), _) if self.can_park => "Park the newest items in the dead-letter queue",
+            (Some(_), _) => "Shorten the queue with the application's own tools",
+        };
+        format!("{remedy}, or raise -Djute.maxbuffer on every Java client.")
+    }
+}
+
 impl FindingType for ListSize {
-    const PROFILE: Profile = Profile::new(FindingRole::Fault, Evidence::Tree);
+    const PROFILE: Profile =
+        Profile::new(FindingRole::Fault, Evidence::Tree).with_fix(FixKind::Park);
     const NAMES: Names = Names {
         singular: "directory near the listing limit",
         plural: "directories near the listing limit",
@@ -279,12 +331,15 @@ impl FindingType for ListSize {
     };
     const MEANING: &str = "\
         A directory's list of children has reached 70 % of the 1 MB that Java clients accept by \
-        default. Above that limit, getChildren fails and the client loses its connection, so \
-        consumers can no longer drain a queue. If your limit is different, set \
+        default. Above that limit, getChildren fails and the client loses its connection. Java \
+        consumers then cannot drain a queue, and those of Curator without a lock path delete items \
+        that they never deliver. kazoo has no such limit. If your limit is different, set \
         `cluster.jute_maxbuffer`.";
     const FIX: &str = "\
-        Let the consumers catch up. If the list is already over the limit, raise `-Djute.maxbuffer` \
-        on every client that lists the directory.";
+        Shorten the list, or raise `-Djute.maxbuffer` on every Java client that lists the directory. \
+        Above the limit, start no further Java consumers. If the console can move the queue's \
+        items, it offers to park the newest in the dead-letter queue. Bring them back in portions \
+        as the queue drains.";
 
     fn sentence(&self) -> String {
         let limit = match self.limit {
@@ -293,27 +348,38 @@ impl FindingType for ListSize {
         };
         let size = match self.percent {
             percent @ ..100 => format!("has reached {percent} % of {limit}"),
-            _ => format!("exceeds {limit}, so getChildren fails"),
+            _ => format!("exceeds {limit}, so getChildren fails in Java clients"),
         };
         let estimate = time_to_limit(self.full_in);
+        let harm = self.headline().map(|harm| format!("{harm}. "));
+        let effect = match self.consumers.filter(|_| self.percent >= 100) {
+            Some(ListLimitEffect::MayLoseItems) => {
+                " A Java consumer then loses its connection, and can delete an item without \
+                 processing it."
+            }
+            Some(ListLimitEffect::Unaffected) => " kazoo's consumers can still list it.",
+            Some(ListLimitEffect::CannotList) | None => "",
+        };
 
         format!(
-            "This directory's list of children {size}.{estimate} Let consumers catch up, or raise \
-             -Djute.maxbuffer on every client."
+            "{}This directory's list of children {size}.{estimate}{effect} {}",
+            harm.unwrap_or_default(),
+            self.advice()
         )
     }
 
     fn summary(&self, tense: Tense) -> impl Into<Summary> {
-        let percent = self.percent;
-        match tense {
-            Tense::Present => format!(
-                "This directory's list of children has reached {percent} % of the Java client's size \
-             limit."
-            ),
-            Tense::Past => format!(
-                "This directory's list of children reached {percent} % of the Java client's size \
-             limit."
-            ),
+        let size = match self.percent {
+            percent @ ..100 => format!("{} {percent} % of", tense.pick("has reached", "reached")),
+            _ => tense.pick("exceeds", "exceeded").to_owned(),
+        };
+        let detail =
+            format!("This directory's list of children {size} the Java client's size limit.");
+        let headline = self.headline().filter(|_| tense == Tense::Present);
+
+        Summary {
+            headline: Vec::from_iter(headline.map(Phrase::from)),
+            detail: vec![detail.into()],
         }
     }
 
@@ -323,6 +389,13 @@ impl FindingType for ListSize {
             percent,
             full_in,
             limit: None,
+            consumers: full_in.map(|_| ListLimitEffect::MayLoseItems),
+            can_park: false,
+        };
+        let queue = |consumers, can_park| Self {
+            consumers: Some(consumers),
+            can_park,
+            ..example(100, None)
         };
 
         vec![
@@ -330,6 +403,9 @@ impl FindingType for ListSize {
             example(80, Some(Period::Day)),
             example(90, Some(Period::Hour)),
             example(100, None),
+            queue(ListLimitEffect::MayLoseItems, true),
+            queue(ListLimitEffect::CannotList, false),
+            queue(ListLimitEffect::Unaffected, true),
             Self {
                 limit: Some(4_194_304),
                 ..example(70, None)

@@ -9,6 +9,32 @@ use crate::finding::summary::{Phrase, Summary};
 use crate::text::duration::format_usual_claim;
 use crate::{SessionId, Timestamp};
 
+/// The maximum number of items for which one queue gets findings of one type.
+pub const MAX_REPORTED_ITEMS: usize = 16;
+
+/// The advice for an item that the console would refuse to move.
+pub(super) const IMMOVABLE_ADVICE: &str = "\
+    Check the item's data and the consumer's log, and restart the consumer if it hangs. The \
+    console cannot move this item, so use the application's own tools for that.";
+
+/// Says how many items keep coming back, given the number of their findings. The text has no full
+/// stop. Returns `None` for fewer than two.
+pub fn several_poison_items(count: usize) -> Option<String> {
+    match count {
+        0 | 1 => None,
+        2..MAX_REPORTED_ITEMS => Some(format!("{count} items keep coming back")),
+        _ => Some(format!("At least {count} items keep coming back")),
+    }
+}
+
+/// Returns the advice for an item that consumers may be unable to process.
+pub(super) fn failing_item_advice(is_immovable: bool) -> &'static str {
+    match is_immovable {
+        true => IMMOVABLE_ADVICE,
+        false => "Check its data, and move it to the dead-letter queue if it cannot be processed.",
+    }
+}
+
 fact!(
     /// An item has been taken for longer than the threshold.
     pub struct TakenLong {
@@ -91,11 +117,15 @@ impl FindingType for TakenLong {
                 ConsumerActivity::Idle,
             ),
             ItemClaim::example(None, None, ConsumerActivity::Unknown),
+            ItemClaim {
+                is_immovable: true,
+                ..ItemClaim::example(None, None, ConsumerActivity::Unknown)
+            },
         ];
 
         claims
             .into_iter()
-            .zip([Some(1_800), None])
+            .zip([Some(1_800), None, None])
             .map(|(claim, usual_ms)| Self { claim, usual_ms })
             .collect()
     }
@@ -170,6 +200,9 @@ fact!(
         #[serde(default)]
         pub consumer: Option<Client>,
         pub activity: ConsumerActivity,
+        /// Whether the console would refuse to requeue the item.
+        #[serde(default)]
+        pub is_immovable: bool,
     }
 );
 
@@ -189,6 +222,9 @@ impl ItemClaim {
             ConsumerActivity::Idle => {
                 "The session is only sending pings, so the consumer is either still working or \
                  has forgotten the item."
+            }
+            ConsumerActivity::Unknown if self.is_immovable => {
+                "Check the consumer. The item will be available again when the session ends."
             }
             ConsumerActivity::Unknown => {
                 "Check the consumer. The item will be available again when it is requeued or the \
@@ -229,6 +265,7 @@ impl ItemClaim {
                 .path()
                 .map(|claim| Client::new(claim, None, session).with_address(address)),
             activity,
+            is_immovable: false,
         }
     }
 }
@@ -311,6 +348,9 @@ fact!(
         pub min_retries: u32,
         pub since: Timestamp,
         pub evidence: RetryEvidence,
+        /// Whether the console would refuse to move the item to the dead letters.
+        #[serde(default)]
+        pub is_immovable: bool,
     }
 );
 
@@ -356,12 +396,7 @@ impl FindingType for PoisonLoop {
                  adds the same data.",
             ),
         };
-        let advice = match self.evidence {
-            RetryEvidence::ClaimsBesideItem => {
-                "Check its data and the consumer's log. The console does not move the items of this queue."
-            }
-            _ => "Check its data, and move it to the dead-letter queue if it cannot be processed.",
-        };
+        let advice = failing_item_advice(self.is_immovable);
 
         format!(
             "{} {verdict} a poison item: it has been retried at least {min_retries} times since \
@@ -409,11 +444,15 @@ impl FindingType for PoisonLoop {
             min_retries: 200,
             since: SINCE,
             evidence,
+            is_immovable: false,
         };
 
         vec![
             example(RetryEvidence::Claims),
-            example(RetryEvidence::ClaimsBesideItem),
+            Self {
+                is_immovable: true,
+                ..example(RetryEvidence::ClaimsBesideItem)
+            },
             example(RetryEvidence::SameDataAtOnce),
             example(RetryEvidence::SameDataLater),
             example(RetryEvidence::SameDataUnderClaim),
@@ -428,7 +467,7 @@ fact!(
         /// The same znode was claimed again.
         Claims,
         /// The same znode was claimed again, in a queue that stores its claims in the directory of
-        /// the items. The console does not move the items of such a queue.
+        /// the items.
         ClaimsBesideItem,
         /// An item with the same data was added right after the item had left a queue without
         /// claims.

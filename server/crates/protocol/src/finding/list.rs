@@ -185,6 +185,7 @@ findings! {
     items::TakenLong,
     holders::TwoHolders,
     holders::TwoLibraries,
+    queues::UnclearProgress,
     ensemble::UnlistedZnode,
     holds::WaitingLong,
     watches::WatchesSuccessor,

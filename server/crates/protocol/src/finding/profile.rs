@@ -136,7 +136,8 @@ pub enum Figure {
     OldestItem,
 }
 
-/// The `type` of an action, or `dismiss`: see [`DismissRequest`].
+/// The `type` of an action, `dismiss` (see [`DismissRequest`]), or `park`: a `dead_letter` job for
+/// the newest items of a queue.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
@@ -146,4 +147,5 @@ pub enum FixKind {
     DeadLetter,
     GiveBack,
     Dismiss,
+    Park,
 }

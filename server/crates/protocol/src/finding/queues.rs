@@ -3,6 +3,7 @@
 use super::definition::{FindingType, Names, Tense};
 #[cfg(test)]
 use super::examples::{ITEM, SINCE, path, protection};
+use super::items::failing_item_advice;
 use super::profile::{Evidence, Figure, FindingRole, Profile, Threshold};
 use crate::Timestamp;
 use crate::fact::limit::Limit;
@@ -10,12 +11,19 @@ use crate::fact::protection::Protection;
 use crate::fact::{FactPath, Wording, counted, fact};
 use crate::finding::summary::Summary;
 
+/// The advice for a queue above the listing limit. Further consumers would fail to list it too.
+const TOO_LONG_ADVICE: &str =
+    "Java clients cannot list this many items, so shorten the queue first.";
+
 fact!(
     /// No item has left a queue for longer than the threshold.
     pub struct NoConsumer {
         pub since: Timestamp,
         pub first_item: FactPath,
         pub created: Timestamp,
+        /// Whether the queue is too long for Java consumers to list.
+        #[serde(default)]
+        pub is_too_long: bool,
         /// Why the queue should be left alone, if it belongs to another application.
         pub protection: Option<Protection>,
     }
@@ -33,8 +41,8 @@ impl FindingType for NoConsumer {
         Items are due, but none has left for twice the ordinary pause, and at least 30 seconds \
         (by default), and there is no sign of a consumer. This is critical after three times the \
         ordinary pause, and at least 5 minutes. Until five pauses are known, it only becomes a \
-        warning then. It is informational if the queue belongs to a known application or was \
-        recognised by its shape alone. To change the limits, set `thresholds.waiting_s` and \
+        warning then. It is informational if the queue belongs to a known application. \
+        To change the limits, set `thresholds.waiting_s` and \
         `thresholds.queue_s`.";
     const FIX: &str = "\
         Start a consumer, or check its log to see why it is not taking the first item. Restart \
@@ -43,7 +51,10 @@ impl FindingType for NoConsumer {
 
     fn sentence(&self) -> String {
         let Self { since, created, .. } = *self;
-        let usual = "Start a consumer, or find out why it is not taking this item.";
+        let usual = match self.is_too_long {
+            true => TOO_LONG_ADVICE,
+            false => "Start a consumer, or find out why it is not taking this item.",
+        };
         let advice = queue_advice(self.protection.as_ref(), usual);
 
         format!(
@@ -76,10 +87,15 @@ impl FindingType for NoConsumer {
             since: SINCE,
             first_item: path(ITEM),
             created: SINCE,
+            is_too_long: false,
             protection,
         };
+        let too_long = Self {
+            is_too_long: true,
+            ..example(None)
+        };
 
-        vec![example(None), example(Some(protection()))]
+        vec![example(None), example(Some(protection())), too_long]
     }
 }
 
@@ -93,6 +109,9 @@ fact!(
         pub added: u32,
         /// The number of items that left between `since` and `until`.
         pub removed: u32,
+        /// Whether the queue is too long for Java consumers to list.
+        #[serde(default)]
+        pub is_too_long: bool,
         /// Why the queue should be left alone, if it belongs to another application.
         pub protection: Option<Protection>,
     }
@@ -117,7 +136,10 @@ impl FindingType for QueueGrows {
 
     fn sentence(&self) -> String {
         let since = self.since;
-        let usual = "Add consumers, or find out why they are slow.";
+        let usual = match self.is_too_long {
+            true => TOO_LONG_ADVICE,
+            false => "Add consumers, or find out why they are slow.",
+        };
         let advice = queue_advice(self.protection.as_ref(), usual);
 
         format!(
@@ -150,6 +172,7 @@ impl FindingType for QueueGrows {
             until: Timestamp(SINCE.0 + minutes * 60_000),
             added,
             removed,
+            is_too_long: false,
             protection,
         };
 
@@ -157,6 +180,10 @@ impl FindingType for QueueGrows {
             example(10, 600, 540, None),
             example(120, 90, 60, Some(protection())),
             example(2_880, 100, 70, None),
+            Self {
+                is_too_long: true,
+                ..example(10, 600, 540, None)
+            },
         ]
     }
 }
@@ -202,6 +229,9 @@ fact!(
         /// consumer has listed the queue since this item arrived.
         #[serde(default)]
         pub may_be_unseen: bool,
+        /// Whether the console would refuse to move the item to the dead letters.
+        #[serde(default)]
+        pub is_immovable: bool,
     }
 );
 
@@ -233,8 +263,7 @@ impl FindingType for StuckHead {
             );
         }
 
-        let usual =
-            "Check its data, and move it to the dead-letter queue if it cannot be processed.";
+        let usual = failing_item_advice(self.is_immovable);
         let advice = queue_advice(self.protection.as_ref(), usual);
 
         format!(
@@ -278,13 +307,109 @@ impl FindingType for StuckHead {
             since: SINCE,
             protection,
             may_be_unseen: false,
+            is_immovable: false,
         };
         let unseen = Self {
             may_be_unseen: true,
             ..example(None)
         };
+        let immovable = Self {
+            is_immovable: true,
+            ..example(None)
+        };
 
-        vec![example(None), example(Some(protection())), unseen]
+        vec![
+            example(None),
+            example(Some(protection())),
+            unseen,
+            immovable,
+        ]
+    }
+}
+
+fact!(
+    /// Items stay in a queue whose order and way of finishing the console only guesses.
+    pub struct UnclearProgress {
+        pub observation: QueueObservation,
+        pub first_item: FactPath,
+        pub since: Timestamp,
+    }
+);
+
+fact!(
+    /// An observation that would be a fault in a queue of a known library.
+    #[derive(Copy)]
+    pub enum QueueObservation {
+        NoItemLeaves,
+        /// The first item stays while later ones leave.
+        FirstItemStays,
+        Grows,
+    }
+);
+
+impl FindingType for UnclearProgress {
+    const PROFILE: Profile = Profile::new(FindingRole::Fault, Evidence::Changes(Threshold::Queue));
+    const NAMES: Names = Names {
+        singular: "queue with unclear progress",
+        plural: "queues with unclear progress",
+        label: "unclear progress",
+    };
+    const MEANING: &str = "\
+        Items stay in a queue that was recognised by its shape alone. The console does not know in \
+        which order its consumers take items, or how they finish them. An item may not be due yet, \
+        or may be marked as done and deleted later. This is only an info.";
+    const FIX: &str = "\
+        Nothing, if the application keeps such items on purpose. If its consumers take the oldest \
+        item and delete it, set the kind of this path to queue. The console then warns.";
+
+    fn sentence(&self) -> String {
+        let since = self.since;
+        let observation = match self.observation {
+            QueueObservation::NoItemLeaves => {
+                format!("No item has left this queue since {since:#}")
+            }
+            QueueObservation::FirstItemStays => format!(
+                "{} has had the lowest number since {since:#}, while other items have left",
+                self.first_item.name()
+            ),
+            QueueObservation::Grows => format!("This queue has been growing since {since:#}"),
+        };
+
+        format!(
+            "{observation}. This may be normal: the console does not know when this application's \
+             items are due, or how it finishes them."
+        )
+    }
+
+    fn summary(&self, tense: Tense) -> impl Into<Summary> {
+        let observation = match self.observation {
+            QueueObservation::NoItemLeaves => tense.pick("No item is leaving", "No item left"),
+            QueueObservation::FirstItemStays => tense.pick(
+                "The oldest item stays while others leave",
+                "The oldest item stayed while others left",
+            ),
+            QueueObservation::Grows => tense.pick("Items accumulate", "Items accumulated"),
+        };
+        format!("{observation}, which may be normal for this application.")
+    }
+
+    fn began(&self) -> Option<Timestamp> {
+        Some(self.since)
+    }
+
+    #[cfg(test)]
+    fn examples() -> Vec<Self> {
+        let example = |observation| Self {
+            observation,
+            first_item: path(ITEM),
+            since: SINCE,
+        };
+
+        vec![
+            example(QueueObservation::NoItemLeaves),
+            example(QueueObservation::FirstItemStays),
+            example(QueueObservation::Grows),
+        ]
     }
 }
 

@@ -10,11 +10,13 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use crate::access::redact::{Reader, Redact, nothing_to_redact};
+use crate::action::job::{JobAction, JobRequest, QueueFilter, Selection};
 use crate::action::{Action, DeadLetter, GiveBack, ReturnPosition};
 use crate::fact::NameSources;
 use crate::fact::limit::Lesson;
 use crate::finding::deadlocks::DeadlockWait;
 use crate::finding::holds::{HoldStart, LongHold};
+use crate::finding::items::several_poison_items;
 use crate::finding::summary::{Phrase, Summary};
 use crate::finding::{Evidence, Explanation, FindingRole, FixKind, Harm, HarmLevel};
 use crate::history::Incident;
@@ -155,16 +157,19 @@ pub struct Fix {
     pub kind: FixKind,
     /// The lock or queue.
     pub path: ZnodePath,
-    /// The holder, the blocking znode or the item. `None` for `dismiss`.
+    /// The holder, the blocking znode or the item. `None` for `dismiss` and `park`.
     pub target: Option<Target>,
     /// Whether `give_back` needs `force`, because the consumer may still be working.
     #[serde(default)]
     pub force: bool,
+    /// For `park`, the number of items to move.
+    #[serde(default)]
+    pub count: Option<u32>,
 }
 
 impl Fix {
     /// The action that the console has checked. `None` for `dismiss`, which changes nothing in
-    /// ZooKeeper.
+    /// ZooKeeper, and for `park`, which is a [job](Self::job).
     pub fn action(&self) -> Option<Action> {
         let target = self.target.clone()?;
 
@@ -177,8 +182,21 @@ impl Fix {
                 to: ReturnPosition::Same,
                 force: self.force,
             }),
-            FixKind::Dismiss => return None,
+            FixKind::Dismiss | FixKind::Park => return None,
         })
+    }
+
+    /// The job that parks the newest items. `None` for the other kinds.
+    pub fn job(&self) -> Option<JobRequest> {
+        let newest = QueueFilter {
+            queue: self.path.clone(),
+            newest: Some(self.count?),
+            ..QueueFilter::default()
+        };
+        Some(JobRequest::new(
+            JobAction::DeadLetter {},
+            Selection::Queue(newest),
+        ))
     }
 }
 
@@ -532,10 +550,13 @@ impl Finding {
     }
 
     /// Returns whether the finding's sentence has its own advice, which replaces the standard fix
-    /// of its type. This is the case for a released holder, where the advice depends on what the
-    /// holder has done since.
+    /// of its type. The advice for a released holder depends on what the holder has done since,
+    /// and that for a long list of children on the clients that read it.
     pub fn has_own_advice(&self) -> bool {
-        self.code() == FindingCode::ReleasedHolderAlive
+        matches!(
+            self.code(),
+            FindingCode::ListSize | FindingCode::ReleasedHolderAlive
+        )
     }
 
     /// Returns whether the finding is about a lock whose holders can be named. That is not so if
@@ -604,6 +625,17 @@ impl Cause {
     /// The finding, then its symptoms.
     pub fn findings(&self) -> impl Iterator<Item = &Finding> {
         std::iter::once(&self.finding).chain(&self.symptoms)
+    }
+
+    /// Says how many items keep coming back, if this problem has several poison items. The text has
+    /// no full stop.
+    pub fn poison_count(&self) -> Option<String> {
+        let is_poison = |finding: &Finding| finding.code() == FindingCode::PoisonLoop;
+        let count = self.findings().filter(|finding| is_poison(finding)).count();
+
+        is_poison(&self.finding)
+            .then_some(count)
+            .and_then(several_poison_items)
     }
 
     /// Returns the keys of the problems that this cause replaces. A lock that is affected by this

@@ -88,7 +88,8 @@ pub enum QueueState {
     Stopped,
     /// Items leave, but more arrive.
     FallingBehind,
-    /// The queue has more items, or a longer wait, than its setting allows.
+    /// The queue has more items, or a longer wait, than its setting allows. Or it has more items
+    /// than Java clients can list.
     OverLimit,
     /// The backlog is shrinking.
     CatchingUp,

@@ -2,20 +2,24 @@
 
 use zooscope_protocol::fact::limit::{Limit, TimeLimit};
 use zooscope_protocol::fact::protection::Protection;
-use zooscope_protocol::finding::Period;
+use zooscope_protocol::finding::directories::ListLimitEffect;
 use zooscope_protocol::finding::items::{
-    ConsumerActivity, ConsumerDisconnected, ItemClaim, OrphanedClaim, PoisonLoop, RetryEvidence,
-    TakenLong,
+    ConsumerActivity, ConsumerDisconnected, ItemClaim, MAX_REPORTED_ITEMS, OrphanedClaim,
+    PoisonLoop, RetryEvidence, TakenLong,
 };
 use zooscope_protocol::finding::queues::{
-    ItemWaitsLong, NoConsumer, QueueGrows, QueueTooDeep, StuckHead,
+    ItemWaitsLong, NoConsumer, QueueGrows, QueueObservation, QueueTooDeep, StuckHead,
+    UnclearProgress,
 };
+use zooscope_protocol::finding::{FixKind, Period};
 use zooscope_protocol::{
     ClientInfo, Confidence, Finding, FindingFact, FindingScope, Item, QueueKind, Severity,
     Timestamp, ZnodePath,
 };
 
 use super::Check;
+use super::guessed_queues::{ItemSample, is_guessed};
+use super::queue_advice::{is_immovable, is_too_long, list_limit_effect};
 use crate::judge::stall::{Past, Stall, Victims};
 use crate::learn::baseline::{BaselineKey, Measure, WARN_FACTOR};
 use crate::learn::{Crawl, QueueFlow, ReturningItem};
@@ -36,9 +40,6 @@ pub(super) const CHECKS: &[Check] = &[
     poison_loop,
 ];
 
-/// The maximum number of items that are reported for one queue.
-const MAX_REPORTED: usize = 16;
-
 fn queue_finding(
     queue: &ZnodePath,
     fact: impl Into<FindingFact>,
@@ -46,6 +47,21 @@ fn queue_finding(
     members: Vec<ZnodePath>,
 ) -> Finding {
     Finding::new(fact, severity, FindingScope::Queue(queue.clone()), members)
+}
+
+/// Reports an observation that proves no fault, because the queue is only a guess.
+fn unclear_progress(
+    queue: &ZnodePath,
+    observation: QueueObservation,
+    first_item: ZnodePath,
+    since: Timestamp,
+) -> Finding {
+    let fact = UnclearProgress {
+        observation,
+        first_item: (&first_item).into(),
+        since,
+    };
+    queue_finding(queue, fact, Severity::Info, vec![first_item])
 }
 
 /// Reports claims whose items do not exist. Curator deletes an item before its claim, so such a
@@ -301,10 +317,24 @@ fn no_consumer(state: &ClusterState, found: &mut Vec<Finding>) {
             continue;
         };
 
+        let mut stall = pause_stall(state, path, queue);
+        if is_guessed(queue) && stall.stated_s.is_none() {
+            let limit_ms = stall.limit(&state.thresholds).warn_ms;
+            let is_fault = stall.ceiling > Severity::Info
+                && ItemSample::of(state, path, queue).is_neglected(limit_ms, state.at);
+            if !is_fault {
+                let observation = QueueObservation::NoItemLeaves;
+                found.push(unclear_progress(path, observation, item.path, since));
+                continue;
+            }
+        }
+
         let fact = NoConsumer {
             since,
             first_item: (&item.path).into(),
             created: item.created,
+            is_too_long: is_too_long(state, queue)
+                && list_limit_effect(queue) != ListLimitEffect::Unaffected,
             protection: hands_off(queue),
         };
 
@@ -313,7 +343,6 @@ fn no_consumer(state: &ClusterState, found: &mut Vec<Finding>) {
             .rhythm
             .last_claim
             .is_some_and(|at| at.millis_until(state.at) < state.thresholds.min_overdue_ms());
-        let mut stall = pause_stall(state, path, queue);
         if was_just_claimed {
             stall.ceiling = stall.ceiling.min(Severity::Warn);
         }
@@ -343,6 +372,13 @@ fn stuck_head(state: &ClusterState, found: &mut Vec<Finding>) {
             continue;
         };
 
+        // The consumers of an unknown queue may simply have another order.
+        if is_guessed(queue) {
+            let observation = QueueObservation::FirstItemStays;
+            found.push(unclear_progress(path, observation, item.path, since));
+            continue;
+        }
+
         // A consumer of kazoo 2.11 lists the items once, and works through that list before it
         // looks again. So it may not have seen an item that was put in front of older ones later,
         // as long as no newer item has left.
@@ -352,6 +388,7 @@ fn stuck_head(state: &ClusterState, found: &mut Vec<Finding>) {
 
         let fact = StuckHead {
             may_be_unseen,
+            is_immovable: is_immovable(state, path, &item.path, FixKind::DeadLetter),
             item: (&item.path).into(),
             since,
             protection: hands_off(queue),
@@ -381,7 +418,16 @@ fn queue_grows(state: &ClusterState, found: &mut Vec<Finding>) {
         // A stalled queue has findings of its own, and items that are not due yet are no backlog.
         let is_stalled =
             crawl.is_none() && pause_stall(state, path, queue).is_overdue(&state.thresholds);
-        if (is_stalled && !has_left_out_claims(state, queue)) || first_due(state, queue).is_none() {
+        if is_stalled && !has_left_out_claims(state, queue) {
+            continue;
+        }
+        let Some(item) = first_due(state, queue) else {
+            continue;
+        };
+
+        if is_guessed(queue) && !ItemSample::of(state, path, queue).is_mostly_waiting() {
+            let observation = QueueObservation::Grows;
+            found.push(unclear_progress(path, observation, item.path, first.at));
             continue;
         }
 
@@ -390,6 +436,7 @@ fn queue_grows(state: &ClusterState, found: &mut Vec<Finding>) {
             until: last.at,
             added: last.created.wrapping_sub(first.created),
             removed: last.deleted.wrapping_sub(first.deleted),
+            is_too_long: is_too_long(state, queue),
             protection: hands_off(queue),
         };
         found.push(queue_finding(
@@ -462,12 +509,12 @@ fn taken_long(state: &ClusterState, found: &mut Vec<Finding>) {
             .taken_items(if has_long {
                 TakenItems::MAX_SCANNED
             } else {
-                MAX_REPORTED
+                MAX_REPORTED_ITEMS
             })
             .collect();
         taken.sort_by_key(|(_, _, stat)| stat.ctime);
 
-        for (item, claim_path, stat) in taken.into_iter().take(MAX_REPORTED) {
+        for (item, claim_path, stat) in taken.into_iter().take(MAX_REPORTED_ITEMS) {
             let session = stat.owner();
             let activity = consumer_activity(state.current_client(session, stat.ctime));
             if !is_long(stat.ctime) && activity != ConsumerActivity::Disconnected {
@@ -481,6 +528,7 @@ fn taken_long(state: &ClusterState, found: &mut Vec<Finding>) {
                 session,
                 consumer: consumer.map(|consumer| state.client(&consumer)),
                 activity,
+                is_immovable: is_immovable(state, path, &item, FixKind::GiveBack),
             };
 
             let mut stall = claim_stall(state, path, queue, stat.ctime);
@@ -537,7 +585,7 @@ fn poison_loop(state: &ClusterState, found: &mut Vec<Finding>) {
             .collect();
         items.sort_by_key(|item| (item.since, item.znode.clone()));
 
-        for item in items.into_iter().take(MAX_REPORTED) {
+        for item in items.into_iter().take(MAX_REPORTED_ITEMS) {
             let Ok(znode) = queue.items.child(&item.znode.name) else {
                 continue;
             };
@@ -548,6 +596,7 @@ fn poison_loop(state: &ClusterState, found: &mut Vec<Finding>) {
                 min_retries: round_down(item.times),
                 since: item.since,
                 evidence,
+                is_immovable: is_immovable(state, path, &znode, FixKind::DeadLetter),
             };
             found.push(queue_finding(path, fact, severity, vec![znode]));
         }

@@ -2,8 +2,9 @@
 //! tenths of the limit, so that a finding does not change with every write.
 
 use zooscope_protocol::finding::directories::{DataSize, ListSize};
-use zooscope_protocol::{Finding, FindingScope, Severity};
+use zooscope_protocol::{Finding, FindingScope, QueueKind, Severity, ZnodePath};
 
+use super::queue_advice::{list_limit_effect, parking_fix};
 use super::queues::time_until_full;
 use super::{Check, directory_scope};
 use crate::saturating_u32;
@@ -20,6 +21,13 @@ fn data_size(state: &ClusterState, found: &mut Vec<Finding>) {
     let sizes = &state.catalog.directories.sizes.data;
 
     for (bytes, path) in sizes.at_least(tenths_of_limit(state, DATA_WARNING_TENTHS)) {
+        if path
+            .parent()
+            .is_some_and(|parent| is_own_directory(state, &parent))
+        {
+            continue;
+        }
+
         let fact = DataSize {
             percent: percent_of_limit(state, *bytes),
             limit: state.thresholds.jute_maxbuffer,
@@ -38,20 +46,38 @@ fn list_size(state: &ClusterState, found: &mut Vec<Finding>) {
     let sizes = &state.catalog.directories.sizes.lists;
 
     for (bytes, path) in sizes.at_least(tenths_of_limit(state, LIST_WARNING_TENTHS)) {
+        if is_own_directory(state, path) {
+            continue;
+        }
+
         let percent = percent_of_limit(state, *bytes);
         let severity = match percent {
             ..100 => Severity::Warn,
             _ => Severity::Critical,
         };
 
+        let scope = directory_scope(state, path);
+        let queue = scope.path().and_then(|owner| state.queue(owner));
         let fact = ListSize {
+            consumers: queue.map(list_limit_effect),
+            can_park: scope
+                .path()
+                .and_then(|owner| parking_fix(state, owner))
+                .is_some(),
             percent,
             full_in: time_until_full(state, path),
             limit: state.thresholds.jute_maxbuffer,
         };
-        let scope = directory_scope(state, path);
         found.push(Finding::new(fact, severity, scope, vec![path.clone()]));
     }
+}
+
+/// Whether a directory has dead letters or the markers of actions. Only consoles read those, and
+/// they accept larger replies than Java clients.
+fn is_own_directory(state: &ClusterState, path: &ZnodePath) -> bool {
+    let queue = state.queue(path);
+    path.segments().next() == Some("zooscope")
+        || queue.is_some_and(|queue| queue.kind == QueueKind::DeadLetter)
 }
 
 /// Converts tenths of the limit to bytes.
