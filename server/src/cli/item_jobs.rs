@@ -115,7 +115,9 @@ impl ItemJob {
 fn is_empty_selection(failure: &Failure) -> bool {
     matches!(
         failure.fact.as_deref(),
-        Some(Reason::Operation(OperationRefusal::EmptySelection | OperationRefusal::NoCertainMatch { .. }))
+        Some(Reason::Operation(
+            OperationRefusal::EmptySelection | OperationRefusal::NoCertainMatch { .. }
+        ))
     )
 }
 

@@ -150,6 +150,7 @@ impl Config {
             learn_addresses: cluster.learn_addresses,
             thresholds: Thresholds {
                 jute_maxbuffer: cluster.jute_maxbuffer,
+                job_items: self.limits.job_items(),
                 ..self.thresholds
             },
             declarations,

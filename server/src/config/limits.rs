@@ -47,7 +47,7 @@ impl Default for Limits {
 impl Limits {
     /// The most items in a job.
     pub fn job_items(&self) -> usize {
-        self.job_items.unwrap_or(200_000)
+        self.job_items.unwrap_or(Thresholds::default().job_items)
     }
 
     /// The most items that a request may list one by one. The limit is lower than that of a job,
@@ -185,8 +185,8 @@ impl ThresholdsTable {
             left_over: seconds("left_over_s", self.left_over_s.unwrap_or(default.left_over))?,
             abandoned: seconds("abandoned_s", self.abandoned_s.unwrap_or(default.abandoned))?,
             unpurged: seconds("unpurged_s", self.unpurged_s.unwrap_or(default.unpurged))?,
-            // `jute_maxbuffer` is set for each cluster, not in this table.
-            jute_maxbuffer: None,
+            // The other values do not come from this table.
+            ..default
         })
     }
 }

@@ -92,7 +92,7 @@ fn resolve_due(due: Due) -> Due {
 }
 
 fn containing_queue(revision: &Revision, item: &ZnodePath) -> Option<ZnodePath> {
-    let is_queue = |path: &ZnodePath| views::queue(revision, path).is_some();
+    let is_queue = |path: &ZnodePath| views::is_queue(revision, path);
     let directory = item.parent()?;
 
     // Some queues have their items in a directory `entries`.

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use serde::Serialize;
 use sha2::{Digest as _, Sha256};
 use zooscope_changes::{Saving, common_ancestor, to_u32};
-use zooscope_model::{Revision, messages_warning, plan, views};
+use zooscope_model::{Revision, messages_warning, plan_batch, views};
 use zooscope_protocol::action::job::{
     ItemPlan, Job, JobAction, JobPlan, JobRequest, Pace, SelectedItems, Selection,
 };
@@ -196,7 +196,7 @@ fn plan_items(
     warnings.splice(0..0, Statement::all(messages_warning(revision, paths)));
 
     Ok(JobDraft {
-        effects: Vec::from_iter(Effect::of_job(&action)),
+        effects: Effect::of_job(&action),
         notes: revision.declarations().notes(&affected_paths),
         action,
         scope,
@@ -276,7 +276,7 @@ fn plan_item(
     // The permission is checked first, so that a refusal reveals nothing about paths that the
     // caller cannot see.
     check_action(caller, &action)?;
-    let plan = plan(revision, &caller.digest_salt(), &action)?;
+    let plan = plan_batch(revision, &caller.digest_salt(), vec![action.clone()])?;
     let requirements = check_plan(caller, &plan)?;
     Ok((action, plan, requirements))
 }

@@ -1,9 +1,9 @@
 //! The options for the problem of the queue, safest first.
 
 use leptos::prelude::*;
-use zooscope_protocol::action::remedy::RemedyKind;
+use zooscope_protocol::action::remedy::{Remedy, RemedyKind};
 use zooscope_protocol::action::{GiveBack, ReturnPosition};
-use zooscope_protocol::{Action, Permission, QueueState, Target};
+use zooscope_protocol::{Action, Permission, QueueState, Target, ZnodePath};
 
 use crate::components::{copy_stop_button, dynamic, guarded_button, prose, stop_command, when};
 use crate::format::member_name;
@@ -20,7 +20,7 @@ const REQUEUE: ItemControl = ItemControl {
 
 #[derive(Clone, Copy, PartialEq)]
 enum Situation {
-    TakenItem,
+    TakenItem { can_requeue: bool },
     Stopped,
     FallingBehind,
 }
@@ -31,15 +31,26 @@ struct Options {
     context: QueueContext,
     /// The name of the item that the options apply to.
     item: Memo<Option<String>>,
+    /// The claims whose items the planner refuses to requeue.
+    refused_claims: Memo<Vec<ZnodePath>>,
 }
 
 /// Renders the options for the queue's problem, or nothing if it has no problem.
 pub(super) fn options_panel(picture: QueuePicture, context: QueueContext) -> AnyView {
     let item = Memo::new(move |_| picture.suspect_item());
+    let refused_claims = context.sampled.select(|detail| {
+        let is_refusal = |remedy: &Remedy| remedy.kind == RemedyKind::Release && !remedy.offered;
+        let refused = detail
+            .remedies
+            .iter()
+            .filter(|all| all.remedies.iter().any(is_refusal));
+        refused.map(|all| all.path.clone()).collect()
+    });
     let options = Options {
         picture,
         context,
         item,
+        refused_claims,
     };
 
     let situation = Memo::new(move |_| options.situation());
@@ -80,7 +91,12 @@ impl Options {
             (Some(name), Some(QueueState::PoisonItem)) if context.is_returning(Some(&name)) => {
                 return None;
             }
-            (Some(name), _) if context.sampled.claim(&name).is_some() => Situation::TakenItem,
+            (Some(name), _) => {
+                let claim = context.sampled.claim(&name)?.consumer.path;
+                Situation::TakenItem {
+                    can_requeue: !self.refused_claims.read().contains(&claim),
+                }
+            }
             (None, Some(QueueState::Stopped)) => Situation::Stopped,
             (None, Some(QueueState::FallingBehind)) => Situation::FallingBehind,
             _ => return None,
@@ -97,7 +113,8 @@ impl Options {
         };
 
         let rows = match situation {
-            Situation::TakenItem => vec![
+            Situation::TakenItem { can_requeue: false } => vec![self.restart()],
+            Situation::TakenItem { can_requeue: true } => vec![
                 self.restart(),
                 option_row(
                     "Requeue the item",

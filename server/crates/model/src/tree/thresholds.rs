@@ -53,6 +53,8 @@ pub struct Thresholds {
     /// The cluster's limit on requests and replies, in bytes. `None` if ZooKeeper's default is
     /// assumed.
     pub jute_maxbuffer: Option<u32>,
+    /// The most items in a job. A fix must not ask for more.
+    pub job_items: usize,
 }
 
 /// The number of seconds after which a finding has each severity.
@@ -88,6 +90,7 @@ impl Default for Thresholds {
             abandoned: 600,
             unpurged: 172_800,
             jute_maxbuffer: None,
+            job_items: 200_000,
         }
     }
 }

@@ -74,6 +74,11 @@ pub fn queue_detection_reason(
     Some(revision.queue(path)?.detection_reason().into())
 }
 
+/// Whether a queue with items in the tree is known by this path.
+pub fn is_queue(revision: &Revision, path: &ZnodePath) -> bool {
+    revision.queue(path).is_some()
+}
+
 pub fn queue(revision: &Revision, path: &ZnodePath) -> Option<Queue> {
     if let Some(sample) = revision.queue_samples.get(path) {
         return Some(Queue::clone(sample));

@@ -134,7 +134,7 @@ pub(crate) fn parking_fix(state: &ClusterState, path: &ZnodePath) -> Option<Fix>
     let bytes = list_bytes(directory);
     let item_bytes = bytes.checked_div(directory.child_count())?.max(1);
     let surplus = bytes.saturating_sub(state.thresholds.max_packet_bytes() / 2);
-    let count = round_up(surplus.div_ceil(item_bytes));
+    let count = round_up(surplus.div_ceil(item_bytes)).min(state.thresholds.job_items);
 
     Some(Fix {
         kind: FixKind::Park,

@@ -136,13 +136,6 @@ fn stall_severity(state: &ClusterState, path: &ZnodePath, queue: &DetectedQueue)
         .is_known;
 
     match hands_off(queue) {
-        // TaskFlow is a library, not an application. Its job board is protected only because the
-        // console cannot move its jobs.
-        Some(_)
-            if queue.item_kind == MemberKind::TaskflowJob && queue.recipe.application.is_none() =>
-        {
-            Severity::Warn
-        }
         Some(_) => Severity::Info,
         None if has_shown_consumers => Severity::Warn,
         None if matches!(
