@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use harness::api::ApiResult;
 use harness::queue_fixture::{child_names, create_items};
 use harness::zookeeper::Options;
 use harness::{Console, Fixture, TIMEOUT, confirmation, eventually};
@@ -10,6 +9,7 @@ use serde_json::{Value, json};
 use zooscope_protocol::RefusalCode;
 use zooscope_protocol::action::audit::AuditOutcome;
 use zooscope_protocol::action::job::{JobPlan, JobProgress, JobState};
+use zooscope_protocol::api::ErrorResponse;
 
 const JOB_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -24,7 +24,7 @@ async fn plan(console: &Console, action: &str, queue: &str, pace: Value) -> JobP
         .unwrap()
 }
 
-async fn start(console: &Console, plan: &JobPlan) -> ApiResult<JobProgress> {
+async fn start(console: &Console, plan: &JobPlan) -> Result<JobProgress, Box<ErrorResponse>> {
     let body = confirmation(&plan.confirm.expected, &plan.digest);
     console.start_job(&plan.digest, &body).await
 }

@@ -18,11 +18,11 @@ use super::{VisibleCluster, in_background};
 use crate::access::visibility::{VisibleRevision, VisibleRevisions};
 
 const MAX_PARAMETER_CHARS: usize = 1024;
-/// How long one request reads long data. It must be answered before its timeout.
-const MAX_READ_TIME: Duration = Duration::from_secs(20);
+/// How long a plan reads long data. It must be answered before the timeout of its route.
+const PLAN_READ_TIME: Duration = Duration::from_mins(5);
 
 /// Selects the items for a job, among those of `revision` that the caller may see. `revision` is
-/// not restricted yet. With `all_data`, long data is read from ZooKeeper.
+/// not restricted yet. Long data is read from ZooKeeper.
 ///
 /// # Errors
 /// If there is no such queue, or if the filter is blank or invalid.
@@ -30,7 +30,6 @@ pub(crate) async fn select_items(
     visible: &VisibleCluster,
     revision: Arc<Revision>,
     filter: &QueueFilter,
-    all_data: bool,
     max_targets: usize,
 ) -> Result<ItemSelection, Refusal> {
     // The shared cache may have a newer revision than the one on which the job is planned.
@@ -47,7 +46,7 @@ pub(crate) async fn select_items(
         visible,
         revision,
         filter.clone(),
-        all_data,
+        PLAN_READ_TIME,
         move |revision, scan| {
             Ok(revision.get(&ItemSelectionQuery {
                 scan,
@@ -59,12 +58,13 @@ pub(crate) async fn select_items(
     .await
 }
 
-/// Runs `query` on another thread. It returns `None` if there is no such queue.
+/// Runs `query` on another thread. It returns `None` if there is no such queue. Long data is read
+/// for at most `read_time`.
 pub(super) async fn scan_items<T: Send + 'static>(
     visible: &VisibleCluster,
     revision: Arc<VisibleRevision>,
     filter: QueueFilter,
-    all_data: bool,
+    read_time: Duration,
     query: impl FnOnce(&VisibleRevision, ItemScan<'_>) -> Result<Option<T>, Refusal> + Send + 'static,
 ) -> Result<T, Refusal> {
     let visible = visible.clone();
@@ -73,12 +73,12 @@ pub(super) async fn scan_items<T: Send + 'static>(
     // Reading ends when the request is dropped.
     let dropped = CancellationToken::new();
     let _guard = dropped.clone().drop_guard();
-    let deadline = Instant::now() + MAX_READ_TIME;
+    let deadline = Instant::now() + read_time;
 
     in_background(move || {
         // An item that cannot be read is counted in the answer, so the error is not returned.
         let read_data = |path: &ZnodePath| {
-            if !all_data || dropped.is_cancelled() || Instant::now() >= deadline {
+            if dropped.is_cancelled() || Instant::now() >= deadline {
                 return None;
             }
 

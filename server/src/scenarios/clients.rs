@@ -278,7 +278,7 @@ impl Thread {
             Form::KazooSemaphore => {
                 shared
                     .server
-                    .create(&directory, 0, &self.group.leases.to_string());
+                    .create(&directory, 0, self.group.leases.to_string());
                 directory = ZnodePath::parse(&format!("{directory}-__lock__")).unwrap();
                 format!("{id}__lock__")
             }

@@ -303,14 +303,7 @@ async fn select(
         Selection::Queue(filter) => {
             check_children_mirrored(&revision.tree, &filter.queue)?;
             let visible = caller.app.visible(&caller.cluster, &caller.principal);
-            select_items(
-                &visible,
-                revision.clone(),
-                filter,
-                true,
-                limit.min(max_items),
-            )
-            .await?
+            select_items(&visible, revision.clone(), filter, limit.min(max_items)).await?
         }
         Selection::Tree(_) | Selection::Trees(_) | Selection::LeftOver(_) | Selection::Job(_) => {
             return Err(OperationRefusal::UnsupportedSelection.into());

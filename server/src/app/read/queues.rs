@@ -1,5 +1,7 @@
 //! Answers requests about queues and their items.
 
+use std::time::Duration;
+
 use zooscope_model::views::{CountBy, ItemPageQuery};
 use zooscope_protocol::Refusal;
 use zooscope_protocol::action::job::QueueFilter;
@@ -11,6 +13,9 @@ use zooscope_protocol::tree::item_page::ItemPage;
 
 use super::{Read, Source, check_limit, invalid_path, page_body};
 use crate::app::item_selection::{parse_parameter, scan_items};
+
+/// How long a list reads long data. It must be answered before the timeout of its route.
+const LIST_READ_TIME: Duration = Duration::from_secs(20);
 
 impl Read for QueuesRequest {
     async fn answer(self, source: Source) -> Result<Page<QueueBody>, Refusal> {
@@ -66,7 +71,11 @@ impl Read for QueueItemsRequest {
             &visible,
             revision,
             filter,
-            self.all_data,
+            if self.all_data {
+                LIST_READ_TIME
+            } else {
+                Duration::ZERO
+            },
             move |revision, scan| {
                 let _permit = permit;
                 let count_by = self.count_by.as_deref().filter(|field| !field.is_empty());

@@ -150,8 +150,8 @@ impl QueueRecord {
         if is_ignored || change.tree.get(&queue.items).is_none() {
             self.returning_items = ReturningItems::default();
         } else {
-            let work = events.iter_mut().filter(|event| !actions.explains(event));
-            self.returning_items.update(queue, work, change);
+            let is_work = |event: &ItemEvent| !actions.explains(event);
+            self.returning_items.update(queue, events, is_work, change);
         }
     }
 }

@@ -97,10 +97,11 @@ impl ReturningItems {
     ///
     /// The events of deleted items come first, so an item that was deleted and created again in the
     /// same change is recognised by its data.
-    pub(super) fn update<'a>(
+    pub(super) fn update(
         &mut self,
         queue: &DetectedQueue,
-        events: impl Iterator<Item = &'a mut ItemEvent>,
+        events: &mut [ItemEvent],
+        is_work: impl Fn(&ItemEvent) -> bool,
         change: &Change<'_>,
     ) {
         let Change {
@@ -116,7 +117,7 @@ impl ReturningItems {
             after,
         });
 
-        for event in &mut *events {
+        for event in events.iter_mut().filter(|event| is_work(event)) {
             match event {
                 ItemEvent::Left { item, .. } => {
                     let data = whole_data(before, item);
