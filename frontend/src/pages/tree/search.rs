@@ -21,7 +21,7 @@ use crate::text;
 /// The search pauses after this many matches.
 const PAGE_SIZE: usize = 100;
 
-const TERMS: [(&str, &str); 15] = [
+const TERMS: [(&str, &str); 16] = [
     ("timeout", "Name or data contains the word"),
     (
         "prod payment pool",

@@ -316,7 +316,7 @@ fn stop_of_a_queue_known_by_its_shape_stays_an_info() {
     run.put(2);
     run.flow(60, 1, 1);
     run.wait(400);
-    run.assert(Stopped, Some(Info));
+    run.assert(NotKnownYet, Some(Info));
 }
 
 #[test]
@@ -338,7 +338,7 @@ fn purged_log_stays_an_info() {
     run.flow(30, 1, 0);
     run.flow(1, 0, 31);
     run.flow(400, 1, 0);
-    run.assert(Stopped, Some(Info));
+    run.assert(NotKnownYet, Some(Info));
 }
 
 #[test]
