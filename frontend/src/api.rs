@@ -20,7 +20,7 @@ use zooscope_protocol::api::{
     CSRF_HEADER, ErrorResponse, ExecuteRequest, LoginRequest, StepUpRequest, UserBody,
 };
 use zooscope_protocol::tree::compare::{TreeSource, Upload};
-use zooscope_protocol::tree::item_page::UndecidedItems;
+use zooscope_protocol::tree::item_counts::UndecidedItems;
 use zooscope_protocol::{ClusterInfo, Declaration, RefusalCode, ZnodePath};
 
 use crate::browser::sleep;

@@ -4,7 +4,7 @@ use harness::console::CLUSTER;
 use harness::{Fixture, encode_query, zookeeper};
 use serde_json::json;
 use zooscope_protocol::RefusalCode;
-use zooscope_protocol::tree::item_page::ItemPage;
+use zooscope_protocol::api::ItemPage;
 
 /// Viewers don't see the first item, nor the data of the second.
 const RULES: &str = "[[policy]]\npath = '/q/entry-100-0000000000'\ndeny = { viewer = ['view'] }\n\

@@ -1,7 +1,7 @@
 //! Texts about the items that a job has selected, and about its pace.
 
 use zooscope_protocol::action::job::{ItemPlan, JobProgress, JobState, Pace};
-use zooscope_protocol::tree::item_page::UndecidedItems;
+use zooscope_protocol::tree::item_counts::UndecidedItems;
 
 use crate::format::{format_duration_seconds, format_number};
 use crate::text::{capitalized, job_state};

@@ -5,7 +5,7 @@
 use clap::Args;
 use zooscope_protocol::RefusalCode;
 use zooscope_protocol::action::{Effect, OperationPlan, Warning};
-use zooscope_protocol::tree::item_page::UndecidedItems;
+use zooscope_protocol::tree::item_counts::UndecidedItems;
 
 use super::Failure;
 use super::terminal::Tone;

@@ -1,10 +1,11 @@
 //! The command `items`: lists the items of a queue that match a filter, or counts them by a field.
 
 use clap::Args;
+use zooscope_protocol::api::ItemPage;
 use zooscope_protocol::api::request::QueueItemsRequest;
 use zooscope_protocol::text::duration::format_duration;
 use zooscope_protocol::text::size::format_size;
-use zooscope_protocol::tree::item_page::{FieldCounts, ItemPage, ValueCount};
+use zooscope_protocol::tree::item_counts::{FieldCounts, ValueCount};
 use zooscope_protocol::{Item, Timestamp, View, ZnodePath};
 
 use super::client::{Client, Json};

@@ -12,7 +12,7 @@ use harness::{Console, TIMEOUT, encode_query};
 use serde_json::json;
 use zooscope_protocol::DeadLetterOrigin;
 use zooscope_protocol::action::job::JobAction;
-use zooscope_protocol::tree::item_page::ItemPage;
+use zooscope_protocol::api::ItemPage;
 
 use super::{
     NO_MEMORY_REPORT, Outcome, format_count, format_mebibytes, format_seconds, znode_count,

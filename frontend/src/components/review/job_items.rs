@@ -3,7 +3,7 @@
 use leptos::prelude::*;
 use zooscope_protocol::action::OperationPlan;
 use zooscope_protocol::action::job::{ItemPlan, Job, JobAction, JobRequest, QueueFilter};
-use zooscope_protocol::tree::item_page::UndecidedItems;
+use zooscope_protocol::tree::item_counts::UndecidedItems;
 use zooscope_protocol::{Item, Permission};
 
 use super::Dialog;
@@ -58,10 +58,12 @@ pub(super) fn sample_list(samples: &[Item], count: u32) -> AnyView {
     let row = |item: &Item| {
         let data = format_preview(&item.preview.0);
         let colored = data_text(&data);
+        let letter = item.dead_letter_origin.as_ref();
+        let name = letter.map_or(&*item.name, |letter| letter.origin.name());
 
         view! {
             <li data-path=item.path.to_string()>
-                <span class="soft" title=item.path.to_string()>{text::item_suffix(&visible_name(&item.name))}</span>
+                <span class="soft" title=item.path.to_string()>{text::item_suffix(&visible_name(name))}</span>
                 <code class="cut" title=data>{colored}</code>
             </li>
         }

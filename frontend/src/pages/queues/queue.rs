@@ -293,7 +293,7 @@ fn filter_field(is_left: bool) -> AnyView {
     let (hint, label, syntax) = match is_left {
         true => ("Find an item", "Filter items by name", None),
         false => (
-            "tenant=acme older:1h",
+            "Filter: tenant=acme older:1h",
             "Filter items",
             Some(text::ITEM_FILTER_SYNTAX),
         ),

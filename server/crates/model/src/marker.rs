@@ -14,9 +14,8 @@ use std::collections::BTreeMap;
 
 use sha2::{Digest as _, Sha256};
 use zooscope_protocol::action::ActionKind;
-use zooscope_protocol::{Plan, Step, ZnodePath, Zxid};
+use zooscope_protocol::{ZnodePath, Zxid};
 
-use crate::revision::Revision;
 use crate::tree::Tree;
 
 const COMMITTED: &str = "committed";
@@ -65,25 +64,6 @@ impl CommitMarker {
             added: BTreeMap::new(),
             deleted: Vec::from_iter(deleted.map(|(path, czxid)| Fingerprint::of(path, czxid))),
         }
-    }
-
-    /// Describes the transaction of a plan. `revision` shows which directories are queues.
-    pub fn of_plan(action: ActionKind, plan: &Plan, revision: &Revision) -> Self {
-        let deleted = plan.work.deleted_znodes();
-        let mut marker = Self::new(action, deleted.map(|znode| (&znode.path, znode.czxid)));
-
-        let directories = plan.work.steps.iter().filter_map(|step| match step {
-            Step::Move { prefix, .. } | Step::Create { prefix, .. } => prefix.parent(),
-            Step::Rename { path, .. } | Step::Recreate { path, .. } => path.parent(),
-            _ => None,
-        });
-        for path in directories.filter(|path| revision.queue_of_items(path).is_some()) {
-            if let Some(directory) = revision.tree.get(&path) {
-                let count = marker.added.entry(directory.stat().czxid).or_default();
-                *count = count.saturating_add(1);
-            }
-        }
-        marker
     }
 
     /// Whether a path is that of a marker, of any kind.

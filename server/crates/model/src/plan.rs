@@ -13,6 +13,7 @@ use crate::state::ClusterState;
 
 mod batch;
 mod checks;
+mod commit_marker;
 mod consumers;
 mod dead_letter;
 mod delete;
@@ -40,6 +41,7 @@ mod unreadable;
 mod znodes;
 
 pub use checks::target;
+pub use commit_marker::marker_of_plan;
 pub(crate) use dead_letter::default_directory as default_dead_letters;
 pub(crate) use fix::fixes;
 pub use holder::unchecked_locks;

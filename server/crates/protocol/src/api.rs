@@ -20,14 +20,15 @@ use crate::api::link::LinkTemplate;
 use crate::cluster::ensemble::UnknownWatches;
 use crate::fact::{Statement, Verbatim, fact};
 use crate::stream::view::{LockDetail, QueueDetail, SessionDetail};
+use crate::tree::item_counts::{FieldCounts, UndecidedItems};
 use crate::tree::location::Location;
 use crate::tree::queue::Claim;
 use crate::tree::recipe::{BuiltInRecipe, DetectionReason};
 use crate::tree::session::Session;
 use crate::tree::znode::{ChildSort, Watchers};
 use crate::{
-    AuthMode, Bytes, Child, ClientInfo, ClusterInfo, ClusterStatus, Declaration, Event, Lock, Node,
-    Permission, Plan, Queue, Refusal, RefusalCode, RevisionId, Role, SessionId, Timestamp,
+    AuthMode, Bytes, Child, ClientInfo, ClusterInfo, ClusterStatus, Declaration, Event, Item, Lock,
+    Node, Permission, Plan, Queue, Refusal, RefusalCode, RevisionId, Role, SessionId, Timestamp,
     ZnodePath, Zxid,
 };
 
@@ -127,6 +128,31 @@ pub struct Page<T> {
 impl<T: Redact> Redact for Page<T> {
     fn redact(&mut self, reader: &dyn Reader) {
         self.items.redact(reader);
+    }
+}
+
+/// A page of the items that match a filter. `total` counts all matching items.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct ItemPage {
+    #[serde(flatten)]
+    pub page: Page<Item>,
+    /// The number of items in the queue, whether they match or not.
+    pub depth: u32,
+    /// The items that may match, but are not selected. `total` is a lower bound if there are any.
+    pub undecided: UndecidedItems,
+    /// The matching items by the value of the field `count_by`.
+    pub counts: Option<FieldCounts>,
+    /// The fields that `count_by` offers: `priority` and `attempts` if the queue has them, and the
+    /// fields of JSON in a sample of its items. Empty unless the request asks for them.
+    pub fields: Vec<String>,
+}
+
+/// The counts need no redaction, because they were made from the items and the data that the
+/// reader may see.
+impl Redact for ItemPage {
+    fn redact(&mut self, reader: &dyn Reader) {
+        self.page.redact(reader);
     }
 }
 

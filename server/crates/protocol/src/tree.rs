@@ -5,7 +5,7 @@ pub mod compare;
 pub mod export;
 pub mod family;
 pub mod folder;
-pub mod item_page;
+pub mod item_counts;
 pub mod location;
 pub mod lock;
 pub mod queue;

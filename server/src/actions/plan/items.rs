@@ -17,7 +17,7 @@ use zooscope_protocol::action::{
     Warning, WarningCode,
 };
 use zooscope_protocol::fact::Statement;
-use zooscope_protocol::tree::item_page::UndecidedItems;
+use zooscope_protocol::tree::item_counts::UndecidedItems;
 use zooscope_protocol::{Action, Item, Plan, Refusal, Step, Target, TeamNote, ZnodePath};
 
 use super::batches::{batch_count, estimated_bytes};

@@ -18,7 +18,9 @@ use zooscope_cluster::Mirror;
 use zooscope_cluster::zookeeper::{CommitError, Error, SessionHandle};
 use zooscope_host::error_chain;
 use zooscope_host::failpoint::reach;
-use zooscope_model::{CommitMarker, ReleasedHolder, Revision, is_item_free, plan_following, views};
+use zooscope_model::{
+    CommitMarker, ReleasedHolder, Revision, is_item_free, marker_of_plan, plan_following, views,
+};
 use zooscope_protocol::action::audit::{AuditDetail, AuditEntry, AuditIdentity, AuditOutcome};
 use zooscope_protocol::action::refusal::{AccessRefusal, ExecutionRefusal};
 use zooscope_protocol::action::{ExecutionResult, ExpectedZnode, SetData};
@@ -379,7 +381,7 @@ impl Execution {
             || commit_marker::create_parent(session).await?
             || self.marker == Marker::Required;
         let action = single_action(&plan.work.action).kind();
-        let marker = CommitMarker::of_plan(action, plan, &revision);
+        let marker = marker_of_plan(action, plan, &revision);
         drop(revision);
         reach("prepared").await;
 

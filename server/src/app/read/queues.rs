@@ -7,9 +7,8 @@ use zooscope_protocol::Refusal;
 use zooscope_protocol::action::job::QueueFilter;
 use zooscope_protocol::action::refusal::RequestRefusal;
 use zooscope_protocol::api::request::{QueueItemsRequest, QueueRequest, QueuesRequest};
-use zooscope_protocol::api::{Page, QueueBody};
+use zooscope_protocol::api::{ItemPage, Page, QueueBody};
 use zooscope_protocol::stream::view::{ItemStart, ListQuery, QueueQuery};
-use zooscope_protocol::tree::item_page::ItemPage;
 
 use super::{Read, Source, check_limit, invalid_path, page_body};
 use crate::app::item_selection::{parse_parameter, scan_items};

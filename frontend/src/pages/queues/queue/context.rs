@@ -10,6 +10,7 @@ use zooscope_protocol::{
 };
 
 use crate::components::protection_reason;
+use crate::format::ZnodeData;
 use crate::pages::queues::queue::search::ItemSearch;
 use crate::panels::queue_timeline::SampledQueue;
 use crate::state::{ClusterState, expected_item};
@@ -265,5 +266,25 @@ impl ItemSelection {
                 );
             }
         });
+    }
+}
+
+/// Returns the beginning of the item's data, which is all that the stream has. The data is empty if
+/// the item is gone.
+pub(super) fn preview_data(item: Option<&Item>) -> ZnodeData {
+    let preview = item.map(|item| item.preview.0.clone()).unwrap_or_default();
+    let size = item.map_or(0, |item| item.size as usize);
+
+    let is_longer = preview.len() == Item::PREVIEW_BYTES && size > preview.len();
+    let has_more_messages = item.is_some_and(|item| item.messages.is_some());
+    item_data(preview, is_longer || has_more_messages)
+}
+
+pub(super) fn item_data(bytes: Vec<u8>, truncated: bool) -> ZnodeData {
+    ZnodeData {
+        bytes,
+        truncated,
+        is_queue_item: true,
+        ..ZnodeData::default()
     }
 }

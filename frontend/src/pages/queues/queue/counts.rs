@@ -1,7 +1,7 @@
 //! The counts of the items by a field, and the note on items that a filter or a count leaves out.
 
 use leptos::prelude::*;
-use zooscope_protocol::tree::item_page::{FieldCounts, UndecidedItems};
+use zooscope_protocol::tree::item_counts::{FieldCounts, UndecidedItems};
 
 use crate::components::{dynamic, guarded_button, keyed_rows, prose, when};
 use crate::format::{escape_invisible, format_number};

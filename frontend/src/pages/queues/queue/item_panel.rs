@@ -7,8 +7,8 @@ use zooscope_protocol::{DeadLetterOrigin, Item, ZnodePath};
 use crate::components::{
     CopyButton, Icon, date_and_time, dynamic, icon, latest, path_links, prose, when,
 };
-use crate::format::{ZnodeData, escape_invisible};
-use crate::pages::queues::queue::context::QueueContext;
+use crate::format::escape_invisible;
+use crate::pages::queues::queue::context::{QueueContext, item_data, preview_data};
 use crate::pages::queues::queue::head::consumer_facts;
 use crate::pages::queues::queue::items::primary_action;
 use crate::pages::queues::queue::menu::menu_button;
@@ -138,26 +138,6 @@ pub(super) fn item_panel(context: QueueContext, name: String, story: Option<AnyV
         </aside>
     }
     .into_any()
-}
-
-fn item_data(bytes: Vec<u8>, truncated: bool) -> ZnodeData {
-    ZnodeData {
-        bytes,
-        truncated,
-        is_queue_item: true,
-        ..ZnodeData::default()
-    }
-}
-
-/// Returns the beginning of the item's data, which is all that the stream has. The data is empty if
-/// the item is gone.
-pub(super) fn preview_data(item: Option<&Item>) -> ZnodeData {
-    let preview = item.map(|item| item.preview.0.clone()).unwrap_or_default();
-    let size = item.map_or(0, |item| item.size as usize);
-
-    let is_longer = preview.len() == Item::PREVIEW_BYTES && size > preview.len();
-    let has_more_messages = item.is_some_and(|item| item.messages.is_some());
-    item_data(preview, is_longer || has_more_messages)
 }
 
 fn dead_letter_facts(letter: &DeadLetterOrigin) -> impl IntoView + use<> {

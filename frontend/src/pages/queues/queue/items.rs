@@ -12,9 +12,8 @@ use crate::components::{
     text_of, when,
 };
 use crate::format::{DataFormat, Level, escape_invisible, format_preview, or_unknown};
-use crate::pages::queues::queue::context::{QueueContext, SelectionMode};
+use crate::pages::queues::queue::context::{QueueContext, SelectionMode, preview_data};
 use crate::pages::queues::queue::counts::{count_by, search_notes};
-use crate::pages::queues::queue::item_panel::preview_data;
 use crate::pages::queues::queue::menu::menu_button;
 use crate::pages::queues::queue::search::{FILTER_KEY, Matches};
 use crate::pages::queues::queue::selection_bar::{all_items_buttons, selection_bar};

@@ -5,8 +5,9 @@ use std::time::Duration;
 
 use leptos::prelude::*;
 use zooscope_protocol::action::operation::{Operation, OperationState};
+use zooscope_protocol::api::ItemPage;
 use zooscope_protocol::api::request::QueueItemsRequest;
-use zooscope_protocol::tree::item_page::{FieldCounts, ItemPage, UndecidedItems};
+use zooscope_protocol::tree::item_counts::{FieldCounts, UndecidedItems};
 
 use crate::api;
 use crate::browser::sleep;

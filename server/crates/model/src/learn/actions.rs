@@ -10,7 +10,7 @@ use imbl::{OrdMap, Vector};
 use zooscope_protocol::action::ActionKind;
 use zooscope_protocol::{Timestamp, ZnodePath, Zxid};
 
-use super::{Change, ItemEvent};
+use super::Change;
 use crate::marker::{CommitMarker, Fingerprint};
 
 /// The longest wait for a marker. A live mirror is less far behind.
@@ -85,18 +85,6 @@ impl RecentActions {
             let marker = CommitMarker::decode(znode.data());
             let traces = vec![Trace::Transaction(znode.stat().czxid)];
             self.add(path, marker.as_ref(), traces, change.at);
-        }
-    }
-
-    /// Whether an action has caused an event.
-    pub(crate) fn explains(&self, event: &ItemEvent) -> bool {
-        match event {
-            ItemEvent::Arrived { item, .. } => self.has_created(&item.path, item.czxid),
-            ItemEvent::Left { item, .. } => self.deleted_by(&item.path, item.czxid).is_some(),
-            ItemEvent::Returned { claim, .. } => {
-                self.deleted_by(&claim.path, claim.czxid).is_some()
-            }
-            ItemEvent::Claimed { .. } | ItemEvent::Unread { .. } => false,
         }
     }
 

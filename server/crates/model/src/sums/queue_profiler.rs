@@ -119,7 +119,7 @@ impl QueueProfiler {
                     ..
                 } = event
                 {
-                    let is_counted = !revision.observations.actions.explains(event);
+                    let is_counted = !event.is_action(&revision.observations.actions);
                     self.end_attempt(&queue.path, claim, at, is_counted);
                 }
             }

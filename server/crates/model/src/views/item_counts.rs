@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::fmt;
 
 use sha2::{Digest as _, Sha256};
-use zooscope_protocol::tree::item_page::{FieldCounts, ValueCount};
+use zooscope_protocol::tree::item_counts::{FieldCounts, ValueCount};
 
 use super::item_filter::{Doubt, ItemProperties, field_value};
 use super::search::fields::FieldPath;

@@ -4,7 +4,7 @@
 use std::borrow::Cow;
 
 use regex::bytes::Regex;
-use zooscope_protocol::tree::item_page::UndecidedItems;
+use zooscope_protocol::tree::item_counts::UndecidedItems;
 use zooscope_protocol::{DeadLetterOrigin, Stat, Timestamp};
 
 use super::search::fields::{FieldPath, FieldTerm, InvalidJson, without_padding};

@@ -6,8 +6,8 @@ use std::collections::VecDeque;
 
 use either::Either;
 use zooscope_protocol::access::redact::{Reader, Redact};
-use zooscope_protocol::api::Page;
-use zooscope_protocol::tree::item_page::{ItemPage, UndecidedItems};
+use zooscope_protocol::api::{ItemPage, Page};
+use zooscope_protocol::tree::item_counts::UndecidedItems;
 use zooscope_protocol::{DeadLetterOrigin, Item, QueueKind, Stat, Target, Timestamp, ZnodePath};
 
 use super::Query;

@@ -14,7 +14,8 @@ use zooscope_model::views::{
     self, CountBy, ItemFilter, ItemPageQuery, ItemScan, ItemSelectionQuery, Query as _,
 };
 use zooscope_protocol::access::redact::Unrestricted;
-use zooscope_protocol::tree::item_page::{ItemPage, UndecidedItems};
+use zooscope_protocol::api::ItemPage;
+use zooscope_protocol::tree::item_counts::UndecidedItems;
 use zooscope_protocol::{DeadLetterOrigin, Item, Stat, Timestamp, ZnodePath, Zxid};
 
 use crate::restricted::NameRules;

@@ -16,7 +16,7 @@ use super::{
 };
 use crate::fact::{NameSources, Statement};
 use crate::tree::compare::{Comparison, ShownData};
-use crate::tree::item_page::UndecidedItems;
+use crate::tree::item_counts::UndecidedItems;
 use crate::{AclEntry, Bytes, Item, SessionId, Stat, Target, TeamNote, Timestamp, ZnodePath, Zxid};
 
 pub use effect::{AclGrant, Effect, EffectCode, JobUnit, NamedLock, SavedContent, TailPosition};

@@ -13,6 +13,7 @@ use crate::action::operation::{
     ApprovalDecision, ApprovalRequired, ExecutionBody, Operation, OperationBody, OperationPlanBody,
     PlanOptions, PlanRequest,
 };
+use crate::api::ItemPage;
 use crate::api::cluster_settings::{ClusterForm, ClusterList};
 use crate::api::precondition::Precondition;
 use crate::api::request::*;
@@ -41,7 +42,6 @@ use crate::stream::view::{ApplicationDetail, ApplicationList, Deadlock, FindingL
 use crate::tree::compare::{ComparedZnode, Comparison, Upload};
 use crate::tree::export::ExportSummary;
 use crate::tree::family::LockFamily;
-use crate::tree::item_page::ItemPage;
 use crate::tree::recipe::{Declaration, RecipeTrial};
 use crate::tree::search::SearchPage;
 use crate::tree::session::SessionSource;

@@ -43,7 +43,7 @@ impl Observations {
                 continue;
             };
 
-            if is_doubtful || self.actions.explains(event) {
+            if is_doubtful || event.is_action(&self.actions) {
                 record.count_action(event, shift, &mut self.actions);
             } else if must_wait {
                 record.held_count += 1;
@@ -76,7 +76,7 @@ impl Observations {
 
             record.held_count -= 1;
             record.held += -held.shift;
-            if self.actions.explains(&held.event) {
+            if held.event.is_action(&self.actions) {
                 record.count_action(&held.event, held.shift, &mut self.actions);
             } else {
                 record.count_work(&held.event);

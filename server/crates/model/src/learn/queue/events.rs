@@ -9,6 +9,7 @@ use zooscope_protocol::{Timestamp, ZnodePath, Zxid};
 
 use super::unread::DeletionCounter;
 use crate::learn::Change;
+use crate::learn::actions::RecentActions;
 use crate::recognize::queue_items::{ItemFacts, QueueItems};
 use crate::recognize::recipes::DetectedQueue;
 use crate::saturating_u32;
@@ -55,6 +56,18 @@ pub(crate) enum ItemEvent {
         /// How many of them came from producers, and not from actions.
         arrived: u32,
     },
+}
+
+impl ItemEvent {
+    /// Whether an action of a console has caused the event.
+    pub(crate) fn is_action(&self, actions: &RecentActions) -> bool {
+        match self {
+            Self::Arrived { item, .. } => actions.has_created(&item.path, item.czxid),
+            Self::Left { item, .. } => actions.deleted_by(&item.path, item.czxid).is_some(),
+            Self::Returned { claim, .. } => actions.deleted_by(&claim.path, claim.czxid).is_some(),
+            Self::Claimed { .. } | Self::Unread { .. } => false,
+        }
+    }
 }
 
 /// What the claims show about the end of an item.

@@ -107,7 +107,9 @@ impl Observations {
     /// Learns how long the consumers have had each item that has left. Items that were put back are
     /// ignored, because they do not show how long the work takes.
     fn learn_claims(&mut self, queue: &ZnodePath, events: &[ItemEvent], change: &Change<'_>) {
-        let work = events.iter().filter(|event| !self.actions.explains(event));
+        let work = events
+            .iter()
+            .filter(|event| !event.is_action(&self.actions));
         let claims = work.filter_map(|event| match event {
             ItemEvent::Left {
                 end:
@@ -150,7 +152,7 @@ impl QueueRecord {
         if is_ignored || change.tree.get(&queue.items).is_none() {
             self.returning_items = ReturningItems::default();
         } else {
-            let is_work = |event: &ItemEvent| !actions.explains(event);
+            let is_work = |event: &ItemEvent| !event.is_action(actions);
             self.returning_items.update(queue, events, is_work, change);
         }
     }

@@ -4,8 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::Request;
 use crate::access::redact::{Reader, Redact};
-use crate::api::{Page, QueueBody};
-use crate::tree::item_page::ItemPage;
+use crate::api::{ItemPage, Page, QueueBody};
 use crate::tree::queue::QueueSort;
 use crate::{Timestamp, ZnodePath};
 

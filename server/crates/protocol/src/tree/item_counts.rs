@@ -1,28 +1,8 @@
-//! The items of a queue that match a filter, and their counts by a field.
+//! Counts of the items that a filter cannot judge, and of the matching items by a field.
 
 use serde::{Deserialize, Serialize};
 
-use crate::Item;
-use crate::access::redact::{Reader, Redact};
-use crate::api::Page;
 use crate::fact::counted;
-
-/// A page of the items that match a filter. `total` counts all matching items.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
-pub struct ItemPage {
-    #[serde(flatten)]
-    pub page: Page<Item>,
-    /// The number of items in the queue, whether they match or not.
-    pub depth: u32,
-    /// The items that may match, but are not selected. `total` is a lower bound if there are any.
-    pub undecided: UndecidedItems,
-    /// The matching items by the value of the field `count_by`.
-    pub counts: Option<FieldCounts>,
-    /// The fields that `count_by` offers: `priority` and `attempts` if the queue has them, and the
-    /// fields of JSON in a sample of its items. Empty unless the request asks for them.
-    pub fields: Vec<String>,
-}
 
 /// The numbers of items for which a filter or a count has no answer, by reason.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -83,13 +63,5 @@ impl UndecidedItems {
         present
             .map(|(count, reason)| format!("{} {reason}", counted(count, "item")))
             .collect()
-    }
-}
-
-/// The counts need no redaction, because they were made from the items and the data that the
-/// reader may see.
-impl Redact for ItemPage {
-    fn redact(&mut self, reader: &dyn Reader) {
-        self.page.redact(reader);
     }
 }
