@@ -102,7 +102,8 @@ pub(super) async fn plan_item_job(
         samples,
     };
 
-    let job = new_job(caller, draft, item_plan, permissions);
+    let mut job = new_job(caller, draft, item_plan, permissions);
+    job.planned_with = job.visibility(&caller.app, &caller.principal);
     check_duration(&job.plan.work)?;
     Ok(job)
 }

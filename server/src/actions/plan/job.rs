@@ -30,8 +30,8 @@ pub(in crate::actions) struct PlannedJob {
     pub(in crate::actions) needs: Vec<Need>,
     pub(in crate::actions) requirements: Requirements,
     pub(in crate::actions) regions: Vec<Region>,
-    /// The visibility of the job's owner. For an import, a copy or a move, source and target were
-    /// compared with it.
+    /// The visibility of the job's owner. Items were selected with it, and the source and the
+    /// target of an import, a copy or a move were compared with it.
     pub(super) planned_with: Visibility,
     /// The number of items that the job keeps in memory, including the refused ones.
     size: usize,
@@ -157,9 +157,13 @@ impl PlannedJob {
         plan.excluded
             .retain(|znode| shows_excluded(znode, visibility));
         plan.redact(visibility);
-        // The comparison was made under these same rules, so this reader gets it back unredacted.
+        // The comparison or the selection was made under these same rules, so it reveals nothing to
+        // this reader.
         if *visibility == self.planned_with {
             plan.work.transfer.clone_from(&self.plan.work.transfer);
+            if let (Some(shown), Some(planned)) = (&mut plan.work.items, &self.plan.work.items) {
+                shown.filter.clone_from(&planned.filter);
+            }
         }
 
         plan.work.excluded_count = to_u32(plan.excluded.len());
@@ -180,7 +184,7 @@ pub(in crate::actions) fn shows_excluded(znode: &ExcludedZnode, visibility: &Vis
 
 #[cfg(test)]
 pub(in crate::actions) mod tests {
-    use zooscope_protocol::action::job::{Job, JobAction};
+    use zooscope_protocol::action::job::{ItemPlan, Job, JobAction, QueueFilter};
     use zooscope_protocol::action::{Confirmation, Prompt};
     use zooscope_protocol::{Target, Zxid};
 
@@ -258,6 +262,28 @@ pub(in crate::actions) mod tests {
                 is_cached
             );
         }
+    }
+
+    #[test]
+    fn filter_does_not_reveal_masked_data() {
+        let rule = "[[policy]]\npath = '/q'\ndeny = { viewer = ['data'] }";
+        let masking = crate::config::policy::tests::policy(rule).visibility(Role::Viewer, "c");
+        let mut job = job("1", &["/q/a"]);
+        job.plan.work.items = Some(Box::new(ItemPlan {
+            filter: Some(QueueFilter {
+                queue: ZnodePath::parse("/q").unwrap(),
+                filter: Some("card=4111".into()),
+                ..QueueFilter::default()
+            }),
+            ..ItemPlan::default()
+        }));
+
+        let for_approver = job.redacted_plan(&masking).work.items.unwrap();
+        assert_eq!(for_approver.filter, None);
+
+        job.planned_with = masking;
+        let for_owner = job.redacted_plan(&job.planned_with);
+        assert_eq!(for_owner.work.items, job.plan.work.items);
     }
 
     #[test]

@@ -75,6 +75,11 @@ impl Redact for Job {
             transfer.redact(reader);
         }
         if let Some(items) = items {
+            // Together with the selected paths, a filter tells what their data contains.
+            items.filter.take_if(|selection| {
+                let has_terms = selection.filter.is_some() || selection.q.is_some();
+                has_terms && !reader.can_see_all_data(&selection.queue)
+            });
             items.samples.retain(|item| reader.can_see_data(&item.path));
             items.samples.redact(reader);
         }
