@@ -27,9 +27,9 @@ pub struct ItemFilter {
 struct TextTerm {
     pattern: Regex,
     place: Place,
-    /// Whether the term may match anywhere in the former path of a dead letter. A word matches only
-    /// its former name, because all letters of a queue share the rest.
-    in_origin_path: bool,
+    /// Whether the term is the substring `q`, which may match anywhere in the former path of a dead
+    /// letter. A word matches only its former name, because all letters of a queue share the rest.
+    is_substring: bool,
 }
 
 /// The properties of an item apart from its data. Each is computed only if a term needs it.
@@ -86,7 +86,7 @@ impl ItemFilter {
                 reason,
             })?,
             place: Place::Anywhere,
-            in_origin_path: true,
+            is_substring: true,
         });
         Ok(self)
     }
@@ -157,7 +157,7 @@ impl ItemFilter {
         let text = |place, pattern| TextTerm {
             pattern,
             place,
-            in_origin_path: false,
+            is_substring: false,
         };
 
         match term {
@@ -182,7 +182,7 @@ impl ItemFilter {
 impl TextTerm {
     fn check(&self, item: &impl ItemProperties, message: &Message<'_>) -> Verdict {
         let is_in = |text: &str| self.pattern.is_match(text.as_bytes());
-        if self.place != Place::Data && is_in(item.name()) {
+        if is_in(item.name()) && self.applies_to_name(item) {
             return Ok(true);
         }
         if self.place == Place::Name {
@@ -198,7 +198,7 @@ impl TextTerm {
         if self.place == Place::Anywhere
             && let Ok(Some(letter)) = item.origin()
         {
-            let former = match self.in_origin_path {
+            let former = match self.is_substring {
                 true => letter.origin.as_str(),
                 false => letter.origin.name(),
             };
@@ -207,6 +207,16 @@ impl TextTerm {
             }
         }
         message.cut.map_or(Ok(false), |cut| Err(cut.into()))
+    }
+
+    /// The name of a dead letter is a hash and a zxid, which a word such as `bad` or `503` would
+    /// match by accident.
+    fn applies_to_name(&self, item: &impl ItemProperties) -> bool {
+        match self.place {
+            Place::Name => true,
+            Place::Data => false,
+            Place::Anywhere => self.is_substring || matches!(item.origin(), Ok(None)),
+        }
     }
 }
 

@@ -313,6 +313,8 @@ fn dead_letter_is_as_old_as_its_item() {
         ("newer:1h", 0),
         ("breaks", 1),
         ("mail", 0),
+        ("bad", 0),
+        ("name:bad", 1),
     ] {
         assert_eq!(filtered(&revision, filter).page.total, total, "{filter}");
     }
