@@ -10,11 +10,11 @@ use zooscope_changes::{Saving, to_u32};
 use zooscope_cluster::zookeeper::{Error, SessionHandle};
 use zooscope_model::{Revision, plan_batch};
 use zooscope_protocol::action::audit::AuditDetail;
-use zooscope_protocol::action::job::{JobAction, StopReason};
+use zooscope_protocol::action::job::{JobAction, JobOutcome, StopReason};
 use zooscope_protocol::{Plan, Refusal, Step, ZnodePath};
 
 use super::executor::Execution;
-use super::job::{BatchState, RunningJob};
+use super::job::{BatchState, RunningJob, refused_outcome};
 use super::pacing::Pacing;
 use super::transaction::{Commit, Failure, pipelined, verify_identity};
 use crate::actions::plan::batches::{max_batch_items, next_batch};
@@ -29,7 +29,7 @@ const RESULT_TIMEOUT: Duration = Duration::from_secs(30);
 
 struct ItemRunner<'a> {
     job: &'a RunningJob,
-    /// The items that have no result yet, in the order of their queue.
+    /// The items that have no result yet, in the order in which the job processes them.
     left: VecDeque<&'a JobItem>,
     saving: Saving,
     pacing: Pacing,
@@ -73,11 +73,9 @@ impl<'a> ItemRunner<'a> {
             revision = self.job.wait_until_live(&self.job.caller.mirror).await?;
         }
 
-        // A refusal has made the batches smaller, so other clients are changing these items, and
-        // the mirror may not show all of their changes yet.
-        let is_contended = self.state.batch_limit < self.max_batch_items;
+        // The mirror may not show all changes of other clients yet.
         let mut planned = self.plan(&revision, &batch);
-        if is_contended || planned.is_err() {
+        if self.is_contended() || planned.is_err() {
             for (path, refusal) in self.remove_changed(&revision, &mut batch).await {
                 self.record_failure([&path], None, &refusal)?;
             }
@@ -143,17 +141,31 @@ impl<'a> ItemRunner<'a> {
                 };
                 self.record_failure(batch.remove(index).action.path(), Some(audit_id), &refusal)?;
 
-                // The next batch has only half as many items, so that another conflict is less
-                // likely.
-                self.state.batch_limit = (batch.len() / 2).max(1);
-                for item in batch.into_iter().rev() {
-                    self.left.push_front(item);
-                }
+                let lead = self
+                    .should_overtake(&refusal)
+                    .then_some(self.max_batch_items);
+                self.state.batch_limit = put_back(&mut self.left, batch, lead);
                 self.wait_for_touches(&execution.plan).await;
                 Ok(())
             }
             Err(failure) => Err(self.job.add_unknown(paths_of(&batch), audit_id, &failure)),
         }
+    }
+
+    /// Whether a refusal has made the batches smaller.
+    fn is_contended(&self) -> bool {
+        self.state.batch_limit < self.max_batch_items
+    }
+
+    /// Repeated conflicts mean that the job competes with the consumers for the head of the queue,
+    /// where it loses most items to them. It may pass them if its result does not depend on the
+    /// order of its transactions. Dead letters are sorted by their former names.
+    fn should_overtake(&self, refusal: &Refusal) -> bool {
+        let action = &self.job.planned.plan.work.action;
+
+        matches!(action, JobAction::DeadLetter {} | JobAction::Delete {})
+            && self.is_contended()
+            && refused_outcome(refusal.code) == JobOutcome::Changed
     }
 
     /// Waits until the mirror shows a transaction, if anything is decided from the mirror: the undo
@@ -256,6 +268,22 @@ impl<'a> ItemRunner<'a> {
     }
 }
 
+/// Returns the rest of a refused batch to the front of the job, and returns the size limit of the
+/// next batch. That is half of the rest, so that another conflict is less likely. With a `lead`,
+/// that many items are postponed to the end instead, and the next batch has as many.
+fn put_back<T>(left: &mut VecDeque<T>, batch: Vec<T>, lead: Option<usize>) -> usize {
+    let half = (batch.len() / 2).max(1);
+    for item in batch.into_iter().rev() {
+        left.push_front(item);
+    }
+
+    let Some(lead) = lead.filter(|lead| *lead < left.len()) else {
+        return half;
+    };
+    left.rotate_left(lead);
+    lead
+}
+
 fn paths_of<'a>(batch: &'a [&JobItem]) -> impl Iterator<Item = &'a ZnodePath> {
     batch.iter().filter_map(|item| item.action.path())
 }
@@ -294,4 +322,22 @@ fn affected_index(batch: &[&JobItem], znode: &ZnodePath) -> Option<usize> {
     index_of(&|path| path == znode)
         .or_else(|| index_of(&|path| path.name() == znode.name() || parent.as_ref() == Some(path)))
         .or_else(|| index_of(&|path| znode.name().starts_with(path.name())))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn refused_batch_is_retried_first_or_overtaken() {
+        for (lead, order, limit) in [
+            (None, [1, 2, 3, 4, 5], 1),
+            (Some(3), [4, 5, 1, 2, 3], 3),
+            (Some(5), [1, 2, 3, 4, 5], 1),
+        ] {
+            let mut left = VecDeque::from([3, 4, 5]);
+            assert_eq!(put_back(&mut left, vec![1, 2], lead), limit, "{lead:?}");
+            assert_eq!(left, order, "{lead:?}");
+        }
+    }
 }

@@ -283,7 +283,7 @@ fn result(
 
 /// Returns the result for a refused item. A changed item does not count as failed, because changes
 /// are expected in a running queue.
-fn refused_outcome(code: RefusalCode) -> JobOutcome {
+pub(super) fn refused_outcome(code: RefusalCode) -> JobOutcome {
     match code {
         RefusalCode::Changed
         | RefusalCode::Taken
