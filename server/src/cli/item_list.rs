@@ -1,6 +1,7 @@
 //! The command `items`: lists the items of a queue that match a filter, or counts them by a field.
 
 use clap::Args;
+use clap::builder::NonEmptyStringValueParser;
 use zooscope_protocol::api::ItemPage;
 use zooscope_protocol::api::request::QueueItemsRequest;
 use zooscope_protocol::text::duration::format_duration;
@@ -23,7 +24,7 @@ pub(crate) struct ItemsFlags {
     /// `tenant=acme`, `type!=sync` or `args.size>100`. An item must match all of them.
     filter: Option<String>,
     /// Count the matching items by `priority`, by `attempts`, or by a field of their JSON.
-    #[arg(long, value_name = "FIELD")]
+    #[arg(long, value_name = "FIELD", value_parser = NonEmptyStringValueParser::new())]
     count_by: Option<String>,
     /// List only the first N matching items, up to 10000. Default: all.
     #[arg(long, value_name = "N", conflicts_with = "count_by", value_parser = clap::value_parser!(u32).range(1..=10_000))]

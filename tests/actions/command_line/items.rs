@@ -71,6 +71,7 @@ async fn tenant_is_found_moved_aside_and_brought_back() {
 
     let parts = ["tenant=acme-eu", "Items without tenant: 1."];
     run(&fixture, "items /mail --count-by tenant", 0, &parts).await;
+    run(&fixture, "items /mail --count-by=", 2, &["--count-by"]).await;
     let counted = run_json(&fixture, "items /mail --count-by tenant", 0).await;
     assert_eq!(
         counted["counts"]["values"][0],
