@@ -6,6 +6,7 @@ use harness::queue_fixture::{child_names, create_items};
 use harness::zookeeper::Options;
 use harness::{Console, Fixture, TIMEOUT, confirmation, eventually};
 use serde_json::{Value, json};
+use zookeeper_client::{Acls, CreateMode};
 use zooscope_protocol::RefusalCode;
 use zooscope_protocol::action::audit::AuditOutcome;
 use zooscope_protocol::action::job::{JobPlan, JobProgress, JobState};
@@ -94,6 +95,30 @@ async fn job_keeps_its_limit_and_rate_and_logs_its_progress() {
 
     // A slow machine can only make the job take longer.
     assert!(ended.began.millis_until(ended.ended.unwrap()) >= 2_000);
+}
+
+#[tokio::test]
+async fn taken_item_does_not_count_towards_the_limit() {
+    let fixture = Fixture::start().await;
+    let console = &fixture.console;
+    let client = fixture.client().await;
+    create_items(&client, "/mail/entries", "item", 5).await;
+    let first = child_names(&client, "/mail/entries")
+        .await
+        .into_iter()
+        .min()
+        .unwrap();
+
+    let ephemeral = CreateMode::Ephemeral.with_acls(Acls::anyone_all());
+    let persistent = CreateMode::Persistent.with_acls(Acls::anyone_all());
+    client.mkdir("/mail/taken", &persistent).await.unwrap();
+    client
+        .create(&format!("/mail/taken/{first}"), b"", &ephemeral)
+        .await
+        .unwrap();
+
+    let plan = plan(console, "dead_letter", "/mail", json!({"limit": 2})).await;
+    assert_eq!((plan.work.count, plan.work.excluded_count), (2, 1));
 }
 
 #[tokio::test]

@@ -5,6 +5,7 @@ use clap::builder::NonEmptyStringValueParser;
 use zooscope_protocol::api::ItemPage;
 use zooscope_protocol::api::request::QueueItemsRequest;
 use zooscope_protocol::text::duration::format_duration;
+use zooscope_protocol::text::layers::{MAX_DECOMPRESSED_BYTES, decode};
 use zooscope_protocol::text::size::format_size;
 use zooscope_protocol::tree::item_counts::{FieldCounts, ValueCount};
 use zooscope_protocol::{Item, Timestamp, View, ZnodePath};
@@ -139,8 +140,12 @@ pub(super) fn item_data(item: &Item) -> String {
 
     // The size alone does not show a cut, because it includes the framing of the recipe.
     let is_cut = preview.len() >= Item::PREVIEW_BYTES && preview.len() < item.size as usize;
-    let mut text = one_line(&String::from_utf8_lossy(preview));
-    if is_cut {
+    let mut budget = MAX_DECOMPRESSED_BYTES;
+    let decoded = decode(preview, is_cut, &mut budget);
+    let shown = &decoded.bytes[..decoded.bytes.len().min(Item::PREVIEW_BYTES)];
+
+    let mut text = one_line(&String::from_utf8_lossy(shown));
+    if is_cut || shown.len() < decoded.bytes.len() {
         text.push('…');
     }
     if item.messages.is_some() {

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use serde::Serialize;
 use sha2::{Digest as _, Sha256};
 use zooscope_changes::{Saving, common_ancestor, to_u32};
-use zooscope_model::{Revision, messages_warning, plan_batch, views};
+use zooscope_model::{Revision, messages_warning, plan_batch, replay_warning, views};
 use zooscope_protocol::action::job::{
     ItemPlan, Job, JobAction, JobPlan, JobRequest, Pace, SelectedItems, Selection,
 };
@@ -35,6 +35,9 @@ use crate::actions::caller::Caller;
 use crate::app::item_selection::{ItemSelection, select_items};
 
 const MAX_SAMPLES: usize = 5;
+/// This many items can be left out, for example because they are taken, and a job still reaches its
+/// limit.
+const SPARE_ITEMS: usize = 1_000;
 
 /// The input from which a job and its plan are made.
 struct JobDraft {
@@ -60,11 +63,15 @@ pub(super) async fn plan_item_job(
     request: JobRequest,
     permissions: BTreeSet<Permission>,
 ) -> Result<PlannedJob, Refusal> {
-    let selection = select(caller, &revision, &request).await?;
+    let limit = request
+        .pace
+        .limit
+        .map_or(usize::MAX, |limit| limit.get() as usize);
+    let selection = select(caller, &revision, &request.select, limit).await?;
 
     let (owner, planned, action) = (caller.clone(), revision.clone(), request.action.clone());
     let planning = tokio::task::spawn_blocking(move || {
-        plan_items(&owner, &planned, action, selection.targets)
+        plan_items(&owner, &planned, action, selection.targets, limit)
     });
     let mut draft = planning.await.unwrap_or_else(|error| {
         tracing::error!(%error, "the planning of a job crashed");
@@ -90,6 +97,14 @@ pub(super) async fn plan_item_job(
     }
 
     let destination = origin.filter(|_| draft.action == (JobAction::Replay {}));
+    let max_waiting = request
+        .pace
+        .while_below
+        .map_or(usize::MAX, |depth| depth.get() as usize);
+    let too_long = destination
+        .and_then(|origin| replay_warning(&revision, origin, draft.items.len().min(max_waiting)));
+    draft.warnings.extend(too_long.map(Statement::from));
+
     let item_plan = ItemPlan {
         filter: match request.select {
             Selection::Queue(filter) => Some(filter),
@@ -146,6 +161,7 @@ fn plan_items(
     revision: &Revision,
     action: JobAction,
     targets: Vec<Target>,
+    limit: usize,
 ) -> Result<JobDraft, Refusal> {
     let visibility = caller.visibility();
     let mut items = Vec::with_capacity(targets.len());
@@ -157,6 +173,10 @@ fn plan_items(
     let mut requirements = Requirements::default();
 
     for target in targets {
+        if items.len() == limit {
+            break;
+        }
+
         let path = target.path.clone();
         let Some(item) = action.for_item(target) else {
             continue;
@@ -287,24 +307,27 @@ fn first_paths(items: &[JobItem]) -> Vec<ZnodePath> {
     paths.take(MAX_SELECTED_LISTED).cloned().collect()
 }
 
-/// Returns the selected items in the order of their queue, up to the limit of the request.
+/// Returns the selected items in the order of their queue, with some more than the `limit`.
 async fn select(
     caller: &Caller,
     revision: &Arc<Revision>,
-    request: &JobRequest,
+    request: &Selection,
+    limit: usize,
 ) -> Result<ItemSelection, Refusal> {
     let max_items = caller.app.config.limits.job_items();
-    let limit = request
-        .pace
-        .limit
-        .map_or(usize::MAX, |limit| limit.get() as usize);
 
-    let mut selection = match &request.select {
+    let selection = match request {
         Selection::Items(SelectedItems { targets }) => listed_items(revision, targets)?,
         Selection::Queue(filter) => {
             check_children_mirrored(&revision.tree, &filter.queue)?;
             let visible = caller.app.visible(&caller.cluster, &caller.principal);
-            select_items(&visible, revision.clone(), filter, limit.min(max_items)).await?
+            select_items(
+                &visible,
+                revision.clone(),
+                filter,
+                limit.saturating_add(SPARE_ITEMS).min(max_items),
+            )
+            .await?
         }
         Selection::Tree(_) | Selection::Trees(_) | Selection::LeftOver(_) | Selection::Job(_) => {
             return Err(OperationRefusal::UnsupportedSelection.into());
@@ -320,7 +343,6 @@ async fn select(
         return Err(OperationRefusal::NoCertainMatch { undecided }.into());
     }
 
-    selection.targets.truncate(limit);
     Ok(selection)
 }
 

@@ -79,6 +79,12 @@ impl<'a> ItemRunner<'a> {
             for (path, refusal) in self.remove_changed(&revision, &mut batch).await {
                 self.record_failure([&path], None, &refusal)?;
             }
+
+            // A slow job would spend its turn on a batch that consumers have mostly emptied.
+            if self.job.planned.is_slow() && batch.len() < count / 2 {
+                put_back(&mut self.left, batch, None);
+                return Ok(());
+            }
             planned = self.plan(&revision, &batch);
         }
 

@@ -12,7 +12,8 @@ use super::draft::Draft;
 use super::items::{QueuedItem, TakenPolicy, check_allowed, check_size, not_item};
 use super::left_out::check_mirrored;
 use super::protection::{check_new_child, check_reserved};
-use crate::recognize::members::{DEAD_LETTER_PREFIX, is_uuid};
+use crate::recognize::catalog::list_bytes;
+use crate::recognize::members::{DEAD_LETTER_PREFIX, MemberKind, is_uuid};
 use crate::saturating_u32;
 use crate::state::ClusterState;
 use crate::tree::{Tree, Znode};
@@ -180,6 +181,25 @@ pub(super) fn replay(state: &ClusterState, target: &Target) -> Result<Draft, Ref
         .identities
         .push(expected_znode(&origin_path, origin_znode));
     Ok(draft)
+}
+
+/// Warns if `count` dead letters like this one could make their queue too long for Java clients.
+pub fn replay_warning(
+    state: &ClusterState,
+    origin: &DeadLetterOrigin,
+    count: usize,
+) -> Option<Warning> {
+    /// Each name in a list is preceded by its length.
+    const LENGTH_BYTES: usize = 4;
+
+    let directory = state.tree.get(&origin.prefix.parent()?);
+    let added = count * (origin.origin.name().len() + LENGTH_BYTES);
+    let is_too_long =
+        directory.map_or(0, list_bytes) + added >= state.thresholds.max_packet_bytes();
+
+    let queue = state.queue(&origin.queue);
+    let is_kazoo = queue.is_some_and(|queue| queue.item_kind == MemberKind::KazooEntry);
+    (is_too_long && !is_kazoo).then_some(Warning::QueueGetsTooLong)
 }
 
 /// Refuses an origin to which the item cannot return. The origin is not trusted, because any client

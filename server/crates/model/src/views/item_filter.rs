@@ -9,7 +9,8 @@ use zooscope_protocol::{DeadLetterOrigin, Stat, Timestamp};
 
 use super::search::fields::{FieldPath, FieldTerm, InvalidJson, without_padding};
 use super::search::language::{
-    Comparison, Place, Quantity, SearchQueryError, Subject, Term, compile, parse_terms,
+    Comparison, Place, Quantity, SearchQueryError, Subject, Term, compile, literal_pattern,
+    parse_terms,
 };
 use super::search::messages::{Cut, Message};
 
@@ -27,8 +28,8 @@ pub struct ItemFilter {
 struct TextTerm {
     pattern: Regex,
     place: Place,
-    /// Whether the term is the substring `q`, which may match anywhere in the former path of a dead
-    /// letter. A word matches only its former name, because all letters of a queue share the rest.
+    /// Whether the term is the substring `q`, which may match any part of the name, and of the
+    /// former path of a dead letter.
     is_substring: bool,
 }
 
@@ -79,7 +80,7 @@ impl ItemFilter {
     /// # Errors
     /// If the text is too long.
     pub fn with_substring(mut self, text: &str) -> Result<Self, SearchQueryError> {
-        let pattern = compile(&regex::escape(text), true);
+        let pattern = compile(&literal_pattern(text), true);
         self.texts.push(TextTerm {
             pattern: pattern.map_err(|reason| SearchQueryError {
                 position: 1,
@@ -163,7 +164,7 @@ impl ItemFilter {
         match term {
             Term::Word(place, word) => self
                 .texts
-                .push(text(place, compile(&regex::escape(word), true)?)),
+                .push(text(place, compile(&literal_pattern(word), true)?)),
             Term::Regex(place, regex) => self.texts.push(text(place, compile(regex, false)?)),
             Term::Field(field, _) => self.fields.push(field),
             Term::Number(Quantity::Children | Quantity::Below, _)
@@ -181,8 +182,20 @@ impl ItemFilter {
 
 impl TextTerm {
     fn check(&self, item: &impl ItemProperties, message: &Message<'_>) -> Verdict {
+        let letter = || item.origin().ok().flatten();
         let is_in = |text: &str| self.pattern.is_match(text.as_bytes());
-        if is_in(item.name()) && self.applies_to_name(item) {
+        // A word must be the whole name, because `503` or `bad` would match the numbers and hashes
+        // in names by accident.
+        let is_named = |name: &str| match self.place {
+            Place::Data => false,
+            Place::Anywhere if !self.is_substring => {
+                let found = self.pattern.find(name.as_bytes());
+                found.is_some_and(|found| found.len() == name.len())
+            }
+            Place::Anywhere | Place::Name => is_in(name),
+        };
+
+        if is_named(item.name()) || letter().is_some_and(|letter| is_named(letter.origin.name())) {
             return Ok(true);
         }
         if self.place == Place::Name {
@@ -196,27 +209,12 @@ impl TextTerm {
         }
 
         if self.place == Place::Anywhere
-            && let Ok(Some(letter)) = item.origin()
+            && let Some(letter) = letter()
+            && (is_in(&letter.reason) || self.is_substring && is_in(letter.origin.as_str()))
         {
-            let former = match self.is_substring {
-                true => letter.origin.as_str(),
-                false => letter.origin.name(),
-            };
-            if is_in(&letter.reason) || is_in(former) {
-                return Ok(true);
-            }
+            return Ok(true);
         }
         message.cut.map_or(Ok(false), |cut| Err(cut.into()))
-    }
-
-    /// The name of a dead letter is a hash and a zxid, which a word such as `bad` or `503` would
-    /// match by accident.
-    fn applies_to_name(&self, item: &impl ItemProperties) -> bool {
-        match self.place {
-            Place::Name => true,
-            Place::Data => false,
-            Place::Anywhere => self.is_substring || matches!(item.origin(), Ok(None)),
-        }
     }
 }
 

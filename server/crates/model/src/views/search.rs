@@ -16,7 +16,9 @@ use zooscope_protocol::{PathPattern, SessionId, Stat, Timestamp, ZnodePath};
 
 use self::fields::FieldTerm;
 pub use self::language::SearchQueryError;
-use self::language::{Comparison, Place, Quantity, Subject, Term, compile, parse_terms};
+use self::language::{
+    Comparison, Place, Quantity, Subject, Term, compile, literal_pattern, parse_terms,
+};
 use self::messages::Decoder;
 use self::number::Operator;
 use crate::tree::{Coverage, Tree, Znode};
@@ -515,7 +517,7 @@ impl Condition {
 fn word_pattern(word: &str) -> String {
     const MIN_SESSION_CHARS: usize = 16;
 
-    let literal = regex::escape(word);
+    let literal = literal_pattern(word);
     match SessionId::from_any_base(word) {
         Some(SessionId(id)) if word.len() >= MIN_SESSION_CHARS => format!("{literal}|{id}|{id:x}"),
         _ => literal,

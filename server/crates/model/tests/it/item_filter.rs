@@ -101,7 +101,7 @@ fn terms_select_no_more_than_they_say() {
         r#"{"tenant": "acme", "args": {"size": 100}, "id": 9007199254740992}"#,
         r#"{"tenant": "acme-eu", "args": {"size": 1.005e2}, "id": 9007199254740993}"#,
         r#"{"note": "tenant=acme", "name": "a b", "args": {"tenant": "acme", "size": -3}}"#,
-        r#"{"tenant": ["acme"]}"#,
+        r#"{"tenant": ["acme"], "by": "M\u00fcller"}"#,
         "tenant=acme",
     ]);
 
@@ -123,6 +123,9 @@ fn terms_select_no_more_than_they_say() {
         ("priority:<100", &[]),
         ("older:1h", &[]),
         ("newer:1h name:0003", &[3]),
+        ("0003", &[]),
+        ("entry-100-0000000003", &[3]),
+        ("MÜLLER", &[3]),
     ] {
         let page = filtered(&revision, filter);
         assert_eq!(numbers(&page), expected, "{filter}");

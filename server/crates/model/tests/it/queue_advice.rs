@@ -3,11 +3,11 @@
 use std::collections::VecDeque;
 
 use zooscope_model::views::{self, Query as _};
-use zooscope_model::{Revision, Thresholds};
+use zooscope_model::{Revision, Thresholds, replay_warning};
 use zooscope_protocol::access::redact::Unrestricted;
 use zooscope_protocol::finding::FixKind;
 use zooscope_protocol::history::problem::{Cause, CausesQuery};
-use zooscope_protocol::{FindingCode, QueueState, Severity, Timestamp, Zxid};
+use zooscope_protocol::{DeadLetterOrigin, FindingCode, QueueState, Severity, Timestamp, Zxid};
 
 use crate::support::{
     after_seconds, assert_contains, at, expect_finding, findings, framed, with_tree,
@@ -34,6 +34,31 @@ fn with_small_limit(zk: &TestTree) -> Revision {
         jute_maxbuffer: Some(100_000),
         ..Thresholds::default()
     })
+}
+
+#[test]
+fn return_of_too_many_letters_gets_a_warning() {
+    for (prefix, count, warns) in [
+        (CURATOR, 3_100, true),
+        (CURATOR, 2_000, false),
+        (KAZOO, 3_100, false),
+    ] {
+        let revision = with_small_limit(&queue_of(prefix, &framed(b"job"), 2_400));
+        let origin = DeadLetterOrigin {
+            queue: at("/q"),
+            origin: at(&format!("{prefix}0000005000")),
+            prefix: at(prefix),
+            czxid: Zxid(1),
+            created: Timestamp(0),
+            at: Timestamp(0),
+            by: "ann".into(),
+            reason: String::new(),
+            audit_id: String::new(),
+        };
+
+        let warning = replay_warning(&revision, &origin, count);
+        assert_eq!(warning.is_some(), warns, "{count} at {prefix}");
+    }
 }
 
 #[test]

@@ -30,6 +30,12 @@ worded_fact! {
         DeadLettersKeepItems,
 
         #[sentence(
+            "The queue could get more items than Java consumers can list, and they may then lose items. \
+             Bring back fewer, or only while the queue is below a depth."
+        )]
+        QueueGetsTooLong,
+
+        #[sentence(
             "The client may still be running. The znode is persistent, so ZooKeeper cannot tell. \
              Read its data first."
         )]

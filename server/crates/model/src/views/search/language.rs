@@ -100,6 +100,29 @@ pub(crate) fn parse_terms<'a>(
     Ok(())
 }
 
+/// Returns the regular expression for a text. It also matches the escapes with which writers of
+/// JSON, such as Python's, replace all characters beyond ASCII.
+pub(crate) fn literal_pattern(text: &str) -> String {
+    let escapes = |letters: String| {
+        let units = letters.encode_utf16().map(|unit| format!(r"\\u{unit:04x}"));
+        Vec::from_iter(units).concat()
+    };
+
+    let patterns = text.chars().map(|letter| {
+        let plain = regex::escape(&letter.to_string());
+        if letter.is_ascii() {
+            return plain;
+        }
+        let cases = [
+            letter.to_string(),
+            letter.to_lowercase().to_string(),
+            letter.to_uppercase().to_string(),
+        ];
+        format!("(?:{plain}|{})", cases.map(escapes).join("|"))
+    });
+    patterns.collect()
+}
+
 pub(crate) fn compile(pattern: &str, ignores_case: bool) -> Result<Regex, String> {
     let regex = RegexBuilder::new(pattern)
         .case_insensitive(ignores_case)

@@ -83,6 +83,7 @@ fn lock_warnings() -> Vec<Warning> {
             reaction: from_recipe(),
         },
         Warning::DeadLettersKeepItems,
+        Warning::QueueGetsTooLong,
         no_undo(IrreversibleChange::Fix),
         no_undo(IrreversibleChange::Release),
         no_undo(IrreversibleChange::GiveBack),
